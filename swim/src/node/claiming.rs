@@ -177,9 +177,16 @@ impl Node {
     /// The same, or it took the place of such a one and does not know yet whose the name is; see
     /// the example of [`Node::insist`].
     pub fn waits_for_name(&self) -> bool {
-        // Others may have found it meanwhile.
         let joins = self.lifecycle == Lifecycle::Joining;
         self.lost_name() || self.insists && joins && self.claim != Claim::Own
+    }
+
+    /// Somebody pings this very life. So others have found it, and know it under its name.
+    pub(super) fn on_known_by_name(&mut self) {
+        if self.waits_for_name() && self.claim == Claim::Open {
+            self.claim = Claim::Own;
+            self.end_joining();
+        }
     }
 
     pub(super) fn holder(&self) -> Option<Holder> {

@@ -272,6 +272,7 @@ impl Node {
         from: SocketAddr,
     ) {
         let message = if target == self.me.instance {
+            self.on_known_by_name();
             ack
         } else {
             Message::Wrong { seq }

@@ -9,6 +9,7 @@ use super::outputs::Action;
 use super::{Lifecycle, Node, Timer};
 use crate::agreement::{Quorum, Replica, SeedHosts};
 use crate::limits;
+use crate::members::Status;
 use crate::time::Time;
 
 /// A seed and what became of it.
@@ -311,8 +312,11 @@ impl Node {
         others.dedup();
         let me = self.me.addr;
         others.retain(|addr| !is_own(*addr, me));
-        // Members that answer need no stream to be found.
-        let present: BTreeSet<SocketAddr> = self.present_addresses(&others);
+        // Members that answer need no stream to be found, but one to be asked for a name.
+        let present = match self.waits_for_name() {
+            true => BTreeSet::new(),
+            false => self.present_addresses(&others),
+        };
         if others.is_empty() {
             return self.on_own_seed(seed, now);
         }
@@ -339,12 +343,16 @@ impl Node {
 
     /// Those of the addresses at which a present member listens.
     pub(super) fn present_addresses(&self, addresses: &[SocketAddr]) -> BTreeSet<SocketAddr> {
-        self.table
-            .iter()
-            .filter(|member| member.statement.status == crate::members::Status::Alive)
-            .map(|member| member.statement.record.addr)
-            .filter(|addr| addresses.contains(addr))
-            .collect()
+        let mut present = BTreeSet::new();
+        for held in self.table.iter().map(|member| &member.statement) {
+            if present.len() == addresses.len() {
+                break;
+            }
+            if held.status == Status::Alive && addresses.contains(&held.record.addr) {
+                present.insert(held.record.addr);
+            }
+        }
+        present
     }
 
     /// One stream to a seed is over, or there was nobody to open one to.
@@ -431,9 +439,10 @@ impl Node {
     }
 
     /// Joining ends with the first other member, however they met. A node whose every seed is
-    /// itself has nobody to wait for either.
+    /// itself has nobody to wait for either. For one that waits for its name hearsay of others is
+    /// not enough: it shows itself to no seed, so none of them may know it.
     pub(super) fn end_joining(&mut self) {
-        let alone = self.table.counted() == 1;
+        let alone = self.table.counted() == 1 || self.waits_for_name();
         let mut named = self.seeds.named();
         let all_joined = named.all(|(_, seed)| seed.joined || seed.own);
         if self.lifecycle == Lifecycle::Joining && (!alone || all_joined) {

@@ -353,3 +353,22 @@ fn of_two_that_began_at_one_instant_the_one_that_counts_less_goes_past() {
         assert_eq!(node.stop, None);
     }
 }
+
+/// Datagrams for its former life still come, and tell of others. None of those knows the new one.
+#[test]
+fn who_began_anew_waits_for_its_name_until_somebody_knows_it() {
+    let (mut node, a) = (Driven::new(), puppet("a", 11));
+    let seed = a.addr.to_string();
+    node.node.insist();
+    node.call(|node, now| node.join(std::slice::from_ref(&seed), now))
+        .expect("it is a seed");
+    node.hear(&a, Message::Gossip, &[Update::Record(a.record())]);
+    node.call(|node, now| node.handle_resolved(&seed, &[a.addr], now));
+    assert_eq!(node.connects().len(), 1, "the seed is asked all the same");
+    let life = node.node.me().instance;
+    for (target, waits) in [(Instance(life.0 - 1), true), (life, false)] {
+        node.hear(&a, Message::Ping { seq: 1, target }, &[]);
+        assert_eq!(node.node.waits_for_name(), waits);
+        assert_eq!(node.node.lifecycle() == Lifecycle::Joining, waits);
+    }
+}

@@ -188,6 +188,10 @@ pub(super) const KEPT: &[(u64, &str)] = &[
         7646,
         "the only voter went past a later life of its name, and never decided as its next one",
     ),
+    (
+        13826,
+        "one that waited for its name heard of a member, and took itself for one, unknown to all",
+    ),
 ];
 
 /// So many of them, from the first, were found before any swarm was sealed: those are not.
