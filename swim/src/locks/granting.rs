@@ -137,8 +137,10 @@ impl Locks {
         if wants.iter().all(|want| want.token.is_some()) {
             return None;
         }
-        if leading.has_new_voters {
+        if leading.has_new_voters || leading.old_voter.is_some() {
             self.outputs.push_back(LockOutput::AskReleases);
+        }
+        if leading.has_new_voters {
             return Some(Refusal::NotLeading);
         }
         leading.old_voter.clone().map(Refusal::TooOld)

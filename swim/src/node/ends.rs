@@ -9,6 +9,7 @@ use std::net::SocketAddr;
 
 use super::Node;
 use super::links::Stage;
+use super::releases::Ask;
 use crate::members::{Instance, Name};
 use crate::stream::StreamId;
 use crate::time::Time;
@@ -71,7 +72,7 @@ impl Node {
             return;
         }
         if self.has_new_voters() {
-            return self.ask_new_voters(now);
+            return self.ask_voters(Ask::Unknown, now);
         }
         for (name, stream) in unnamed {
             let speaks = self.protocol_of(&name).map_or(0, usize::from);

@@ -1,6 +1,7 @@
 //! Locks of the programs beside this node, and of others while it decides: what they want of the
 //! other parts is carried out here.
 
+use super::releases::Ask;
 use super::{Node, Timer};
 use crate::agreement::Surroundings;
 use crate::calls::{Calls, Service};
@@ -228,7 +229,7 @@ impl Node {
                 LockOutput::Answer { offer, body } => {
                     self.calls_do(|calls, cx| calls.answer_inner(offer, body, cx.now));
                 }
-                LockOutput::AskReleases => self.ask_new_voters(self.now),
+                LockOutput::AskReleases => self.ask_voters(Ask::Doubtful, self.now),
                 LockOutput::NewEpoch => self.agree(|replica, _| replica.begin_epoch()),
             }
         }

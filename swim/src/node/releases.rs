@@ -1,9 +1,12 @@
 //! Which protocol the voters speak. During an upgrade some are of an earlier release: what they
 //! must understand is held back until all do.
 //!
-//! A member of the first release cannot be asked: it closes a stream on which it is.
+//! A member of the first release cannot be asked: it closes a stream on which it is. So does
+//! one that is just stopping, or is busy. That is why a closed stream counts only the second time,
+//! and is doubted again whenever it holds something back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
 
 use super::Node;
 use super::agreement::Answer;
@@ -77,8 +80,20 @@ impl Releases {
 pub(super) struct Asked {
     name: Name,
     instance: Instance,
+    addr: SocketAddr,
+    /// Whether it has closed such a stream before.
+    closed_before: bool,
     /// Whether the question was sent.
     pub(super) spoke: bool,
+}
+
+/// Which voters are asked.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Ask {
+    /// Those of whose present life nothing is known.
+    Unknown,
+    /// Also those that are taken for the first release.
+    Doubtful,
 }
 
 impl Node {
@@ -145,18 +160,9 @@ impl Node {
         self.enter(now);
         let ticket = self.replica.next_ticket();
         self.releases.waiting.push(ticket);
-        if self.releases.asked.is_empty() {
-            self.ask_voters(now);
-        }
+        self.ask_voters(Ask::Unknown, now);
         self.tell_protocols();
         ticket
-    }
-
-    /// Asks those that were never asked, if nobody is asked now.
-    pub(super) fn ask_new_voters(&mut self, now: Time) {
-        if self.releases.asked.is_empty() {
-            self.ask_voters(now);
-        }
     }
 
     /// What somebody speaks, if it was asked.
@@ -164,7 +170,11 @@ impl Node {
         self.releases.known.get(name)?.1
     }
 
-    fn ask_voters(&mut self, now: Time) {
+    /// Asks voters what they speak, unless that is under way.
+    pub(super) fn ask_voters(&mut self, whom: Ask, now: Time) {
+        if !self.releases.asked.is_empty() {
+            return;
+        }
         let voters = self.voter_names();
         self.releases.known.retain(|name, _| voters.contains(name));
         for name in voters {
@@ -176,19 +186,28 @@ impl Node {
                 (record.addr, record.instance)
             };
             let known = self.releases.known.get(&name);
-            let knows =
-                known.is_some_and(|(life, protocol)| *life == instance && protocol.is_some());
+            let protocol =
+                known.and_then(|(life, protocol)| protocol.filter(|_| *life == instance));
+            let knows = protocol.is_some_and(|protocol| protocol != FIRST || whom == Ask::Unknown);
             if name == self.me.name || knows {
                 continue;
             }
             let asked = Asked {
                 name,
                 instance,
+                addr,
                 spoke: false,
+                closed_before: protocol == Some(FIRST),
             };
-            let stream = self.open_stream(addr, Purpose::Speaks(asked), now);
-            self.releases.asked.extend(stream);
+            self.ask_voter(asked, now);
         }
+    }
+
+    /// False when there is no room for a stream.
+    fn ask_voter(&mut self, asked: Asked, now: Time) -> bool {
+        let stream = self.open_stream(asked.addr, Purpose::Speaks(asked), now);
+        self.releases.asked.extend(stream);
+        stream.is_some()
     }
 
     fn voter_names(&self) -> BTreeSet<Name> {
@@ -227,6 +246,14 @@ impl Node {
         let known = self.releases.known.get(&asked.name);
         if known.is_none_or(|(life, protocol)| *life != asked.instance || protocol.is_none()) {
             let closed = asked.spoke && end == StreamEnd::Closed;
+            let again = Asked {
+                spoke: false,
+                closed_before: true,
+                ..asked.clone()
+            };
+            if closed && !asked.closed_before && self.ask_voter(again, now) {
+                return;
+            }
             let life = (asked.instance, closed.then_some(FIRST));
             self.releases.known.insert(asked.name.clone(), life);
         }

@@ -18,6 +18,7 @@ mod monkey;
 mod namesake;
 mod probing;
 mod puppets;
+mod releases;
 mod sealed;
 mod signed;
 mod streams;
