@@ -13,7 +13,7 @@ use crate::members::{Instance, Member, Name, NameHash, Record, Statement, Status
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::sealing::Keyring;
-use crate::wire::{self, CoordinatorMessage, Header, Message, Update};
+use crate::wire::{self, Header, Message, Update};
 
 /// Something the caller is to do.
 ///
@@ -175,16 +175,9 @@ impl Node {
             let write = |update: &Update<_, _>, buffer: &mut Vec<u8>| {
                 encode_fitting(update, me, buffer);
             };
-            // When many are gone their reports come together, and would all say the same besides.
-            let reports = matches!(
-                &outgoing.message,
-                Message::Coordinator(
-                    CoordinatorMessage::Report { .. } | CoordinatorMessage::Reported { .. }
-                )
-            );
-            let room = match reports {
-                true => buffer.len(),
-                false => limits::PLAIN_DATAGRAM_BYTES,
+            let room = match self.carries_gossip(&outgoing.message) {
+                true => limits::PLAIN_DATAGRAM_BYTES,
+                false => buffer.len(),
             };
             let filled = self.news.queue.fill(buffer, room, limit, said, word, write);
             let bare = filled == 0 && outgoing.first.is_none();

@@ -9,7 +9,10 @@ use crate::gossip::{CROWD, Queue, Urgency, send_limit};
 use crate::limits;
 use crate::members::{MemberId, Name, NameHash, Record, Status};
 use crate::time::Time;
-use crate::wire::Message;
+use crate::wire::{CoordinatorMessage, Message};
+
+/// Up to so many updates ride to witnesses and back. Where more wait, none does.
+const WITH_WITNESSES: usize = 4;
 
 /// What is passed on, and how often.
 #[derive(Debug)]
@@ -134,6 +137,20 @@ impl Node {
         } else {
             enough
         }
+    }
+
+    /// Whether updates ride on a message. When many are gone, hundreds of reports meet at the
+    /// coordinator, and all would tell it the same. Of a few suspects a witness may know a
+    /// refutation first.
+    pub(super) fn carries_gossip(&self, message: &Message) -> bool {
+        use CoordinatorMessage::{ProbeReport, ProbeRequest, Report, Reported};
+        let Message::Coordinator(message) = message else {
+            return true;
+        };
+        if matches!(message, ProbeRequest { .. } | ProbeReport { .. }) {
+            return self.news.queue.len() <= WITH_WITNESSES;
+        }
+        !matches!(message, Report { .. } | Reported { .. })
     }
 
     /// Whether so many updates are more than can be passed on soon, as when a crowd joins. Then

@@ -119,6 +119,17 @@ fn names_of_usual_length_stay_within_the_budget() {
 /// Many that watched the dead know it at once, and all would tell the coordinator.
 #[test]
 fn a_tenth_that_is_killed_at_once_costs_nobody_much() {
+    assert!(received_when_a_tenth_ends(Cluster::crash, secs(1)) < 20_000);
+}
+
+/// Each has eight witnesses, and each witness has heard of many suspects.
+#[test]
+fn a_tenth_that_is_switched_off_at_once_costs_nobody_much() {
+    assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 40_000);
+}
+
+/// The most bytes that a survivor of 300 receives in the time in which all learn of it.
+fn received_when_a_tenth_ends(end: fn(&mut Cluster, Pid), within: Duration) -> u64 {
     let mut cluster = Cluster::new(1, options());
     let pids = cluster.grow(300, Launch::numbered);
     must(&mut cluster, secs(60), "they met", Cluster::is_unanimous);
@@ -127,8 +138,8 @@ fn a_tenth_that_is_killed_at_once_costs_nobody_much() {
     let others = all_but(&pids, &votes);
     let (dead, rest) = others.split_at(30);
     let before: Vec<_> = pids.iter().map(|pid| cluster.traffic(*pid)).collect();
-    dead.iter().for_each(|pid| cluster.crash(*pid));
-    cluster.run_for(secs(1));
+    dead.iter().for_each(|pid| end(&mut cluster, *pid));
+    cluster.run_for(within);
     let received = |pid: &Pid| {
         let at = pids.iter().position(|known| known == pid);
         let since = cluster
@@ -138,6 +149,6 @@ fn a_tenth_that_is_killed_at_once_costs_nobody_much() {
     };
     let most = votes.iter().chain(rest).map(received).max();
     println!("a survivor received {most:?} bytes at most");
-    assert!(most < Some(20_000));
     assert!(all_hold(&cluster, rest, dead, State::Dead));
+    most.expect("some survive")
 }
