@@ -2,6 +2,7 @@
 //! it has no lease.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::time::Duration;
 
 use super::leading::{LOOK, Term};
 use super::seats::Content;
@@ -9,6 +10,9 @@ use super::surroundings::{Context, Surroundings};
 use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;
+
+/// The part of the longest lease that a planned change may take: a few saves and round trips.
+const HANDOVER: u32 = 3;
 
 /// What a coordinator may lend, as locks are.
 #[derive(Clone, Copy, Debug)]
@@ -30,6 +34,15 @@ impl Replica {
         let term = self.term.as_ref();
         let stays = term.is_some_and(|term| term.resigned.is_none());
         stays && self.leads(cx) && self.is_leader(cx)
+    }
+
+    /// For how much longer this node takes a missing coordinator for a change that was planned: it
+    /// resigned, or it is to lead voters that have just begun.
+    pub(crate) fn handover_left(&self, cx: &Surroundings<'_>) -> Option<Duration> {
+        let resigned = self.term.as_ref().and_then(|term| term.resigned);
+        let began = resigned.max(self.voting.as_ref()?.since)?;
+        let left = (cx.config.lease / HANDOVER).checked_sub(cx.now.since(began))?;
+        (self.is_leader(cx) && !self.decides(cx)).then_some(left)
     }
 
     /// What this node may lend in the present epoch. `None` while it does not decide.

@@ -13,6 +13,7 @@ use super::{
 use crate::lifecycle::Lifecycle;
 use crate::limits;
 use crate::members::{Instance, Name, NameHash};
+use crate::time::Time;
 use crate::wire::{ConsensusHead, DropReason, LineageTag};
 
 /// This node's part in one configuration of voters.
@@ -21,6 +22,8 @@ pub(crate) struct Voting {
     pub(crate) configuration: u32,
     /// The view before the first cut of this configuration.
     base: View,
+    /// When this node began to take part in it, unless that was in a former life.
+    pub(super) since: Option<Time>,
     /// Committed cuts of this configuration that were taken.
     pub(crate) taken: u64,
     /// Their encoded bytes.
@@ -34,6 +37,7 @@ impl Voting {
         Voting {
             configuration: voters.configuration,
             base,
+            since: None,
             taken: 0,
             bytes: 0,
             voters: voters.voters,
@@ -138,7 +142,10 @@ impl Replica {
             let view = self.view();
             consensus.skip(view.0.saturating_sub(base.0), cx.now);
         }
-        self.voting = Some(Voting::new(voters, base, consensus));
+        self.voting = Some(Voting {
+            since: Some(cx.now),
+            ..Voting::new(voters, base, consensus)
+        });
         self.set_timer(Timer::Voting, cx.now, cx);
     }
 

@@ -1,6 +1,8 @@
 //! The way between a node and its [`Replica`]: what its callers ask about what was agreed, and what
 //! the replica wants done.
 
+use std::time::Duration;
+
 use super::keys::KeyReport;
 use super::outputs::Action;
 use super::releases::Speaker;
@@ -418,10 +420,18 @@ impl Node {
     /// assert_eq!(node.epoch_may_go_on(), None, "nobody took the lead yet");
     /// node.handle_timeout(now);
     /// assert_eq!(node.epoch_may_go_on(), Some(true), "this node did, and is there");
+    /// assert_eq!(node.handover_left(now), None, "and it stays");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn epoch_may_go_on(&self) -> Option<bool> {
         self.replica.epoch_may_go_on(&self.around(self.now))
+    }
+
+    /// While this node hands the lead over, takes it over, or exchanges its voters: how long it is
+    /// worth waiting for [`Node::agreement`] to name a coordinator. That takes milliseconds as a
+    /// rule. See the example of [`Node::epoch_may_go_on`].
+    pub fn handover_left(&self, now: Time) -> Option<Duration> {
+        self.replica.handover_left(&self.around(now))
     }
 
     /// Which point of which history this node has reached; `None` while it is in none. See the

@@ -386,6 +386,11 @@ fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
         cluster.leave(old);
         let others: Vec<Pid> = pids.into_iter().filter(|pid| *pid != old).collect();
         let took = must(&mut cluster, secs(2), "the next one decides", |cluster| {
+            for pid in cluster.up() {
+                let (node, now) = (cluster.node(pid), cluster.clock(pid));
+                let names_one = node.agreement(now).coordinator.is_some();
+                assert_ne!(names_one, node.handover_left(now).is_some(), "seed {seed}");
+            }
             others.iter().any(|pid| decides(cluster, pid))
         });
         assert!(took < ms(250), "seed {seed}: {took:?}");

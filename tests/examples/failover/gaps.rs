@@ -45,6 +45,15 @@ pub(crate) struct Plan {
     pub(crate) calm: Duration,
 }
 
+impl Plan {
+    /// Lets a cluster alone, each time for another part of a second longer. After one and the same
+    /// time the end would always fall at one point between two renewals.
+    pub(crate) fn let_alone(self, time: usize) {
+        let part = Duration::from_secs_f64(time as f64 / self.times as f64);
+        wait::throughout(self.calm + part, || Ok(())).expect("waiting alone has no complaint");
+    }
+}
+
 /// The time of the wall clock.
 pub(crate) fn since_1970() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -52,11 +61,15 @@ pub(crate) fn since_1970() -> Duration {
 }
 
 /// A line of the table.
-pub(crate) fn line(who: &str, end: End, mut gaps: Vec<Duration>) -> String {
+pub(crate) fn line(who: &str, end: End, gaps: Vec<Duration>) -> String {
+    line_of(who, end.words(), gaps)
+}
+
+fn line_of(who: &str, words: &str, mut gaps: Vec<Duration>) -> String {
     gaps.sort();
     let second = |at: usize| gaps.get(at).map_or(f64::NAN, Duration::as_secs_f64);
     let (median, last) = (second(gaps.len() / 2), second(gaps.len().saturating_sub(1)));
-    let (words, times) = (end.words(), gaps.len());
+    let times = gaps.len();
     let line = format!(
         "| {who} | {words} | {times} | {:.3} | {median:.3} | {last:.3} |",
         second(0)
@@ -72,7 +85,7 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
     let mut cluster = Cluster::formed(Options::of(members));
     let mut gaps = Vec::new();
     let mut removed = BTreeSet::new();
-    for _ in 0..plan.times {
+    for time in 0..plan.times {
         // A member that was removed is let in again later each time.
         if end == End::Off && removed.contains(&cluster.coordinator()) {
             drop(cluster);
@@ -80,7 +93,7 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
             removed.clear();
         }
         cluster.wait_voters(voters);
-        wait::throughout(plan.calm, || Ok(())).expect("waiting alone has no complaint");
+        plan.let_alone(time);
         let old = cluster.coordinator();
         removed.insert(old);
         let before = cluster.wait_all_agree();
@@ -115,6 +128,24 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
         cluster.wait_all_see_all();
     }
     line(&format!("Muster, {voters} voters"), end, gaps)
+}
+
+/// The same where it stops in order, while all members are asked who decides.
+pub(crate) fn of_stops(members: usize, times: usize) -> String {
+    let voters = if members < 10 { 3 } else { 5 };
+    let mut cluster = Cluster::formed(Options::of(members));
+    let (mut gaps, mut refused) = (Vec::new(), 0);
+    while gaps.len() < times {
+        cluster.wait_voters(voters);
+        let old = cluster.coordinator();
+        let handover = cluster.stop_coordinator();
+        gaps.push(handover.gap.expect("two never decide at once"));
+        refused += handover.refusals.len();
+        cluster.start(old);
+        cluster.wait_all_see_all();
+    }
+    let words = format!("stop in order, {refused} questions refused");
+    line_of(&format!("Muster, {voters} voters"), &words, gaps)
 }
 
 fn mark_of(marks: &[Mark], host: &Host) -> Mark {

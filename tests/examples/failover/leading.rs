@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use muster_tests::{Candidate, Cluster, Cut, Leaders, Options, wait};
+use muster_tests::{Candidate, Cluster, Cut, Leaders, Options};
 
 use crate::PATIENCE;
 use crate::gaps::{End, Plan, line, since_1970};
@@ -26,8 +26,8 @@ pub(crate) fn of_muster(end: End, plan: Plan) -> String {
     };
     let (mut gaps, mut of_both) = (Vec::new(), Vec::new());
     led(1);
-    for _ in 0..plan.times {
-        wait::throughout(plan.calm, || Ok(())).expect("waiting alone has no complaint");
+    for time in 0..plan.times {
+        plan.let_alone(time);
         let before = leaders.led();
         let leader = before.last().expect("one leads").number();
         let is_both = end == End::Off && cluster.coordinator() == leader;

@@ -70,6 +70,7 @@ fn main() -> ExitCode {
             reports.extend(MEMBERS.map(|members| gaps::of_muster(members, end, plan)));
             reports.extend(peers.iter().map(|peer| peers::of_peer(*peer, end, plan)));
         }
+        reports.extend(MEMBERS.map(|members| gaps::of_stops(members, kills)));
     }
     let plan = Plan { times: locks, calm };
     if locks > 0 {

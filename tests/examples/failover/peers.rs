@@ -236,7 +236,7 @@ pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
     let servers = Servers::start(peer);
     let lines = kinds.iter().map(|(kind, words)| {
         let mut gaps = Vec::new();
-        for _ in 0..plan.times {
+        for time in 0..plan.times {
             let leader = servers.leader();
             // Not beside the one that leads the servers.
             let hosts: Vec<usize> = SERVERS.into_iter().filter(|host| *host != leader).collect();
@@ -246,7 +246,7 @@ pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
                 .recv_timeout(PATIENCE)
                 .expect("nobody else has it");
             let next = servers.holder(hosts[1], kind);
-            wait::throughout(plan.calm, || Ok(())).expect("waiting alone has no complaint");
+            plan.let_alone(time);
             let ended = since_1970();
             match how {
                 End::Killed => end(&mut first.process),
@@ -274,9 +274,9 @@ fn end(process: &mut Child) {
 pub(crate) fn of_peer(peer: Peer, how: End, plan: Plan) -> String {
     let mut servers = Servers::start(peer);
     let mut gaps = Vec::new();
-    for _ in 0..plan.times {
+    for time in 0..plan.times {
         servers.leader();
-        wait::throughout(plan.calm, || Ok(())).expect("waiting alone has no complaint");
+        plan.let_alone(time);
         let old = servers.leader();
         let asking = servers.ask_others(old);
         let ended = SystemTime::now().duration_since(UNIX_EPOCH);

@@ -40,7 +40,14 @@ impl Context {
                 let late = || self.no_coordinator(Some(longest));
                 self.wait(longest, self.until(look), late).await?
             }
-            None => return Err(self.no_coordinator(None)),
+            None => {
+                // A planned change is over in a moment. Nobody is refused for that.
+                let now = self.handle.clock().now();
+                let late = || self.no_coordinator(None);
+                let left = self.handle.read(|node| node.handover_left(now));
+                let found = self.wait(left.ok_or_else(late)?, self.until(look), late);
+                found.await.map_err(|_| late())?
+            }
         };
         json(StatusCode::OK, &found)
     }
