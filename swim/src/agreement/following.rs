@@ -170,7 +170,7 @@ impl Replica {
     }
 
     /// The first roster that this node holds.
-    pub(crate) fn begin_history(&mut self, roster: Roster) {
+    pub(crate) fn begin_history(&mut self, roster: impl Into<Arc<Roster>>) {
         let mut history = History::new(roster);
         history.share(&self.rosters);
         self.history = Some(history);

@@ -51,9 +51,9 @@ pub(crate) enum CatchUp {
 }
 
 impl History {
-    pub(crate) fn new(roster: Roster) -> History {
+    pub(crate) fn new(roster: impl Into<Arc<Roster>>) -> History {
         History {
-            roster: Arc::new(roster),
+            roster: roster.into(),
             rosters: Rosters::default(),
             cuts: VecDeque::new(),
             bytes: 0,

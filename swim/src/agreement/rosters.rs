@@ -215,7 +215,8 @@ fn apply_once(
 #[cfg(feature = "sim")]
 fn same(steps: &VecDeque<Step>, roster: &Roster) -> Option<Arc<Roster>> {
     let mut known = steps.iter().rev().map(|step| &step.after);
-    known.find(|known| ***known == *roster).cloned()
+    let is_it = |known: &Roster| std::ptr::eq(known, roster) || known == roster;
+    known.find(|known| is_it(known)).cloned()
 }
 
 #[cfg(feature = "sim")]

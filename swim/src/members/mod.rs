@@ -2,6 +2,7 @@
 
 mod addresses;
 mod apps;
+mod column;
 mod digest;
 mod name;
 mod order;

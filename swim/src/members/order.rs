@@ -1,13 +1,13 @@
 //! A list of members in random order.
 
-use super::table::make_room;
+use super::column::Column;
 use crate::rng::Rng;
 
 /// Members in a random order that is shuffled as it is walked: each comes once in a round, and one
 /// that joins comes at a random place (SWIM section 4.3).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Order {
-    ids: Vec<u32>,
+    ids: Column<u32>,
     cursor: usize,
 }
 
@@ -18,7 +18,12 @@ impl Order {
 
     #[cfg(feature = "sim")]
     pub(super) fn reserve(&mut self, members: usize) {
-        self.ids.reserve_exact(members);
+        self.ids.reserve(members);
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn share(&mut self) {
+        self.ids.share();
     }
 
     /// Who stands at a place.
@@ -31,7 +36,6 @@ impl Order {
     }
 
     pub(super) fn push(&mut self, id: u32) -> u32 {
-        make_room(&mut self.ids);
         self.ids.push(id);
         u32::try_from(self.ids.len() - 1).expect("the table is bounded by limits::MEMBERS")
     }
@@ -58,7 +62,7 @@ impl Order {
 
     /// The next one, and where it and the one it changed places with now stand.
     pub(super) fn next(&mut self, rng: &mut Rng) -> Option<(u32, [(u32, u32); 2])> {
-        if self.ids.is_empty() {
+        if self.ids.len() == 0 {
             return None;
         }
         if self.cursor >= self.ids.len() {
@@ -68,7 +72,7 @@ impl Order {
             self.cursor,
             self.cursor + rng.below(self.ids.len() - self.cursor),
         );
-        self.ids.swap(here, there);
+        (self.ids[here], self.ids[there]) = (self.ids[there], self.ids[here]);
         self.cursor += 1;
         let id = self.ids[here];
         Some((id, [(id, here as u32), (self.ids[there], there as u32)]))

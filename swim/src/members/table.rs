@@ -2,17 +2,21 @@
 
 mod invariants;
 mod room;
+#[cfg(feature = "sim")]
+mod sharing;
 mod ways;
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashbrown::{DefaultHashBuilder, HashTable};
 use smallvec::SmallVec;
 
 use super::addresses::Addresses;
+use super::column::Column;
 use super::digest::{self, Digest};
 use super::order::Order;
 use super::{Name, Statement, Status, precedence};
@@ -84,9 +88,11 @@ struct Indexed {
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     me: Name,
-    slots: Vec<Option<Member>>,
+    /// This node's own slot.
+    own: u32,
+    slots: Column<Option<Member>>,
     free: Vec<u32>,
-    index: HashTable<Indexed>,
+    index: Arc<HashTable<Indexed>>,
     hasher: DefaultHashBuilder,
     rings: Rings,
     digest: Digest,
@@ -142,9 +148,10 @@ impl Table {
         let mut table = Table {
             rings: Rings::new(rings, &me.record.name),
             me: me.record.name.clone(),
-            slots: Vec::new(),
+            own: 0,
+            slots: Column::default(),
             free: Vec::new(),
-            index: HashTable::new(),
+            index: Arc::default(),
             hasher: DefaultHashBuilder::default(),
             digest: Digest::new(),
             present: Order::default(),
@@ -206,14 +213,6 @@ impl Table {
     }
 
     /// A member by a number that this table has given and that it has not forgotten since.
-    /// Makes room for so many members at once instead of little by little.
-    #[cfg(feature = "sim")]
-    pub(crate) fn reserve(&mut self, members: usize) {
-        self.slots.reserve_exact(members);
-        self.index.reserve(members, |known| spread(known.hash));
-        self.present.reserve(members);
-    }
-
     pub(crate) fn member(&self, id: MemberId) -> &Member {
         filled(&self.slots, id.0)
     }
@@ -223,7 +222,7 @@ impl Table {
     }
 
     pub(crate) fn with_ids(&self) -> impl Iterator<Item = (MemberId, &Member)> {
-        let numbered = (0..).map(MemberId).zip(&self.slots);
+        let numbered = (0..).map(MemberId).zip(self.slots.iter());
         numbered.filter_map(|(id, slot)| Some((id, slot.as_ref()?)))
     }
 
@@ -281,7 +280,7 @@ impl Table {
     /// Sets what this node says of itself, whatever was held.
     pub(crate) fn set_me(&mut self, statement: Statement, now: Time) {
         debug_assert_eq!(statement.record.name, self.me);
-        self.replace(ME, statement, now);
+        self.replace(self.own, statement, now);
     }
 
     /// A goodbye that is held came from the member itself. False when that was known.
@@ -316,14 +315,13 @@ impl Table {
                 id
             }
             None => {
-                make_room(&mut self.slots);
                 self.slots.push(member);
                 u32::try_from(self.slots.len() - 1)
                     .expect("the table is bounded by limits::MEMBERS")
             }
         };
         let indexed = Indexed { hash, id };
-        self.index
+        Arc::make_mut(&mut self.index)
             .insert_unique(spread(hash), indexed, |known| spread(known.hash));
         self.changed = now;
         self.enlist(id, status);
@@ -356,7 +354,7 @@ impl Table {
         let (from, to) = (old.record.addr.ip(), member.statement.record.addr.ip());
         let stays =
             kind(old_rank.status) == Kind::Present && kind(new_rank.status) == Kind::Present;
-        if id != ME && stays && from != to {
+        if id != self.own && stays && from != to {
             self.addresses.remove(from);
             self.addresses.add(to);
         }
@@ -375,7 +373,7 @@ impl Table {
     /// Forgets a member. This node itself is never forgotten.
     pub(crate) fn forget(&mut self, name: &Name, now: Time) -> Option<Statement> {
         let MemberId(id) = self.id(name.as_str())?;
-        if id == ME {
+        if id == self.own {
             return None;
         }
         self.revision += 1;
@@ -383,7 +381,7 @@ impl Table {
         let (status, at) = (held.status, held.record.addr.ip());
         self.delist(id, status, at);
         let hash = spread(self.hash(name.as_str()));
-        if let Ok(entry) = self.index.find_entry(hash, |known| known.id == id) {
+        if let Ok(entry) = Arc::make_mut(&mut self.index).find_entry(hash, |known| known.id == id) {
             entry.remove();
         }
         let member = self.slots[id as usize].take()?;
@@ -394,7 +392,7 @@ impl Table {
     }
 
     fn enlist(&mut self, id: u32, status: Status) {
-        if id == ME {
+        if id == self.own {
             return;
         }
         let order = match kind(status) {
@@ -413,7 +411,7 @@ impl Table {
 
     /// `at`: where it was while it had that status.
     fn delist(&mut self, id: u32, status: Status, at: IpAddr) {
-        if id == ME {
+        if id == self.own {
             return;
         }
         let place = u32::from(filled(&self.slots, id).place);
@@ -532,31 +530,20 @@ impl Table {
     }
 }
 
-/// This node's own slot.
-const ME: u32 = 0;
-
 /// A hash of 32 bits as one of 64, of which the index uses both ends.
 fn spread(hash: u32) -> u64 {
     // The golden ratio: any large odd number would do.
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
 }
 
-fn filled(slots: &[Option<Member>], id: u32) -> &Member {
+fn filled(slots: &Column<Option<Member>>, id: u32) -> &Member {
     slots[id as usize]
         .as_ref()
         .expect("index and lists name filled slots only")
 }
 
-fn named(slots: &[Option<Member>], id: u32) -> &Name {
+fn named(slots: &Column<Option<Member>>, id: u32) -> &Name {
     &filled(slots, id).statement.record.name
-}
-
-/// Room for one more, by a quarter of what there is: most tables have their last size for long, and
-/// doubling would leave a third of it unused in the mean.
-pub(super) fn make_room<T>(things: &mut Vec<T>) {
-    if things.len() == things.capacity() {
-        things.reserve_exact((things.len() / 4).max(4));
-    }
 }
 
 /// Which list a member stands in.

@@ -19,6 +19,8 @@ mod contacts;
 mod datagrams;
 mod ends;
 #[cfg(feature = "sim")]
+pub(crate) mod formed;
+#[cfg(feature = "sim")]
 mod held;
 mod isolation;
 mod joining;

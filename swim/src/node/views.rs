@@ -16,7 +16,7 @@ use crate::wire::{CoordinatorMessage, Message, Outlook};
 #[derive(Debug, Default)]
 pub(super) struct Membership {
     /// The last life of this node that was a member, until its removal was told.
-    member_as: Option<Instance>,
+    pub(super) member_as: Option<Instance>,
     /// Whether a former life of this process was removed, until it is a member again.
     pub(super) was_removed: bool,
 }

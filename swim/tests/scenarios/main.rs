@@ -13,6 +13,7 @@ mod cost;
 mod crashes;
 mod decided;
 mod experiments;
+mod formed;
 mod forming;
 mod gossip;
 mod joining;

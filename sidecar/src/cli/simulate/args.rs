@@ -24,6 +24,7 @@ Examples:
   muster simulate flip-flop --preset lifeguard
   muster simulate partition --replay 7   seed 7 alone, and what happened when
   muster simulate ./our-network.toml --seeds 100
+  muster simulate crash --members 30000 --formed --seeds 1
   muster simulate e6                     an experiment of a paper, its published rows beside
 
 The format of scenario files: sidecar/examples/scenarios/README.md in the source.
@@ -51,6 +52,11 @@ pub(in crate::cli) struct SimulateArgs {
     /// How long the measured part of a run is [default: as the scenario says]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) duration: Option<Duration>,
+
+    /// Begin with a cluster in which all know all: for thousands of members, whose joining takes
+    /// most of the time and memory
+    #[arg(long)]
+    pub(super) formed: bool,
 
     /// Run this seed alone, and tell what happened when
     #[arg(long, value_name = "SEED", value_parser = seed, conflicts_with_all = ["seeds", "compare"])]
@@ -113,6 +119,7 @@ impl SimulateArgs {
             members,
             seeds,
             duration,
+            formed,
             replay,
             config,
             compare,
@@ -127,7 +134,7 @@ impl SimulateArgs {
         let numbers = members.is_some() || jobs.is_some() || replay.is_some();
         let files = config.is_some() || compare.is_some() || svg.is_some();
         let others = seeds.is_some() || duration.is_some() || !settings.is_empty();
-        numbers || files || others || self.only_for_experiments().is_some()
+        numbers || files || *formed || others || self.only_for_experiments().is_some()
     }
 
     /// The first option given that only experiments have.
@@ -149,6 +156,7 @@ impl SimulateArgs {
             ("--members", self.members.is_some()),
             ("--seeds", self.seeds.is_some()),
             ("--duration", self.duration.is_some()),
+            ("--formed", self.formed),
             ("--replay", self.replay.is_some()),
             ("--config", self.config.is_some()),
             ("--compare", self.compare.is_some()),
@@ -182,6 +190,7 @@ impl SimulateArgs {
         if compare.is_none() {
             words.extend(self.settings.arguments());
         }
+        words.extend(self.formed.then(|| "--formed".to_owned()));
         words.push(format!("--replay={seed}"));
         let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
         words.join(" ")

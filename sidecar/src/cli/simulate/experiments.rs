@@ -56,6 +56,7 @@ fn run_cells(
         .map(|(at, cell)| Job {
             scenario: &cell.scenario,
             seed: cell.seed,
+            formed: false,
             options: RunOptions {
                 series: args.svg.is_some() && firsts.contains(&at),
                 watch: false,
@@ -64,7 +65,7 @@ fn run_cells(
         })
         .collect();
     let members = cells.iter().map(|cell| cell.scenario.members).max();
-    let threads = threads(args, members.unwrap_or(0));
+    let threads = threads(args, super::memory::Size::joining(members.unwrap_or(0)));
     pool::run_all(&jobs, threads, experiment.name)
         .map_err(|error| SimulateError::Pool(error).into())
 }

@@ -2,6 +2,10 @@
 
 use std::fs;
 use std::path::Path;
+use std::time::Duration;
+
+use muster_swim::sim::Faults;
+use muster_swim::sim::scenario::{Fault, Scenario, Step, Whom};
 
 /// What each member takes for each other one that it knows, in bytes.
 ///
@@ -19,6 +23,56 @@ const BYTES_PER_WATCHED_PAIR: u64 = 850;
 /// In larger runs it is not remembered: it would take three times as much as all the rest.
 const WATCHED: u64 = 1000;
 
+/// The members of a formed cluster share one table, and each keeps what differs for it. That stays
+/// within [`BYTES_PER_MEMBER`] while no more than so many are hurt, in a run of at most so long.
+const SHARED: (usize, Duration) = (30, Duration::from_secs(600));
+
+/// What the memory of a run follows from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Size {
+    members: usize,
+    shares_tables: bool,
+}
+
+impl Size {
+    /// Of members that each fill a table of their own.
+    pub(super) fn joining(members: usize) -> Size {
+        Size {
+            members,
+            shares_tables: false,
+        }
+    }
+
+    pub(super) fn of(scenario: &Scenario, formed: bool) -> Size {
+        let only_delays = Faults {
+            latency: scenario.network.latency.clone(),
+            ..Faults::default()
+        };
+        let hurt = scenario
+            .steps
+            .iter()
+            .map(changed_by)
+            .fold(0, usize::saturating_add);
+        let (most, longest) = SHARED;
+        let is_calm = scenario.network == only_delays && hurt <= most;
+        Size {
+            members: scenario.members_in_the_end(),
+            shares_tables: formed && is_calm && scenario.duration <= longest,
+        }
+    }
+}
+
+/// How many members a step may change in the tables of others.
+fn changed_by(step: &Step) -> usize {
+    use Fault::{Crash, CrashHost, Leave, Pause, Restart};
+    let only_them = matches!(step.what, Crash | CrashHost | Leave | Pause | Restart);
+    match (&step.whom, only_them && step.every.is_none()) {
+        (Whom::Some(count), true) => *count,
+        (Whom::Named(names), true) => names.len(),
+        (Whom::All | Whom::Share(_), true) | (_, false) => usize::MAX,
+    }
+}
+
 /// What fits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fitting {
@@ -28,11 +82,11 @@ pub(super) struct Fitting {
     pub(super) largest: usize,
 }
 
-/// How many runs of so many members fit into free memory at once, a tenth of it left free.
-pub(super) fn fitting(members: usize) -> Fitting {
+/// How many runs of this size fit into free memory at once, a tenth of it left free.
+pub(super) fn fitting(size: Size) -> Fitting {
     // Where the system does not tell, nothing is known to be too much.
     let free = free(Path::new("/")).unwrap_or(u64::MAX);
-    fitting_into(free / 10 * 9, members)
+    fitting_into(free / 10 * 9, size)
 }
 
 /// Bytes of memory that are free, where the system tells.
@@ -40,8 +94,12 @@ pub(super) fn free_bytes() -> Option<u64> {
     free(Path::new("/"))
 }
 
-fn fitting_into(bytes: u64, members: usize) -> Fitting {
-    let runs = bytes / run_bytes(members as u64).max(1);
+fn fitting_into(bytes: u64, size: Size) -> Fitting {
+    let run_bytes = |members: u64| match size.shares_tables {
+        true => members.saturating_mul(BYTES_PER_MEMBER),
+        false => run_bytes(members),
+    };
+    let runs = bytes / run_bytes(size.members as u64).max(1);
     // Largest n of a n² + b n <= bytes, by bisection: it is exact, and free of rounding.
     let (mut fits, mut too_large) = (0_u64, 1_u64 << 32);
     while too_large - fits > 1 {

@@ -120,16 +120,12 @@ fn run_many(args: &SimulateArgs, plan: &Plan) -> Result<(), Failure> {
         .iter()
         .flat_map(|scenario| {
             let seeds = seeds.iter().enumerate();
-            seeds.map(|(number, seed)| Job {
-                scenario,
-                seed: *seed,
-                options: options(args, scenario, number == 0),
-            })
+            seeds.map(|(number, seed)| job(args, scenario, *seed, number == 0))
         })
         .collect();
     let outcomes = pool::run_all(
         &jobs,
-        threads(args, plan.scenario.members_in_the_end()),
+        threads(args, memory::Size::of(&plan.scenario, args.formed)),
         &plan.scenario.name,
     );
     let outcomes = outcomes.map_err(SimulateError::Pool)?;
@@ -141,7 +137,7 @@ fn run_many(args: &SimulateArgs, plan: &Plan) -> Result<(), Failure> {
 }
 
 fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure> {
-    let replay = replay::run(&plan.scenario, seed, options(args, &plan.scenario, true));
+    let replay = replay::run(job(args, &plan.scenario, seed, true));
     let replay = replay.map_err(|error| SimulateError::Pool(error.into()))?;
     let outcomes = std::slice::from_ref(&replay.outcome);
     let summaries = [Summary::of(outcomes)];
@@ -151,20 +147,26 @@ fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure
     end(args, plan.scenario.duration, printed, &summaries)
 }
 
-/// What a run keeps; members present only where somebody will see them.
-fn options(args: &SimulateArgs, scenario: &Scenario, is_first: bool) -> RunOptions {
-    RunOptions {
+/// One run. It keeps the members present only where somebody will see them.
+fn job<'a>(args: &SimulateArgs, scenario: &'a Scenario, seed: u64, is_first: bool) -> Job<'a> {
+    let options = RunOptions {
         series: is_first && args.svg.is_some(),
         watch: memory::is_watched(scenario.members_in_the_end()),
         ..RunOptions::default()
+    };
+    Job {
+        scenario,
+        seed,
+        options,
+        formed: args.formed,
     }
 }
 
 /// As many as asked for or as there are cores, and no more than fit into memory.
-fn threads(args: &SimulateArgs, members: usize) -> usize {
+fn threads(args: &SimulateArgs, size: memory::Size) -> usize {
     let cores = || thread::available_parallelism().map_or(1, NonZero::get);
     let wanted = args.jobs.unwrap_or_else(cores);
-    wanted.min(memory::fitting(members).threads).max(1)
+    wanted.min(memory::fitting(size).threads).max(1)
 }
 
 fn show<'a>(

@@ -8,7 +8,7 @@ use muster_swim::sim::scenario::{BuiltIn, Scenario, ScenarioError, builtin};
 
 use super::args::SimulateArgs;
 use super::file::{self, Draft, short};
-use super::memory::{Fitting, fitting, free_bytes};
+use super::memory::{Fitting, Size, fitting, free_bytes};
 use crate::settings::{
     self, Layer, Place, Problem, merge_protocol, protocol_of_file, protocol_of_flags, tidy_range,
 };
@@ -215,10 +215,26 @@ impl Maker<'_> {
         let errors = scenario.check();
         let before = scenario.steps.len() - self.draft.steps.len();
         problems.extend(errors.iter().filter_map(|error| self.told(error, before)));
+        let may_be_formed = scenario.start.settle.is_some();
+        if self.args.formed && !may_be_formed {
+            problems.push(Problem::Other {
+                place: Place::Flag("--formed".to_owned()),
+                text: format!("{} measures how members join: leave this out", self.name),
+            });
+        }
+        let fits = |formed| fitting(Size::of(scenario, formed));
         if problems.is_empty()
             && let most = scenario.members_in_the_end()
-            && let Some(text) = too_many(most, most > scenario.members, fitting(most), free_bytes())
+            && let Some(mut text) = too_many(
+                most,
+                most > scenario.members,
+                fits(self.args.formed),
+                free_bytes(),
+            )
         {
+            if may_be_formed && fits(true).threads > 0 {
+                text.push_str("; with --formed they fit");
+            }
             let (place, _) = self.origin("members");
             problems.push(Problem::Other { place, text });
         }

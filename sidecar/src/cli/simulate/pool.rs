@@ -17,6 +17,16 @@ pub(super) struct Job<'a> {
     pub(super) seed: u64,
     /// What the outcome shall contain.
     pub(super) options: RunOptions,
+    /// Whether its members are one cluster from the start.
+    pub(super) formed: bool,
+}
+
+impl Job<'_> {
+    /// Its run, before any time has passed.
+    pub(super) fn start(&self) -> Result<Run, ScenarioError> {
+        let start = if self.formed { Run::formed } else { Run::new };
+        start(self.scenario, self.seed, self.options)
+    }
 }
 
 /// Why there are no outcomes. Nothing was written.
@@ -48,9 +58,7 @@ pub(super) fn run_all(
     title: &str,
 ) -> Result<Vec<Outcome>, PoolError> {
     let progress = Progress::on_terminal(title, jobs.len());
-    work_off(jobs, threads, &progress, |job| {
-        Ok(Run::new(job.scenario, job.seed, job.options)?)
-    })
+    work_off(jobs, threads, &progress, |job| Ok(job.start()?))
 }
 
 /// Something that is done in slices.

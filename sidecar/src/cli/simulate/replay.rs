@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use muster_swim::sim::ClockJump;
-use muster_swim::sim::scenario::{
-    Fate, Fault, Outcome, Run, RunOptions, Scenario, ScenarioError, Step, Whom,
-};
+use muster_swim::sim::scenario::{Fate, Fault, Outcome, Scenario, ScenarioError, Step, Whom};
 
 use super::described;
+use super::pool::Job;
 use super::progress::Progress;
 use super::results::plural;
 use crate::cli::table::{Cell, Look, Tone};
@@ -31,17 +30,10 @@ pub(super) struct Replay {
 }
 
 /// Runs one seed on this thread, with a bar on a terminal's standard error.
-pub(super) fn run(
-    scenario: &Scenario,
-    seed: u64,
-    options: RunOptions,
-) -> Result<Replay, ScenarioError> {
-    let options = RunOptions {
-        trace_lines: TRACE_LINES,
-        ..options
-    };
-    let progress = Progress::on_terminal(&scenario.name, 1);
-    let mut run = Run::new(scenario, seed, options)?;
+pub(super) fn run(mut job: Job<'_>) -> Result<Replay, ScenarioError> {
+    job.options.trace_lines = TRACE_LINES;
+    let progress = Progress::on_terminal(&job.scenario.name, 1);
+    let mut run = job.start()?;
     let mut share = progress.share();
     while run.advance() {
         share.reached(run.progress());

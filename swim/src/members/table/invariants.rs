@@ -1,6 +1,6 @@
 //! What always holds of the table.
 
-use super::{Digest, Kind, ME, MemberId, Status, Table, digest, kind, limits, named};
+use super::{Digest, Kind, MemberId, Status, Table, digest, kind, limits, named};
 
 impl Table {
     /// Whether index, lists, rings and digest say the same. Slow: for the simulator and tests.
@@ -34,8 +34,8 @@ impl Table {
                 suspicion.check_invariants();
             }
             member.round_trip.check_invariants();
-            if id as u32 == ME {
-                assert_eq!(*name, self.me, "this node stands first");
+            if id as u32 == self.own {
+                assert_eq!(*name, self.me, "this node has its slot");
                 continue;
             }
             if kind(status) == Kind::Present {

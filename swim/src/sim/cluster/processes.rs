@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::members::{AppError, AppHealth, Attachment, Ending, Instance, Name, TagError};
+use crate::node::formed::Formed;
 use crate::node::{Identity, KeyChange, Node, RecoverError, Ticket};
 use crate::sim::clock::Clock;
 use crate::sim::disks::Keeping;
@@ -99,6 +100,22 @@ impl Cluster {
             }
         };
         (0..count).map(|at| self.launch(join(at))).collect()
+    }
+
+    /// Makes one cluster of all processes, before any time has passed. All know all, and the first
+    /// one leads. That saves the joining, whose time and memory grow with the square of the members.
+    ///
+    /// Only voters have the view on their disks. It does not go with
+    /// [`Options::watch`](super::Options): no event tells of those who are there from the start.
+    pub fn form(&mut self) {
+        assert_eq!(self.now(), Time::ZERO, "a cluster is formed at its start");
+        assert!(!self.options.watch, "a formed cluster is not watched");
+        let mut nodes = self.processes.iter().map(|process| &process.node);
+        let Some(founder) = nodes.next() else { return };
+        let formed = Formed::of(founder, nodes);
+        for pid in self.up() {
+            self.command(pid, |node, now| node.begin_in(&formed, now));
+        }
     }
 
     /// Starts the same again in a new process, after the old one has ended. What it saved in its

@@ -109,6 +109,36 @@ impl Run {
     /// A run of `scenario` from `seed`. Refuses the first thing that is wrong
     /// ([`Scenario::check`] names all).
     pub fn new(scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Run, ScenarioError> {
+        let mut run = Run::empty(scenario, seed, options, scenario.members)?;
+        run.begin();
+        Ok(run)
+    }
+
+    /// The same with members that are one cluster from the start ([`Cluster::form`]). Nodes are not
+    /// held against what they tell, whatever [`RunOptions::watch`] says.
+    pub fn formed(
+        scenario: &Scenario,
+        seed: u64,
+        options: RunOptions,
+    ) -> Result<Run, ScenarioError> {
+        let options = RunOptions {
+            watch: false,
+            ..options
+        };
+        let mut run = Run::empty(scenario, seed, options, 0)?;
+        (0..scenario.members).for_each(|_| run.launch());
+        run.cluster.form();
+        run.settle_from(Time::ZERO);
+        Ok(run)
+    }
+
+    /// A run without members yet, each of which will have room for so many.
+    fn empty(
+        scenario: &Scenario,
+        seed: u64,
+        options: RunOptions,
+        expected: usize,
+    ) -> Result<Run, ScenarioError> {
         if let Some(error) = scenario.check().into_iter().next() {
             return Err(error);
         }
@@ -119,13 +149,13 @@ impl Run {
                 watch: options.watch,
                 fail_fast: false,
                 every_step: false,
-                expected: scenario.members,
+                expected,
                 news: true,
                 trace_lines: options.trace_lines,
                 says_hash: false,
             },
         );
-        let mut run = Run {
+        Ok(Run {
             part: Part::Settling { until: Time::ZERO },
             cluster,
             plan: BTreeMap::new(),
@@ -136,9 +166,7 @@ impl Run {
             severed: Vec::new(),
             measure: Measure::new(seed, options.series, is_clean(scenario), scenario),
             scenario: scenario.clone(),
-        };
-        run.begin();
-        Ok(run)
+        })
     }
 
     /// Lets a little virtual time pass; false when the run is over.
@@ -202,7 +230,12 @@ impl Run {
             self.plan(last, Due::Launch);
         }
         self.measure.others_start(first);
-        match start.settle {
+        self.settle_from(last);
+    }
+
+    /// The last member starts then.
+    fn settle_from(&mut self, last: Time) {
+        match &self.scenario.start.settle {
             Some(settle) => {
                 let until = last + settle.within;
                 self.part = Part::Settling { until };

@@ -94,7 +94,7 @@ fn the_first_version_of_control_groups_counts_too() {
 fn as_many_runs_fit_as_memory_allows_and_the_largest_is_exact() {
     for members in [1, 50, 1000, 10_000] {
         let one = run_bytes(members);
-        let fitting = |bytes| fitting_into(bytes, members as usize);
+        let fitting = |bytes| fitting_into(bytes, Size::joining(members as usize));
         assert_eq!(fitting(one).threads, 1);
         assert_eq!(fitting(one).largest, members as usize);
         assert_eq!(fitting(one - 1).threads, 0);
@@ -113,9 +113,26 @@ fn a_larger_run_never_takes_less() {
 
 #[test]
 fn the_extremes_do_not_overflow() {
-    assert_eq!(fitting_into(0, 5).threads, 0);
-    assert_eq!(fitting_into(0, 5).largest, 0);
-    assert_eq!(fitting_into(u64::MAX / 2, usize::MAX).threads, 0);
-    assert!(fitting_into(u64::MAX, 0).threads > 1000);
-    assert!(fitting(1).threads > 0, "this machine holds one member");
+    assert_eq!(fitting_into(0, Size::joining(5)).threads, 0);
+    assert_eq!(fitting_into(0, Size::joining(5)).largest, 0);
+    assert_eq!(
+        fitting_into(u64::MAX / 2, Size::joining(usize::MAX)).threads,
+        0
+    );
+    assert!(fitting_into(u64::MAX, Size::joining(0)).threads > 1000);
+    assert!(
+        fitting(Size::joining(1)).threads > 0,
+        "this machine holds one member"
+    );
+}
+
+#[test]
+fn thirty_thousand_fit_where_they_are_formed_and_few_are_hurt() {
+    let fits = |name, formed| {
+        let built_in = muster_swim::sim::scenario::BuiltIn::named(name).expect("there is one");
+        let scenario = built_in.scenario(30_000, &muster_swim::Config::lan(), &Faults::default());
+        fitting_into(16 << 30, Size::of(&scenario, formed)).threads > 0
+    };
+    assert!(fits("quiet", true) && fits("crash", true));
+    assert!(!fits("quiet", false) && !fits("mass-crash", true) && !fits("churn", true));
 }

@@ -344,3 +344,13 @@ fn settings_that_expect_more_members_than_come_are_refused_also_beside_others() 
         refused(&[&format!("--compare: with {name}: {too_few}")])
     );
 }
+
+#[test]
+fn what_measures_the_joining_does_not_begin_formed() {
+    assert!(plan(&["quiet", "--formed"]).is_ok());
+    let error = plan(&["bootstrap", "--formed"]).expect_err("nothing would be measured");
+    assert_eq!(
+        error,
+        refused(&["--formed: bootstrap measures how members join: leave this out"])
+    );
+}

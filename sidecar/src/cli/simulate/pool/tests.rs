@@ -112,6 +112,7 @@ fn a_scenario_that_cannot_run_is_told_as_it_is() {
         scenario,
         seed,
         options,
+        formed: false,
     };
     let few = quiet(3);
     let failed = run_all(&[job(&few, 1), job(&none, 2)], 2, "try");
@@ -131,6 +132,7 @@ fn the_number_of_threads_changes_no_outcome() {
             scenario: &scenario,
             seed,
             options: RunOptions::default(),
+            formed: false,
         })
         .collect();
     let alone = run_all(&jobs, 1, "try").expect("run");

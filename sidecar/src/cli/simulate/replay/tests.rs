@@ -1,6 +1,6 @@
 use muster_swim::Config;
 use muster_swim::sim::Faults;
-use muster_swim::sim::scenario::BuiltIn;
+use muster_swim::sim::scenario::{BuiltIn, RunOptions};
 
 use super::*;
 
@@ -10,7 +10,13 @@ fn scenario(name: &str, members: usize) -> Scenario {
 }
 
 fn story(scenario: &Scenario, seed: u64) -> Vec<String> {
-    let replay = run(scenario, seed, RunOptions::default()).expect("it can be run");
+    let job = Job {
+        scenario,
+        seed,
+        options: RunOptions::default(),
+        formed: false,
+    };
+    let replay = run(job).expect("it can be run");
     replay.lines(scenario, Look::PLAIN)
 }
 

@@ -1,0 +1,147 @@
+//! One value for each member, in a list that the tables of a simulation can share.
+
+use std::ops::{Index, IndexMut};
+use std::sync::Arc;
+
+use hashbrown::HashMap;
+
+/// A list. Once it is shared, a clone takes room only for what is changed in it: 30,000 tables of
+/// 30,000 members each would fit into no memory. An agent shares nothing, and has a plain vector.
+#[derive(Clone, Debug)]
+pub(super) struct Column<T> {
+    /// So many of the first values are shared.
+    front: usize,
+    shared: Arc<[T]>,
+    /// Those of them that differ here, by their places.
+    changed: HashMap<usize, T>,
+    /// All that follow.
+    own: Vec<T>,
+}
+
+/// Where one value in so many differs, a copy of all is quicker, and soon smaller.
+const DIFFERS: usize = 8;
+
+impl<T: Clone> Column<T> {
+    pub(super) fn len(&self) -> usize {
+        self.front + self.own.len()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &T> + Clone {
+        (0..self.front).map(|at| &self[at]).chain(&self.own)
+    }
+
+    /// Grows by a quarter when it is full: most tables have their last size for long, and doubling
+    /// would leave a third of it unused in the mean.
+    pub(super) fn push(&mut self, value: T) {
+        if self.own.len() == self.own.capacity() {
+            self.own.reserve_exact((self.own.len() / 4).max(4));
+        }
+        self.own.push(value);
+    }
+
+    /// Drops a value. The last one takes its place.
+    pub(super) fn swap_remove(&mut self, at: usize) {
+        self[at] = self[self.len() - 1].clone();
+        if self.own.pop().is_none() {
+            self.front -= 1;
+            self.changed.remove(&self.front);
+        }
+    }
+
+    #[cfg(feature = "sim")]
+    pub(super) fn reserve(&mut self, more: usize) {
+        self.own.reserve_exact(more);
+    }
+
+    /// From now on clones share what it holds.
+    #[cfg(any(test, feature = "sim"))]
+    pub(super) fn share(&mut self) {
+        *self = Column {
+            front: self.len(),
+            shared: self.iter().cloned().collect(),
+            ..Column::default()
+        };
+    }
+
+    #[cold]
+    fn unshare(&mut self) {
+        *self = Column {
+            own: self.iter().cloned().collect(),
+            ..Column::default()
+        };
+    }
+}
+
+impl<T> Default for Column<T> {
+    fn default() -> Column<T> {
+        Column {
+            front: 0,
+            shared: Arc::default(),
+            changed: HashMap::new(),
+            own: Vec::new(),
+        }
+    }
+}
+
+impl<T> Index<usize> for Column<T> {
+    type Output = T;
+
+    #[inline]
+    fn index(&self, at: usize) -> &T {
+        match at.checked_sub(self.front) {
+            Some(behind) => &self.own[behind],
+            None => self.changed.get(&at).unwrap_or(&self.shared[at]),
+        }
+    }
+}
+
+impl<T: Clone> IndexMut<usize> for Column<T> {
+    fn index_mut(&mut self, at: usize) -> &mut T {
+        if self.changed.len() * DIFFERS > self.front {
+            self.unshare();
+        }
+        let Some(behind) = at.checked_sub(self.front) else {
+            let changed = self.changed.entry(at);
+            return changed.or_insert_with(|| self.shared[at].clone());
+        };
+        &mut self.own[behind]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::rng::Rng;
+
+    #[test]
+    fn a_shared_column_behaves_as_a_vector_and_changes_no_other() {
+        let mut common = Column::default();
+        (0..200).for_each(|value| common.push(value));
+        common.share();
+        for seed in 0..20 {
+            let mut rng = Rng::new(seed);
+            let (mut column, mut vector) = (common.clone(), Vec::from_iter(0..200));
+            for value in 1000..1150 {
+                let at = rng.below(vector.len());
+                match rng.below(3) {
+                    0 => (column[at], vector[at]) = (value, value),
+                    1 => {
+                        column.push(value);
+                        vector.push(value);
+                    }
+                    _ => {
+                        column.swap_remove(at);
+                        vector.swap_remove(at);
+                    }
+                }
+                assert!(column.iter().eq(&vector), "seed {seed}");
+                assert!(
+                    value > 1020 || column.own.len() <= 21,
+                    "few changes copy little"
+                );
+            }
+            assert_eq!(column.front, 0, "many end the sharing");
+        }
+        assert!(common.iter().copied().eq(0..200));
+    }
+}
