@@ -1,0 +1,154 @@
+//! Where the time goes until the last survivor knows of three hosts that were cut off, simulated.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use muster_benches::rows::Options;
+use muster_swim::sim::{self, Cluster, Launch, Pid};
+use muster_swim::{DeadCause, Event, EventKind, Name, Role, State, Time};
+
+const SIZES: [usize; 4] = [10, 60, 150, 1_000];
+
+const CUT_OFF: usize = 3;
+
+const RUNS: u64 = 50;
+
+/// What became of the host that was known last, in seconds from the cut.
+struct Course {
+    /// How long the first round against it took. Only a buddy tells when it began.
+    round: Option<f64>,
+    suspected: f64,
+    convicted: f64,
+    committed: f64,
+    known: f64,
+}
+
+/// An event, and since when its teller's pings to its member had no answer.
+struct Told {
+    event: Event,
+    unanswered: Option<Time>,
+}
+
+fn main() -> ExitCode {
+    let options = match Options::parse() {
+        Ok(options) => options,
+        Err(error) => {
+            eprintln!("bench-phases: {error}");
+            return ExitCode::FAILURE;
+        }
+    };
+    if !options.wants("hosts cut off") {
+        return ExitCode::SUCCESS;
+    }
+    let (sizes, runs) = match options.smoke {
+        true => (&SIZES[..1], 5),
+        false => (&SIZES[..], RUNS),
+    };
+    println!("{CUT_OFF} hosts are cut off: mean seconds of each part, in {runs} simulated runs");
+    println!(
+        "| members | next exchange | timeout | corroboration | commit | spread | all: median | worst |"
+    );
+    println!("|---|---|---|---|---|---|---|---|");
+    for members in options
+        .only_members()
+        .map_or(sizes.to_vec(), |only| vec![only.max(SIZES[0])])
+    {
+        let courses = (1..=runs).map(|seed| course(members, seed)).collect();
+        println!("| {members} | {} |", figures(courses).join(" | "));
+    }
+    ExitCode::SUCCESS
+}
+
+fn figures(mut courses: Vec<Course>) -> [String; 7] {
+    courses.sort_by(|one, other| one.known.total_cmp(&other.known));
+    let mean = |part: fn(&Course) -> Option<f64>| {
+        let parts: Vec<f64> = courses.iter().filter_map(part).collect();
+        parts.iter().sum::<f64>() / parts.len() as f64
+    };
+    let round = mean(|course| course.round);
+    let seconds = [
+        mean(|course| Some(course.suspected)) - round,
+        round,
+        mean(|course| Some(course.convicted - course.suspected)),
+        mean(|course| Some(course.committed - course.convicted)),
+        mean(|course| Some(course.known - course.committed)),
+        courses[courses.len() / 2].known,
+        courses[courses.len() - 1].known,
+    ];
+    seconds.map(|seconds| format!("{seconds:.3}"))
+}
+
+fn course(members: usize, seed: u64) -> Course {
+    let mut cluster = calm(members, seed);
+    let mut others = cluster.up();
+    others.retain(|pid| cluster.node(*pid).agreement(cluster.now()).role == Role::NonVoting);
+    let gone = cluster.dice().sample(&others, CUT_OFF);
+    gone.iter().for_each(|pid| cluster.crash_host(*pid));
+    let cut = cluster.now();
+    let told = until_known(&mut cluster, &gone);
+    let is_death = |told: &&Told| matches!(told.event.kind, EventKind::Dead { .. });
+    let last = &told.iter().rfind(is_death).expect("they are dead").event;
+    // Of those that left in the last view, the one that was suspected last held up the others.
+    let deaths = told.iter().filter(is_death).map(|told| &told.event);
+    let (death, first) = deaths
+        .filter(|death| death.member.view == last.member.view)
+        .map(|death| (death, first_of(&told, &death.member.name)))
+        .min_by_key(|(_, first)| std::cmp::Reverse(first.event.time))
+        .expect("there is the last one");
+    let EventKind::Dead {
+        cause: DeadCause::Convicted { evidence },
+    } = &death.kind
+    else {
+        panic!("the coordinator has the evidence: {death:?}")
+    };
+    let seconds = |at: Time| at.since(cut).as_secs_f64();
+    let suspected = seconds(first.event.time);
+    Course {
+        round: first.unanswered.map(|since| suspected - seconds(since)),
+        suspected,
+        convicted: suspected + f64::from(evidence.took_ms) / 1000.0,
+        committed: seconds(death.time),
+        known: seconds(last.time),
+    }
+}
+
+/// A cluster whose beats have found their places.
+fn calm(members: usize, seed: u64) -> Cluster {
+    let options = sim::Options {
+        watch: false,
+        news: true,
+        ..sim::Options::default()
+    };
+    let mut cluster = Cluster::new(seed, options);
+    for at in 0..members {
+        cluster.launch(Launch::numbered(at));
+    }
+    cluster.form();
+    cluster.run_for(Duration::from_secs(60));
+    cluster.take_news();
+    cluster
+}
+
+/// All that is told until every survivor holds these for dead.
+fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Told> {
+    let (up, mut told) = (cluster.up(), Vec::new());
+    let limit = cluster.now() + Duration::from_secs(60);
+    for (at, of) in up.iter().flat_map(|at| gone.iter().map(|of| (*at, *of))) {
+        while cluster.state(at, of) != Some(State::Dead) {
+            assert!(cluster.now() < limit, "all know within a minute");
+            cluster.run_for(Duration::from_millis(10));
+            for (teller, event) in cluster.take_news() {
+                let mut buddies = cluster.node(teller).contacts().into_iter();
+                let buddy = buddies.find(|buddy| buddy.name == event.member.name);
+                let unanswered = buddy.and_then(|buddy| buddy.unanswered);
+                told.push(Told { event, unanswered });
+            }
+        }
+    }
+    told
+}
+
+fn first_of<'a>(told: &'a [Told], name: &Name) -> &'a Told {
+    let first = told.iter().find(|told| told.event.member.name == *name);
+    first.expect("something was told of it")
+}
