@@ -17,6 +17,9 @@ use crate::members::{Name, Status};
 use crate::time::Time;
 use crate::wire::{Header, Message};
 
+/// There is one early probe in so many periods at most: a twentieth of the usual ones.
+const EARLY_PROBE_PERIODS: u32 = 5;
+
 impl Node {
     /// Random phases, so that members started together do not ping in step.
     pub(super) fn begin_beats(&mut self, now: Time) {
@@ -84,6 +87,19 @@ impl Node {
             if let Some(next) = next {
                 self.probe(&next, Purpose::Watch, now);
             }
+        }
+    }
+
+    /// A member has fallen silent. Hosts seldom do so alone: they share racks, switches and power.
+    /// Whoever hears of it probes its successor on the first ring, so every member is probed now.
+    pub(super) fn probe_early(&mut self, suspect: &Name, now: Time) {
+        if self.is_isolated() || !self.is_decided_soon(now) || now < self.next_early_probe {
+            return;
+        }
+        self.next_early_probe = now + self.config.period * EARLY_PROBE_PERIODS;
+        let successor = self.table.rings().successor(0);
+        if let Some(successor) = successor.filter(|name| *name != suspect).cloned() {
+            self.probe(&successor, Purpose::Watch, now);
         }
     }
 

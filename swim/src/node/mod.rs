@@ -177,6 +177,8 @@ pub struct Node {
     probes: Probes,
     relays: Relays,
     expected: Expected,
+    /// From when on a silent member has this node probe ahead of its beat again.
+    next_early_probe: Time,
 
     // What is passed on, and read from others
     news: News,
@@ -312,6 +314,7 @@ impl Node {
             probes: Probes::default(),
             relays: Relays::default(),
             expected: Expected::new(config.rings),
+            next_early_probe: now,
             news: News::default(),
             streams: Streams::default(),
             links: Links::default(),

@@ -37,6 +37,8 @@ impl Node {
                 self.suspect(target, me.clone(), Some(silence), now);
                 if silence == Silence::Refused {
                     self.refuse(target, &[me], now);
+                } else {
+                    self.probe_early(target, now);
                 }
             }
             Status::Suspect => {
@@ -76,6 +78,9 @@ impl Node {
             Status::Alive => {
                 self.suspect(name, by, None, now);
                 self.refuse(name, refused, now);
+                if refused.is_empty() {
+                    self.probe_early(name, now);
+                }
             }
             Status::Suspect => self.confirm(name, &by, refused, now),
             Status::Unreachable | Status::Left => {}
@@ -230,7 +235,7 @@ impl Node {
 
     /// Whether a verdict on a suspect is to be expected: the coordinator is there, and not long ago
     /// it had its quorum.
-    fn is_decided_soon(&self, now: Time) -> bool {
+    pub(super) fn is_decided_soon(&self, now: Time) -> bool {
         let Some(decider) = self
             .replica
             .decider(&self.around(self.now))

@@ -5,7 +5,9 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{EventKind, Silence, State};
 
+use crate::decided::{all_but, voting};
 use crate::support::*;
+use crate::verdicts::agreed;
 
 /// How long until the first and until the last survivor told that the victim is unreachable.
 fn detection(
@@ -171,5 +173,26 @@ fn a_member_that_crashes_while_it_joins_is_known_to_all_or_none() {
         cluster.run_for(secs(20));
         assert!(cluster.agrees());
         cluster.check();
+    }
+}
+
+/// At their own turns the last of them would be missed up to a second after the first.
+#[test]
+fn hosts_that_are_cut_off_together_are_all_probed_when_the_first_is_missed() {
+    for seed in seeds(0..10) {
+        let (mut cluster, pids) = agreed(seed, 60);
+        cluster.run_for(secs(30));
+        let gone = &all_but(&pids, &voting(&cluster, &pids))[..4];
+        let cut = cluster.now();
+        gone.iter().for_each(|pid| cluster.crash_host(*pid));
+        cluster.run_for(secs(4));
+        let missed = gone.iter().map(|of| {
+            let suspects = |at: &Pid| told(&cluster, *at, *of, "member-suspect", cut);
+            pids.iter().flat_map(suspects).min().expect("it is missed")
+        });
+        let mut missed: Vec<_> = missed.collect();
+        missed.sort();
+        // One round, and another one for whom a host that is gone was to probe.
+        assert!(missed[3] - missed[0] < ms(600), "seed {seed}: {missed:?}");
     }
 }

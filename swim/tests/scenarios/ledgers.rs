@@ -368,7 +368,7 @@ fn who_is_cut_off_writes_nothing() {
 #[test]
 fn what_is_read_is_closed() {
     let mut counts = (0, 0);
-    for seed in seeds(0..10) {
+    for seed in seeds(0..40) {
         let (mut cluster, pids) = agreed(seed, 12);
         let writer = pids[5];
         write(&mut cluster, writer, new(&[0; 4], 1)).expect("all are there");
@@ -414,6 +414,7 @@ fn what_is_read_is_closed() {
         let read = u32::from_le_bytes(body);
         assert!(read >= last, "seed {seed}: {last} was written, {read} read");
     }
+    println!("removed in {} of {} runs", counts.1, counts.0);
     assert!(2 * counts.1 > counts.0, "{counts:?}");
 }
 

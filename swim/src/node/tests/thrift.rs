@@ -140,7 +140,7 @@ fn what_a_view_tells_is_not_gossiped() {
 
 /// Whether what is held of `a` is said in the next moments, and in pushes of its own.
 fn said_and_pushed(node: &mut Driven, among: &[&Puppet]) -> (bool, bool) {
-    node.wait_among(among, secs(3));
+    node.wait_answering(0, among, secs(3));
     let (mut said, mut pushed) = (false, false);
     for sent in node.sent() {
         let about = |update: &Update| match update {
