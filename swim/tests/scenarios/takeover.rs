@@ -51,6 +51,27 @@ fn behind_a_proxy_a_lease_runs_out_as_usual() {
     assert!(took[0] > ms(300) && took[took.len() - 1] < ms(1300));
 }
 
+/// A service manager starts it again at once. It may not vote yet, and the others need not wait.
+#[test]
+fn a_coordinator_that_is_back_at_once_does_not_hold_up_the_election() {
+    for seed in seeds(0..24) {
+        let (mut cluster, _) = agreed(seed, if seed % 2 == 0 { 3 } else { 10 });
+        cluster.run_for(secs(60));
+        let old = coordinator(&cluster).expect("one decides");
+        let pause = if seed < 12 {
+            cluster.crash(old);
+            ms(5 * seed)
+        } else {
+            cluster.crash_host(old);
+            ms(20 * seed)
+        };
+        cluster.run_for(pause);
+        cluster.restart(old);
+        let decides = |cluster: &Cluster| coordinator(cluster).is_some();
+        must(&mut cluster, ms(1300) - pause, "another decides", decides);
+    }
+}
+
 /// Who stops in order hands its vote on, also when another voter has just died, and nobody may know
 /// that yet: the coordinator, the one that was to decide next, or the third.
 #[test]

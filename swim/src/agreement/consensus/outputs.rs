@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use omnipaxos::messages::Message;
+use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 
 use super::message::ConsensusMessage;
 use super::{Consensus, VoterNumber};
@@ -67,7 +68,7 @@ impl Consensus {
         for message in messages {
             let (to, message) = match message {
                 Message::SequencePaxos(message) => (message.to, ConsensusMessage::Log(message.msg)),
-                Message::BLE(message) => (message.to, ConsensusMessage::Beat(message.msg)),
+                Message::BLE(message) => (message.to, self.beat(message.msg, now)),
             };
             self.write(to, &message);
         }
@@ -87,6 +88,18 @@ impl Consensus {
                 break;
             }
         }
+    }
+
+    /// The library elects nobody while any voter says that it is happy with its leader. It begins
+    /// happy, and looks again only in a round of the election. A voter that was just restarted has
+    /// no rounds: it is happy only while it grants a lease.
+    fn beat(&self, mut beat: HeartbeatMsg, now: Time) -> ConsensusMessage {
+        if let HeartbeatMsg::Reply(reply) = &mut beat
+            && self.leases.is_silent(now)
+        {
+            reply.happy = self.leases.granted_to_other(self.facts.me, now);
+        }
+        ConsensusMessage::Beat(beat)
     }
 
     fn look_who_leads(&mut self, now: Time) {
