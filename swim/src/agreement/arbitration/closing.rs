@@ -174,7 +174,7 @@ impl Arbitration {
             degraded.trouble = now;
             let long = now.since(degraded.since) >= DEGRADED_FOR;
             // Where every fourth packet is lost everybody is degraded now and then.
-            let many = tally.unreached() >= tally.reached;
+            let many = tally.against_degraded() >= tally.reached;
             if long && many && tally.unreached_by >= CORROBORATED {
                 self.convict(subject, tally.patience(), Reason::DegradedTooLong, now);
                 return;

@@ -107,6 +107,15 @@ impl Tally {
         self.stalled + self.cut_off + self.refused
     }
 
+    /// The weight that speaks for removing a member that some reach. A process that answers the
+    /// coordinator does not stall: whoever finds that it does is slow itself.
+    pub(super) fn against_degraded(&self) -> u32 {
+        match self.own {
+            Some(true) => self.cut_off + self.refused,
+            Some(false) | None => self.unreached(),
+        }
+    }
+
     /// The silence that most unreached weight says; the more patient one of two that weigh alike.
     pub(super) fn patience(&self) -> Patience {
         if self.stalled >= self.cut_off.max(self.refused) {

@@ -31,6 +31,8 @@ pub(super) enum Condition {
     Mute,
     /// As a witness it finds nobody.
     Liar,
+    /// As a witness it reads every answer too late.
+    Slow,
 }
 
 /// What happens later.
@@ -344,11 +346,12 @@ impl Bench {
             }
             Condition::Stalled(until) if until > when => return None,
             Condition::Liar => return lost,
+            Condition::Slow => return Some((Finding::Unreached(Silence::Stalled), when + ROUND)),
             Condition::Stalled(_) | Condition::Well | Condition::Gray => {}
         }
         let reached = Some((Finding::Reached, when + ms(1)));
         match self.is(subject) {
-            Condition::Well | Condition::Mute | Condition::Liar => reached,
+            Condition::Well | Condition::Mute | Condition::Liar | Condition::Slow => reached,
             Condition::Gray if number(witness).is_multiple_of(2) => reached,
             Condition::Gray | Condition::CutOff | Condition::Deaf => lost,
             Condition::Killed => Some((Finding::Unreached(Silence::Refused), when + ms(1))),

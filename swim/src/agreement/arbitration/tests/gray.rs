@@ -190,3 +190,15 @@ fn that_a_member_is_degraded_outlives_a_moment_without_a_lease() {
     bench.run(when + ms(1_000));
     assert_eq!(bench.degraded().len(), 1, "{:?}", bench.cuts);
 }
+
+#[test]
+fn slow_witnesses_do_not_remove_a_member_that_answers_the_coordinator() {
+    let mut bench = Bench::new(50, 5);
+    for buddy in [17, 18, 19, 21, 22, 23] {
+        bench.set(buddy, Condition::Slow);
+    }
+    bench.report(at(0), 19, 20, Silence::Stalled);
+    bench.run(at(90_000));
+    assert_eq!(bench.degraded().len(), 1);
+    assert!(bench.gone().is_empty(), "{:?}", bench.convicted());
+}
