@@ -17,8 +17,8 @@ use crate::members::{Name, Status};
 use crate::time::Time;
 use crate::wire::{Header, Message};
 
-/// There is one early probe in so many periods at most: a twentieth of the usual ones.
-const EARLY_PROBE_PERIODS: u32 = 5;
+/// There is one early probe in so many periods at most: a fortieth of the usual ones.
+const EARLY_PROBE_PERIODS: u32 = 10;
 
 impl Node {
     /// Random phases, so that members started together do not ping in step.
