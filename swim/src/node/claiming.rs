@@ -12,7 +12,7 @@ use crate::event::{AppDownCause, EventKind, RemovedCause};
 use crate::members::{Instance, Name, Record, RecordRef, Status};
 use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
-use crate::wire::{Entry, Frame, FrameKind, Refusal};
+use crate::wire::{Entry, Frame, FrameKind, Message, Refusal};
 
 /// How far this node is with its name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -179,6 +179,17 @@ impl Node {
     pub fn waits_for_name(&self) -> bool {
         let joins = self.lifecycle == Lifecycle::Joining;
         self.lost_name() || self.insists && joins && self.claim != Claim::Own
+    }
+
+    /// Datagrams for its former life still come to one that waits for its name. Whatever it did
+    /// about them would show a newer life, and the member that has the name would give way.
+    pub(super) fn hides_from(&self, message: &Message) -> bool {
+        let is_for_this_life = matches!(
+            message,
+            Message::Ping { target, .. } | Message::Beat { target, .. }
+                if *target == self.me.instance
+        );
+        self.waits_for_name() && !is_for_this_life
     }
 
     /// Somebody pings this very life. So others have found it, and know it under its name.

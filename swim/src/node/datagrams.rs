@@ -136,6 +136,10 @@ impl Node {
             self.stats.dropped.unexpected += 1;
             return;
         }
+        if self.hides_from(&message) {
+            self.stats.dropped.stale += 1;
+            return;
+        }
         if let Some(origin) = origin
             && let Err(reason) = self.hear(origin, &header)
         {

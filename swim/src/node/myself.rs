@@ -25,6 +25,9 @@ const NAMESAKE_TRIES: u32 = 3;
 /// A new life is up to so many microseconds after the one that it goes past.
 const LIFE_STEP_US: usize = 1_000_000;
 
+/// The same where that is its own. It must not overtake a process that took its name meanwhile.
+const OWN_LIFE_STEP_US: usize = 1_000;
+
 impl Node {
     /// Sets a tag. An error changes nothing.
     ///
@@ -230,8 +233,11 @@ impl Node {
         if instance.next() <= self.me.instance {
             return;
         }
-        let step = self.rng.below(LIFE_STEP_US) as u64;
-        self.me.instance = instance.next().later_by(step);
+        let step = match instance == self.me.instance {
+            true => self.rng.below(OWN_LIFE_STEP_US),
+            false => self.rng.below(LIFE_STEP_US).max(OWN_LIFE_STEP_US),
+        };
+        self.me.instance = instance.next().later_by(step as u64);
         let life = self.me.instance;
         self.calls_do(|calls, cx| calls.handle_new_life(life, cx.now));
         self.ledgers_do(|ledgers, _| ledgers.handle_new_life());

@@ -364,3 +364,26 @@ fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
         cluster.check();
     }
 }
+
+/// It hears of its own removal one view before it hears of its heir, and begins a new life.
+#[test]
+fn who_was_replaced_by_a_process_of_nearly_its_age_does_not_take_the_name_back() {
+    for seed in seeds(0..250) {
+        let (mut cluster, pids) = agreed_with(seed, 5, Launch::numbered);
+        let mut launch = Launch::numbered(5).seed(Launch::numbered(0).addr);
+        let (old, born) = (cluster.launch(launch.clone()), cluster.now());
+        cluster.run_for(secs(3));
+        cluster.partition(&[old]);
+        must(&mut cluster, secs(10), "it is removed", |cluster| {
+            cluster.state(pids[0], old) == Some(State::Dead)
+        });
+        launch.addr = Launch::numbered(55).addr;
+        launch.clock_behind = cluster.now().since(born) - ms(100);
+        let heir = cluster.launch(launch);
+        cluster.run_for(ms(500));
+        cluster.network().heal();
+        cluster.run_for(secs(30));
+        assert!(!cluster.node(heir).lost_name(), "seed {seed}");
+        assert_eq!(cluster.state(pids[0], heir), Some(State::Alive));
+    }
+}

@@ -103,7 +103,7 @@ impl Cluster {
     }
 
     /// Makes one cluster of all processes, before any time has passed. All know all, and the first
-    /// one leads. That saves the joining, whose time and memory grow with the square of the members.
+    /// one leads. That saves the joining, whose cost grows with the square of the members.
     ///
     /// Only voters have the view on their disks. It does not go with
     /// [`Options::watch`](super::Options): no event tells of those who are there from the start.
