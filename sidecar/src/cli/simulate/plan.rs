@@ -187,6 +187,9 @@ impl Maker<'_> {
             },
         };
         scenario.name.clone_from(&self.name);
+        if self.args.formed {
+            scenario.name.push_str(" (formed)");
+        }
         if let Some(about) = &self.draft.about {
             scenario.about.clone_from(about);
         }

@@ -347,7 +347,8 @@ fn settings_that_expect_more_members_than_come_are_refused_also_beside_others() 
 
 #[test]
 fn what_measures_the_joining_does_not_begin_formed() {
-    assert!(plan(&["quiet", "--formed"]).is_ok());
+    let quiet = plan(&["quiet", "--formed"]).expect("it measures no joining");
+    assert_eq!(quiet.scenario.name, "quiet (formed)");
     let error = plan(&["bootstrap", "--formed"]).expect_err("nothing would be measured");
     assert_eq!(
         error,
