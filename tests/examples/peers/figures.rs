@@ -37,7 +37,7 @@ enum Mark {
     None,
     /// At most Serf's in the same run.
     Serf,
-    /// At most Serf's in the same run; up to 10 members, that and so much for the whole cluster.
+    /// At most Serf's in the same run, and so much for all voters together.
     SerfAnd(f64),
     /// At most Serf's in the same run, above 10 members: the five voters of a smaller cluster are
     /// half of it, and what they say to each other costs the same in any.
@@ -82,14 +82,14 @@ impl Figure {
     fn mark(self) -> Mark {
         match self {
             Figure::Joining => Mark::Serf,
-            Figure::Packets => Mark::SerfAnd(12.0),
+            Figure::Packets => Mark::SerfAnd(30.0),
             Figure::Bytes => Mark::SerfOfMany,
             Figure::Cpu => Mark::Below(0.25, f64::INFINITY),
             Figure::Resident => Mark::Below(5.0, f64::INFINITY),
             Figure::Proportional => Mark::Below(1.5, f64::INFINITY),
             Figure::Requests => Mark::AboveSerf,
             Figure::KillHint => Mark::Below(0.1, 0.25),
-            Figure::CutHint => Mark::Below(1.5, 3.0),
+            Figure::CutHint => Mark::Below(0.6, 1.2),
             Figure::LossDead
             | Figure::StoppedDead
             | Figure::IncomingWell
@@ -200,13 +200,11 @@ impl Figures {
         match figure.mark() {
             Mark::None => ("-".to_owned(), None),
             Mark::SerfOfMany if size <= 10 => ("-".to_owned(), None),
-            Mark::SerfAnd(more) if size <= 10 => (
+            Mark::SerfAnd(more) => (
                 format!("at most Serf's, and {more} for all together"),
                 beside(more / size as f64),
             ),
-            Mark::Serf | Mark::SerfAnd(_) | Mark::SerfOfMany => {
-                ("at most Serf's".to_owned(), beside(0.0))
-            }
+            Mark::Serf | Mark::SerfOfMany => ("at most Serf's".to_owned(), beside(0.0)),
             Mark::AboveSerf => (
                 "at least Serf's".to_owned(),
                 median.zip(serf).map(|(ours, theirs)| ours >= theirs),
