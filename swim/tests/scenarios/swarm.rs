@@ -494,11 +494,20 @@ impl Swarm {
         let leases = 2.0 * voters.saturating_sub(1) as f64 * 3.0
             / self.config.lease.min(ms(800)).as_secs_f64();
         let leases = (leases * 1.05 + 2.0) / up.len() as f64;
+        // A seed at which no member is may be another part of the cluster: it is asked as often.
+        let is_member = |seed| {
+            up.iter()
+                .any(|pid| self.cluster.launched(*pid).addr == seed)
+        };
+        let looks = match self.known.iter().copied().all(is_member) {
+            true => 0.0,
+            false => contacts,
+        };
         let budget = Budget {
             packets_per_s: 2.0 * pings * 1.05 + contacts + leases + 4.0 / measured.as_secs_f64(),
             bytes_per_s: f64::INFINITY,
-            streams_per_s: pulls.map_or(0.0, |interval| {
-                1.1 / interval.as_secs_f64() + 1.0 / measured.as_secs_f64()
+            streams_per_s: pulls.map_or(looks, |interval| {
+                looks + 1.1 / interval.as_secs_f64() + 1.0 / measured.as_secs_f64()
             }),
         };
         let dear = constant_cost(&self.cluster, &before, since, &budget);

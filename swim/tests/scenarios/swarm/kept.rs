@@ -192,6 +192,10 @@ pub(super) const KEPT: &[(u64, &str)] = &[
         13826,
         "one that waited for its name heard of a member, and took itself for one, unknown to all",
     ),
+    (
+        12625,
+        "a seed had lost its name, and the budget of a quiet cluster had no room to ask there",
+    ),
 ];
 
 /// So many of them, from the first, were found before any swarm was sealed: those are not.
