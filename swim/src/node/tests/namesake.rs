@@ -367,7 +367,8 @@ fn who_began_anew_waits_for_its_name_until_somebody_knows_it() {
     assert_eq!(node.connects().len(), 1, "the seed is asked all the same");
     let life = node.node.me().instance;
     for (target, waits) in [(Instance(life.0 - 1), true), (life, false)] {
-        node.hear(&a, Message::Ping { seq: 1, target }, &[]);
+        let news = [Update::Record(a.record())];
+        node.hear(&a, Message::Ping { seq: 1, target }, &news);
         assert_eq!(node.sent().is_empty(), waits, "it shows itself to nobody");
         assert_eq!(node.node.waits_for_name(), waits);
         assert_eq!(node.node.lifecycle() == Lifecycle::Joining, waits);

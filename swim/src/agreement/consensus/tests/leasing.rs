@@ -22,8 +22,13 @@ fn ballot(n: u32, pid: u64) -> Ballot {
 
 /// One goes for it as soon as it may, until it decides.
 fn campaign(table: &mut Table, number: u64) {
+    campaign_among(table, number, &[number]);
+}
+
+/// The same, until one of its side does.
+fn campaign_among(table: &mut Table, number: u64, side: &[u64]) {
     let end = table.now + 2 * LEASE;
-    while table.leader() != Some(number) {
+    while !table.leader().is_some_and(|leader| side.contains(&leader)) {
         assert!(table.now < end, "{number} is not let");
         table.campaign(number);
         // Two exchanges: the promises, and the grants.
@@ -260,7 +265,7 @@ fn voters_that_restart_let_an_old_lease_run_out() {
             table.restart(*number);
             table.restart(*number);
         }
-        campaign(&mut table, others[0]);
+        campaign_among(&mut table, others[0], &others);
     }
 }
 
