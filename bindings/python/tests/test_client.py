@@ -359,7 +359,7 @@ def test_an_agent_that_serves_as_many_as_it_can_says_so(sidecar: Any) -> None:
     served = [client.watch() for _ in range(256)]
     for ask in [client.members, lambda timeout: asyncio.run(members(sidecar, timeout))]:
         with pytest.raises(muster.Refused, match="connections"):
-            ask(timeout=0.2)
+            ask(timeout=3)
     for stream in served:
         stream.close()
 

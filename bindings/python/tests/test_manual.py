@@ -225,11 +225,12 @@ def test_operating(hosts: Tuple[Host, Host]) -> None:
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     here, _ = hosts
     rack, sooner, long = samples("simulate", "toml")
-    (compare,) = commands(*samples("simulate"))
+    (compare,), (large,) = map(commands, samples("simulate"))
     (tmp_path / "rack.toml").write_text(rack)
     (tmp_path / "sooner.toml").write_text(sooner)
     (tmp_path / "long.toml").write_text(long)
     assert "ratio" in here.says(f"{compare} --members 10")
+    assert "(formed)" in here.says(large.replace("30000", "30"))
     assert "quorum" in here.says("muster simulate ./long.toml --members 10")
 
 
