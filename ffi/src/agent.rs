@@ -37,9 +37,12 @@ pub struct Agent {
 }
 
 /// How the member ended, once it has.
+type End = Option<Result<(), Failure>>;
+
+/// Its end, and the way to wait for it.
 #[derive(Debug, Default)]
 struct Life {
-    end: Mutex<Option<Result<(), Failure>>>,
+    end: Mutex<End>,
     ended: Condvar,
 }
 
@@ -84,7 +87,8 @@ impl Agent {
             // It ended, and says how in a moment.
             Err(RecvTimeoutError::Disconnected) => {
                 let ended = || Failure::new(Status::AgentEnded, "the agent ended at its start");
-                agent.await_end(Deadline::after(-1)).and(Err(ended()))
+                let end = agent.life.await_end(agent.life.lock(), Deadline::after(-1));
+                end.and(Err(ended()))
             }
         }
     }
@@ -106,24 +110,13 @@ impl Agent {
     /// otherwise is an error.
     pub(crate) fn stop(&self, timeout_ms: i64) -> Result<(), Failure> {
         self.origin.check("agent", ASK_IT)?;
-        if self.life.lock().is_none() {
+        // One lock from the order to the first look: what a wait of no time says must not depend
+        // on which thread runs next.
+        let end = self.life.lock();
+        if end.is_none() {
             self.orders.leave();
         }
-        self.await_end(Deadline::after(timeout_ms))
-    }
-
-    fn await_end(&self, deadline: Deadline) -> Result<(), Failure> {
-        let mut end = self.life.lock();
-        loop {
-            match (&*end, deadline.left()) {
-                (Some(end), _) => return end.clone(),
-                (None, Duration::ZERO) => return Err(Failure::timeout(deadline.waited())),
-                (None, left) => {
-                    let waited = self.life.ended.wait_timeout(end, left);
-                    end = waited.unwrap_or_else(PoisonError::into_inner).0;
-                }
-            }
-        }
+        self.life.await_end(end, Deadline::after(timeout_ms))
     }
 }
 
@@ -147,8 +140,21 @@ impl Drop for Agent {
 }
 
 impl Life {
-    fn lock(&self) -> MutexGuard<'_, Option<Result<(), Failure>>> {
+    fn lock(&self) -> MutexGuard<'_, End> {
         self.end.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn await_end(&self, mut end: MutexGuard<'_, End>, deadline: Deadline) -> Result<(), Failure> {
+        loop {
+            match (&*end, deadline.left()) {
+                (Some(end), _) => return end.clone(),
+                (None, Duration::ZERO) => return Err(Failure::timeout(deadline.waited())),
+                (None, left) => {
+                    let waited = self.ended.wait_timeout(end, left);
+                    end = waited.unwrap_or_else(PoisonError::into_inner).0;
+                }
+            }
+        }
     }
 
     fn end_with(&self, end: &Result<(), Failure>) {

@@ -104,7 +104,8 @@ static void stop_often(muster_agent *agent) {
         nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
         asked++;
     }
-    CHECK(status == MUSTER_STATUS_OK && asked > 1);
+    CHECK(status == MUSTER_STATUS_OK);
+    CHECK(asked > 1);
 }
 
 static void seed_of(const muster_client *client, char *seed, size_t size) {
