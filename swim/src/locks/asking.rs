@@ -65,9 +65,6 @@ impl Locks {
         let Some(question) = self.questions.get(&ticket) else {
             return;
         };
-        if cx.is_too_old {
-            return self.answer(ticket, Err(LockError::TooOld(cx.me.name.clone())));
-        }
         let request = question.request.clone();
         match &cx.leader {
             Some((to, ..)) => self.call(Errand::Question(ticket), to, &request, PATIENCE),

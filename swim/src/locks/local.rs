@@ -52,9 +52,6 @@ impl Locks {
         if new.value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(new.value.len()));
         }
-        if cx.is_too_old {
-            return Err(LockError::TooOld(cx.me.name.clone()));
-        }
         if !cx.lifecycle.stays() {
             return Err(LockError::Stopped);
         }

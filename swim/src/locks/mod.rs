@@ -277,7 +277,7 @@ pub enum LockError {
          `muster status` tells more"
     )]
     NoCoordinator,
-    /// A voter does not know locks, or this member itself.
+    /// A voter does not know locks.
     #[error("{0} is of an earlier release, which knows no locks: upgrade it first")]
     TooOld(Name),
     /// Another token counts.

@@ -13,8 +13,6 @@ pub(crate) struct Scene<'a> {
     pub(crate) family: Option<u64>,
     /// This member, if it decides at this moment.
     pub(crate) leading: Option<Leading>,
-    /// Whether this member is set to speak a protocol that knows no locks.
-    pub(crate) is_too_old: bool,
 }
 
 /// A coordinator at work.

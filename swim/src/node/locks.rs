@@ -269,7 +269,6 @@ impl Node {
                 .roster()
                 .map(|roster| roster.head.lineage.family),
             leading,
-            is_too_old: self.protocol() < SINCE,
         }
     }
 

@@ -219,25 +219,6 @@ fn a_member_that_leaves_keeps_no_lock() {
     }
 }
 
-#[test]
-fn a_member_that_speaks_an_earlier_protocol_names_itself() {
-    let mut cluster = Cluster::new(1, options());
-    let pids = cluster.grow(4, |at| {
-        let mut launch = Launch::numbered(at + 1);
-        if at > 0 {
-            launch.config.protocol = at;
-        }
-        launch
-    });
-    must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
-    for &pid in &pids[1..] {
-        let error = LockError::TooOld(cluster.launched(pid).name.clone());
-        assert_eq!(cluster.lock(pid, new(None)), Err(error.clone()));
-        let asked = cluster.list_locks(pid, None);
-        assert_eq!(cluster.take_lock_answer(pid, asked), Some(Err(error)));
-    }
-}
-
 /// An earlier release could become the coordinator, and would know of no lock.
 #[test]
 fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {

@@ -75,7 +75,6 @@ impl Coordinator {
 
     fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &Scene<'_>) -> T) -> T {
         let scene = Scene {
-            is_too_old: false,
             around: Surroundings {
                 now: self.now,
                 config: &self.config,
