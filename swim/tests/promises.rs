@@ -13,3 +13,16 @@
 mod b37cedb {
     include!("../../tests/golden/b37cedb/swim.txt");
 }
+
+#[allow(
+    clippy::all,
+    clippy::pedantic,
+    clippy::restriction,
+    deprecated,
+    drop_bounds,
+    unused,
+    reason = "it only names what there is"
+)]
+mod f5cd31d7 {
+    include!("../../tests/golden/f5cd31d7/swim.txt");
+}
