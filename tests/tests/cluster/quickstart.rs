@@ -14,10 +14,10 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     let mut page = Page::open();
     let hosts = Hosts::start();
 
-    // 1. Copy the program and one key
+    // 1. Copy the binary and a key
     hosts.in_clone(&page.next("sh"));
 
-    // 2. Start it: the same command on each host
+    // 2. Start the agents
     let start = page.next("sh");
     let mut agents = vec![hosts.open("db1", &start)];
     let alone = page.next("");
@@ -28,7 +28,7 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     let until_all_are_members = || until_same(&members, || hosts.run("db1", &command));
     until_all_are_members();
 
-    // 3. Unplug one
+    // 3. Disconnect a host
     let (command, events) = page.next_sample();
     let watch = hosts.open("db1", &command);
     until_watched(&hosts);
@@ -39,7 +39,7 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     hosts.network.set_cable(3, true);
     until_all_are_members();
 
-    // 4. Keep it running
+    // 4. Run it as a service
     for terminal in agents.into_iter().chain([watch]) {
         terminal.interrupt();
     }
