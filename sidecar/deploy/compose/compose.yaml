@@ -1,14 +1,14 @@
-# Three sidecars, each with an app beside it that reaches it through a shared volume.
+# Three agents, each with an app container that reaches the agent's socket through a shared volume.
 #
 #   docker build -f sidecar/deploy/Dockerfile -t muster .
 #   docker-compose -f sidecar/deploy/compose/compose.yaml up
 #
-# The apps here are `muster watch`: put your own in their place. An app needs the volume, and a user that may open
-# the socket (mode 0660: the user or the group of the sidecar; to change things the user, see `allow_users`).
+# The apps here run `muster watch`; replace them with your own. An app must mount the volume. The socket has mode 0660,
+# so the app must run as the agent's user or group. Write access requires the agent's user, or an entry in `allow_users`.
 #
-# Nothing is sealed here: whoever is on the network `cluster` can join. For more than a try, `muster keys generate` a key,
-# mount its folder into each sidecar, for its user to read and write (a file that is mounted by itself cannot be replaced when
-# keys change), and name the file with MUSTER_KEY_FILE instead of MUSTER_PLAINTEXT.
+# Traffic is not encrypted in this example, so anything on the network `cluster` can join. For real use, create a key with
+# `muster keys generate`, and set MUSTER_KEY_FILE instead of MUSTER_PLAINTEXT. Mount the key's directory into each agent,
+# readable and writable by its user. If you mount only the file, the agent cannot replace it during a key rotation.
 version: "3.8"
 
 x-sidecar: &sidecar
@@ -17,7 +17,7 @@ x-sidecar: &sidecar
   environment: &environment
     MUSTER_CLUSTER: demo
     MUSTER_BIND: 0.0.0.0:7946
-    # All three, whoever reads this: a member that restarts joins through the others, at whatever address they are.
+    # Every agent lists all three, so a restarted member can rejoin through the others, even if their addresses changed.
     MUSTER_JOIN: muster1:7946,muster2:7946,muster3:7946
     MUSTER_PLAINTEXT: send
     MUSTER_EXPECT: "3"
@@ -27,7 +27,7 @@ x-sidecar: &sidecar
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
-  # An agent that requires an app ends with status 0 after that, to wait for it again.
+  # With `require`, the agent exits with status 0 when its app stops, and must be restarted to wait for the app again.
   restart: unless-stopped
   stop_grace_period: 10s
 

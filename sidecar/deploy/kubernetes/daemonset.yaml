@@ -1,7 +1,7 @@
-# One Muster for every node, whose socket the pods of the node reach as /run/muster/muster.sock (a hostPath).
-# Members are nodes: they have the node's network, address and name. No rights in the cluster are needed.
+# One Muster agent per node. Pods on the node reach its socket at /run/muster/muster.sock, through a hostPath volume.
+# Each member represents a node, and uses the node's network, address and name. No RBAC permissions are needed.
 #
-# All traffic is sealed with the key in the secret:
+# All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
 apiVersion: v1
 kind: Service
@@ -25,7 +25,7 @@ spec:
   selector:
     matchLabels: { app.kubernetes.io/name: muster-nodes }
   updateStrategy:
-    # One at a time: voters are replaced only while a majority of them lives.
+    # Update one node at a time: a voter can be replaced only while a majority of the voters is running.
     rollingUpdate: { maxUnavailable: 1 }
   template:
     metadata:
@@ -39,11 +39,11 @@ spec:
       dnsPolicy: ClusterFirstWithHostNet
       terminationGracePeriodSeconds: 15
       tolerations:
-        # Also on nodes that take no other pods.
+        # Run on every node, including tainted ones.
         - { operator: Exists }
       securityContext:
-        # The folders on the node belong to root, and no group is set on them (unlike other volumes): so this is root,
-        # without any capability. The socket goes to group 65532, which the pods that use it are in.
+        # hostPath directories belong to root, and fsGroup does not apply to them. The agent therefore runs as root, with
+        # all capabilities dropped. The socket belongs to group 65532, so pods that use it must be in that group.
         runAsUser: 0
         runAsGroup: 0
         supplementalGroups: [65532]
@@ -59,11 +59,11 @@ spec:
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }
             - name: HOST_IP
               valueFrom: { fieldRef: { fieldPath: status.hostIP } }
-            # IPv4 or IPv6, whichever the node has first; ports are the usual ones, 7946 and 7980.
+            # The node's primary address, IPv4 or IPv6. The ports are the defaults, 7946 and 7980.
             - { name: MUSTER_BIND, value: "$(HOST_IP)" }
             - { name: MUSTER_JOIN, value: "muster-nodes:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
-            # A cluster forms when so many nodes have found each other: not more than there are.
+            # The number of nodes needed to form the initial cluster: more than half of the nodes, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             - { name: MUSTER_SOCKET_GROUP, value: "65532" }

@@ -1,7 +1,7 @@
-# An app in three pods, each with Muster as a native sidecar (an init container that keeps running: Kubernetes 1.29).
-# The headless service names all pods: it is the seed. No rights in the cluster are needed.
+# An app in three pods, each with Muster as a native sidecar (an init container that keeps running; Kubernetes 1.29 or later).
+# The headless service resolves to all pods, and is used as the seed. No RBAC permissions are needed.
 #
-# Put your app in the place of `app`. All traffic is sealed with the key in the secret:
+# Replace the container `app` with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
 apiVersion: v1
 kind: Service
@@ -10,7 +10,7 @@ metadata:
   labels: { app.kubernetes.io/name: muster }
 spec:
   clusterIP: None
-  # Pods find each other before they are ready: they become ready by finding each other.
+  # Pods become ready only after they find each other, so DNS must include pods that are not ready.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: app-with-muster }
   ports:
@@ -25,7 +25,7 @@ metadata:
 spec:
   serviceName: muster
   replicas: 3
-  # All at once: the first alone would wait in vain for MUSTER_EXPECT members.
+  # Start all pods together. Otherwise the first would wait forever for MUSTER_EXPECT members.
   podManagementPolicy: Parallel
   selector:
     matchLabels: { app.kubernetes.io/name: app-with-muster }
@@ -37,27 +37,27 @@ spec:
         prometheus.io/port: "7980"
     spec:
       automountServiceAccountToken: false
-      # Time for the goodbye of Muster after the app has ended.
+      # Allow time for the agent to leave gracefully after the app has stopped.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        # Volumes belong to this group, and the app is in it: so it may open the socket (mode 0660).
+        # The volumes belong to this group. The app is in the group, so it can open the socket (mode 0660).
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       initContainers:
         - name: muster
           image: muster
           imagePullPolicy: IfNotPresent
-          # Started before the app and ended after it.
+          # A native sidecar: starts before the app and stops after it.
           restartPolicy: Always
           args: [agent]
           env:
             - { name: MUSTER_CLUSTER, value: demo }
             - name: MUSTER_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
-            # IPv4 or IPv6, whichever the cluster has first; ports are the usual ones, 7946 and 7980.
+            # The pod's primary address, IPv4 or IPv6. The ports are the defaults, 7946 and 7980.
             - name: POD_IP
               valueFrom: { fieldRef: { fieldPath: status.podIP } }
             - { name: MUSTER_BIND, value: "$(POD_IP)" }
@@ -71,8 +71,8 @@ spec:
             - { name: muster-udp, containerPort: 7946, protocol: UDP }
             - { name: muster-tcp, containerPort: 7946, protocol: TCP }
             - { name: muster-http, containerPort: 7980, protocol: TCP }
-          # The app starts once this is a member of a cluster that can decide. There is no readiness probe on purpose:
-          # a lost quorum must not take the app out of its service. Ask `/readyz` yourself where that is wanted.
+          # The app starts once the agent is a member of a cluster that has quorum. There is deliberately no readiness probe,
+          # so that a loss of quorum does not remove the app from its service. If you want that, add one on `/readyz`.
           startupProbe:
             httpGet: { path: /readyz, port: muster-http }
             periodSeconds: 1
