@@ -44,6 +44,9 @@ class Crate:
                 name, target = (shown["name"], shown["id"]) if shown else (item["name"], number)
                 if target is None or str(target) not in crate.index:
                     continue
+                if shown and shown["is_glob"]:
+                    waiting.append((crate.item(target), path))
+                    continue
                 crate.names.setdefault(target, f"{path}::{name}")
                 if "module" in crate.item(target)["inner"]:
                     waiting.append((crate.item(target), f"{path}::{name}"))
@@ -118,6 +121,10 @@ class Crate:
                 return f"impl {self.bounds(inner)}"
             case "dyn_trait":
                 return "dyn " + " + ".join(self.path(one["trait"]) for one in inner["traits"])
+            case "function_pointer":
+                inputs, output = inner["sig"]["inputs"], inner["sig"]["output"]
+                words = ", ".join(self.type(one) for _, one in inputs)
+                return f"fn({words})" + (f" -> {self.type(output)}" if output else "")
             case _:
                 raise Unnameable(kind)
 
@@ -214,6 +221,6 @@ def probe(said: Json) -> str:
             for line in crate.uses(number, name):
                 lines.append(line)
         except Unnameable as why:
-            lines.append(f"// {why} cannot be named")
+            lines.append(f"/* {why} cannot be named */")
         blocks.append("".join(f"const _: () = {{ {line} }};\n" for line in dict.fromkeys(lines)))
     return HEAD + "\n" + "\n".join(blocks)
