@@ -364,7 +364,7 @@ pub const LEDGER_WRITES: usize = 1024;
 pub const LOCKS: usize = 1024;
 
 /// Programs that wait for one lock.
-pub const LOCK_WAITERS: usize = 64;
+pub const LOCK_WAITERS: usize = 2048;
 
 /// Largest value that the holder of a lock publishes.
 pub const LOCK_VALUE_BYTES: usize = 256;

@@ -6,6 +6,7 @@ mod lines;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::any::{self, LimitedCall};
 use super::inner::{self, is_inner};
 use super::{CallNews, CallOutcome, CallOutput, Calls, ConsumerId, NotDone, OfferId, Unknown};
 use crate::limits;
@@ -29,6 +30,8 @@ const SLACK: Duration = Duration::from_millis(10);
 enum Timer {
     /// A call that has not begun can begin no more.
     Expire(OfferId),
+    /// A call that is still queued goes back to its caller, which has other candidates.
+    Return(OfferId),
     /// What became of it is forgotten.
     Forget(OfferId),
 }
@@ -86,6 +89,8 @@ struct Incoming {
     body: Vec<u8>,
     /// Until then somebody waits for it for sure.
     until: Time,
+    /// How long it may wait for a consumer, if that is limited.
+    wait: Option<Duration>,
     /// It is only for who has this lock.
     holder: Option<(Name, Token)>,
     /// Whether a consumer has ever begun it.
@@ -131,6 +136,7 @@ struct Wanted {
     answers: bool,
     body: Vec<u8>,
     until: Time,
+    wait: Option<Duration>,
     /// Whether the caller is asked first whether it still waits.
     is_old: bool,
 }
@@ -209,6 +215,7 @@ impl Calls {
             return;
         };
         self.callee.timers.cancel(&Timer::Expire(id));
+        self.callee.timers.cancel(&Timer::Return(id));
         self.callee.timers.cancel(&Timer::Forget(id));
         self.callee.bytes -= offer.body.len();
         if let Stage::Done(CallOutcome::Answered { body, .. }) = &offer.stage {
@@ -255,6 +262,15 @@ impl Calls {
                 body,
             } => {
                 let heard = Time::from_nanos(echo.min(now.as_nanos()));
+                let limited = (topic.as_str() == any::TOPIC).then(|| LimitedCall::decode(&body));
+                let (topic, body, wait) = match limited.flatten() {
+                    Some(LimitedCall {
+                        topic,
+                        wait_ms,
+                        body,
+                    }) => (topic, body, Some(Duration::from_millis(wait_ms.into()))),
+                    None => (topic, body, None),
+                };
                 // What members want of each other does no harm late.
                 let is_old = now.since(heard) > FRESH && !is_inner(&topic);
                 let wanted = Wanted {
@@ -264,6 +280,7 @@ impl Calls {
                     answers,
                     body,
                     until: until(echo, left_ms),
+                    wait,
                     is_old,
                 };
                 self.on_call(life, number, wanted, now);
@@ -380,6 +397,7 @@ impl Calls {
                 answers: wanted.answers,
                 body: wanted.body,
                 until: wanted.until,
+                wait: wanted.wait,
                 holder,
                 has_begun: false,
                 stage: Stage::Unsure,
@@ -404,13 +422,21 @@ impl Calls {
         let Some(held) = self.callee.topics.get_mut(&topic) else {
             return self.close(id, CallOutcome::NotDone(NotDone::NoConsumer), now);
         };
-        if held.queue.len() >= limits::CALLS_QUEUED {
+        let consumers = &self.callee.consumers;
+        let has_room = |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.room > 0);
+        let must_wait = !held.consumers.iter().any(has_room);
+        let may_wait =
+            held.queue.len() < limits::CALLS_QUEUED && offer.wait != Some(Duration::ZERO);
+        if must_wait && !may_wait {
             return self.close(id, CallOutcome::NotDone(NotDone::Full), now);
         }
         offer.stage = Stage::Queued;
         held.queue.push_back(id);
         let ends = early(offer.until);
         self.callee.timers.set(Timer::Expire(id), ends);
+        if let Some(wait) = offer.wait.filter(|_| must_wait && offer.answers) {
+            self.callee.timers.set(Timer::Return(id), now + wait);
+        }
         if !offer.answers {
             // Who wants no answer is told now, and waits for nothing.
             for caller in std::mem::take(&mut offer.callers) {
@@ -566,6 +592,7 @@ impl Calls {
         while let Some(timer) = self.callee.timers.take_due(now) {
             match timer {
                 Timer::Expire(id) => self.expire(id, now),
+                Timer::Return(id) => self.return_queued(id, now),
                 Timer::Forget(id) => self.forget(id),
             }
         }

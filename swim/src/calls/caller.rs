@@ -2,7 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
+use super::any::{self, Attempt, Candidates, LimitedCall};
 use super::{
     CallError, CallId, CallNews, CallOutcome, CallOutput, Calls, NewCall, NotDone, Target, Unknown,
 };
@@ -48,8 +50,56 @@ struct Open {
     /// To which life it was said, and on which stream last; `None` for this member itself.
     said: Option<(Instance, Option<StreamId>)>,
     begun: bool,
-    /// Who could be called instead, as long as nothing was done.
-    spare: Vec<Name>,
+    /// How long it may wait there for a consumer; `None`: until the deadline.
+    wait: Option<Duration>,
+    /// The members that may be called instead, as long as nothing was done.
+    candidates: Option<Candidates>,
+}
+
+impl Open {
+    fn new(call: CallId, to: Name, what: Arc<NewCall>, now: Time) -> Open {
+        Open {
+            call,
+            to,
+            until: now + what.deadline,
+            what,
+            said: None,
+            begun: false,
+            wait: None,
+            candidates: None,
+        }
+    }
+
+    /// The topic and body that the member is sent.
+    fn content(&self) -> (Name, Vec<u8>) {
+        let (topic, body) = (self.what.topic.clone(), self.what.body.clone());
+        let Some(wait) = self.wait else {
+            return (topic, body);
+        };
+        let wait_ms = u32::try_from(wait.as_millis()).unwrap_or(u32::MAX);
+        let limited = LimitedCall {
+            topic,
+            wait_ms,
+            body,
+        };
+        (
+            Name::new(any::TOPIC).expect("it is a valid name"),
+            limited.encode(),
+        )
+    }
+
+    /// Redirects a call that was not done to another candidate, if there is one and time is left.
+    fn move_on(&mut self, why: NotDone, now: Time) -> bool {
+        let (member, wait) = (self.to.clone(), self.wait);
+        let left = self.until.since(now);
+        let candidates = self.candidates.as_mut().filter(|_| !left.is_zero());
+        let Some(next) = candidates.and_then(|of| of.after(Attempt { member, wait }, why, left))
+        else {
+            return false;
+        };
+        (self.to, self.wait, self.said, self.begun) = (next.member, next.wait, None, false);
+        true
+    }
 }
 
 /// The way to a member that is called.
@@ -95,6 +145,16 @@ impl Caller {
     /// The number of the next call.
     pub(super) fn next_call(&self) -> CallId {
         CallId(self.last_call + 1)
+    }
+
+    /// Numbers a call to this many members.
+    fn register(&mut self, members: usize) -> Result<CallId, CallError> {
+        if self.open.len() + members > limits::OPEN_CALLS {
+            return Err(CallError::TooMany);
+        }
+        self.last_call += 1;
+        self.calls.insert(CallId(self.last_call), members);
+        Ok(CallId(self.last_call))
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -162,35 +222,37 @@ pub(super) fn choose(
 }
 
 impl Calls {
+    /// Calls each of the members.
     pub(super) fn begin(
         &mut self,
         call: NewCall,
         members: Vec<Name>,
-        spare: Vec<Name>,
         cx: &Surroundings<'_>,
     ) -> Result<CallId, CallError> {
-        if self.caller.open.len() + members.len() > limits::OPEN_CALLS {
-            return Err(CallError::TooMany);
-        }
-        self.caller.last_call += 1;
-        let id = CallId(self.caller.last_call);
-        self.caller.calls.insert(id, members.len());
-        let until = cx.now + call.deadline;
+        let id = self.caller.register(members.len())?;
         let what = Arc::new(call);
         for to in members {
-            self.say(
-                Open {
-                    call: id,
-                    to,
-                    what: Arc::clone(&what),
-                    until,
-                    said: None,
-                    begun: false,
-                    spare: spare.clone(),
-                },
-                cx,
-            );
+            self.say(Open::new(id, to, Arc::clone(&what), cx.now), cx);
         }
+        Ok(id)
+    }
+
+    /// Calls one of the candidates, of which there is at least one.
+    pub(super) fn begin_at_any(
+        &mut self,
+        call: NewCall,
+        mut candidates: Candidates,
+        cx: &Surroundings<'_>,
+    ) -> Result<CallId, CallError> {
+        let id = self.caller.register(1)?;
+        let first = candidates.next(call.deadline);
+        let Attempt { member, wait } = first.expect("a target without members was refused");
+        let open = Open {
+            wait,
+            candidates: Some(candidates),
+            ..Open::new(id, member, Arc::new(call), cx.now)
+        };
+        self.say(open, cx);
         Ok(id)
     }
 
@@ -345,6 +407,7 @@ impl Calls {
             }
             open.said = Some((instance, stream));
             let what = Arc::clone(&open.what);
+            let (topic, body) = open.content();
             let left_ms = left_ms(open.until, cx.now);
             if let Target::Holder { lock, token, .. } = &what.target {
                 let (lock, token) = (lock.clone(), *token);
@@ -361,11 +424,11 @@ impl Calls {
                 number,
                 echo,
                 left_ms,
-                topic: what.topic.clone(),
+                topic,
                 key: what.key.clone(),
                 redeliver: what.redeliver,
                 answers: what.answers,
-                body: what.body.clone(),
+                body,
             };
             self.send_to(name, message);
         }
@@ -387,9 +450,9 @@ impl Calls {
                 self.caller.timers.set(idle, cx.now + limits::CALL_IDLE);
             }
         }
-        let is_undone = matches!(outcome, CallOutcome::NotDone(_)) && open.until > cx.now;
-        if is_undone && let Some(next) = open.spare.pop() {
-            (open.to, open.said, open.begun) = (next, None, false);
+        if let CallOutcome::NotDone(why) = outcome
+            && open.move_on(why, cx.now)
+        {
             return self.say(open, cx);
         }
         let call = open.call;
@@ -461,7 +524,7 @@ impl Calls {
             let Some(open) = self.caller.open.get_mut(&number) else {
                 continue;
             };
-            open.spare.clear();
+            open.candidates = None;
             let outcome = match open.said {
                 Some(_) => CallOutcome::Unknown(Unknown::Leaving),
                 None => CallOutcome::NotDone(NotDone::Leaving),
@@ -475,7 +538,7 @@ impl Calls {
         let open = self.caller.open.iter_mut();
         let mut numbers = Vec::new();
         for (number, open) in open.filter(|(_, open)| open.call == call) {
-            open.spare.clear();
+            open.candidates = None;
             numbers.push(*number);
         }
         for number in numbers {

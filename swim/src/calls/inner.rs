@@ -70,7 +70,7 @@ impl Calls {
         // It may end at once.
         let id = self.caller.next_call();
         self.errands.insert(id, (service, errand));
-        if self.begin(call, vec![to.clone()], Vec::new(), cx).is_err() {
+        if self.begin(call, vec![to.clone()], cx).is_err() {
             self.errands.remove(&id);
             let outcome = CallOutcome::NotDone(super::NotDone::Full);
             self.inner.push_back(Inner::Told {

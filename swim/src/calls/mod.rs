@@ -5,6 +5,7 @@
 //! its topic, once, and never after the deadline. Both speak on a stream that the caller opens when
 //! it needs one. Nothing here does any IO: what is to be sent comes out as [`CallOutput`]s.
 
+mod any;
 mod callee;
 mod caller;
 mod inner;
@@ -22,6 +23,9 @@ use crate::members::{Instance, Name};
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::CallMessage;
+use any::Candidates;
+#[cfg(test)]
+pub(crate) use any::LimitedCall;
 use callee::Callee;
 use caller::Caller;
 pub(crate) use inner::{Inner, Service};
@@ -430,12 +434,15 @@ impl Calls {
         if call.topic.as_str().starts_with(limits::OWN_TOPICS) {
             return Err(CallError::Reserved);
         }
-        let mut members = caller::choose(&call.target, coordinator, cx)?;
-        let mut spare = Vec::new();
-        if let Target::Any(..) = call.target {
-            let first = members.swap_remove(pick % members.len());
-            spare = std::mem::replace(&mut members, vec![first]);
+        let members = caller::choose(&call.target, coordinator, cx)?;
+        match call.target {
+            Target::Any(..) => {
+                let candidates = Candidates::new(members, pick, call.answers);
+                self.begin_at_any(call, candidates, cx)
+            }
+            Target::Member(_) | Target::Coordinator | Target::All(_) | Target::Holder { .. } => {
+                self.begin(call, members, cx)
+            }
         }
-        self.begin(call, members, spare, cx)
     }
 }

@@ -11,6 +11,7 @@ use muster_swim::{
 use crate::support::*;
 use crate::verdicts::agreed;
 
+mod any;
 mod hurt;
 
 fn topic() -> Name {

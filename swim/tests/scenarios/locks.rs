@@ -287,11 +287,14 @@ fn those_that_waited_beside_a_dead_member_are_forgotten() {
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("it may");
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());
-    for _ in 0..64 {
+    for _ in 0..muster_swim::limits::LOCK_WAITERS {
         cluster.lock(pids[2], new(None)).expect("it may");
     }
     read_for(&mut cluster, &pids, 1000);
-    assert_eq!(ask(&mut cluster, pids[3]).waiting, 64);
+    assert_eq!(
+        ask(&mut cluster, pids[3]).waiting,
+        muster_swim::limits::LOCK_WAITERS
+    );
     let late = cluster.lock(pids[3], new(None)).expect("it may");
     let told = hear(&mut cluster, pids[3], late, 100);
     assert!(matches!(told, Some(LockNews::Refused { .. })), "{told:?}");

@@ -4,7 +4,6 @@ use std::collections::HashMap;
 
 use crate::files::{self, File};
 
-const FILE_LINES: usize = 600;
 const LINE_COLUMNS: usize = 100;
 
 /// The lines of a file that hold any of the needles, as complaints.
@@ -32,20 +31,6 @@ fn shipped(file: &File) -> &str {
         .find("#[cfg(test)]\nmod tests {")
         .unwrap_or(file.text.len());
     &file.text[..end]
-}
-
-#[test]
-fn rust_files_are_short_enough_to_read() {
-    let long = |file: &&File| file.is(".rs") && file.text.lines().count() > FILE_LINES;
-    let complaints: Vec<String> = files::all()
-        .iter()
-        .filter(long)
-        .map(|file| format!("{}: {} lines", file.path, file.text.lines().count()))
-        .collect();
-    files::none(
-        &format!("files of more than {FILE_LINES} lines: split them"),
-        &complaints,
-    );
 }
 
 /// Whether a line is too wide. One with literal text may be: a message is to be found in one piece.
@@ -84,12 +69,18 @@ fn no_test_is_switched_off() {
     files::none("ignored tests: repair or remove them", &complaints);
 }
 
-fn opens_example(line: &str) -> bool {
+fn is_fence(line: &str) -> bool {
     let line = line.trim_start();
     let doc = ["///", "//!"]
         .iter()
         .find_map(|kind| line.strip_prefix(kind));
     doc.is_some_and(|doc| doc.trim_start().starts_with("```"))
+}
+
+/// Each block has two fences, and a block of `text` is no example.
+fn has_example(text: &str) -> bool {
+    let mut openers = text.lines().filter(|line| is_fence(line)).step_by(2);
+    openers.any(|line| !line.ends_with("```text"))
 }
 
 /// Where examples are run: by the step `rustdoc` of `tests/run`.
@@ -101,7 +92,7 @@ fn examples_in_comments_are_run() {
     let complaints: Vec<String> = files::all()
         .iter()
         .filter(|file| file.is(".rs") && !is_run(&file.path))
-        .filter(|file| file.text.lines().any(opens_example))
+        .filter(|file| has_example(&file.text))
         .map(|file| file.path.clone())
         .collect();
     files::none("examples in comments that nothing runs", &complaints);

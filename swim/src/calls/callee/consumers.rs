@@ -82,6 +82,21 @@ impl Calls {
         }
     }
 
+    /// Returns a call to its caller if no consumer has taken it.
+    pub(super) fn return_queued(&mut self, id: OfferId, now: Time) {
+        let offer = self.callee.offers.get(&id);
+        let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && !offer.has_begun)
+        else {
+            return;
+        };
+        let topic = offer.topic.clone();
+        if let Some(held) = self.callee.topics.get_mut(&topic) {
+            held.queue.retain(|queued| *queued != id);
+        }
+        self.close(id, CallOutcome::NotDone(NotDone::Full), now);
+        self.turn_away(&topic, now);
+    }
+
     /// Gives what waits to consumers that have room, each in its turn.
     pub(super) fn hand_out(&mut self, topic: &Name, now: Time) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
@@ -124,9 +139,10 @@ impl Calls {
         let Stage::Offered(consumer) = offer.stage else {
             return Err(OfferError::Gone);
         };
-        let holder = offer.holder.clone();
+        let (holder, topic) = (offer.holder.clone(), offer.topic.clone());
         if !self.holds(holder.as_ref(), now) {
             self.close(id, CallOutcome::NotDone(NotDone::NotHolder), now);
+            self.hand_out(&topic, now);
             return Err(OfferError::Gone);
         }
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;

@@ -76,6 +76,16 @@ fn vectors() -> Vec<Vector> {
         let file = format!("ledger-{file}");
         vectors.push(Vector { file, about, bytes });
     }
+    let limited = crate::calls::LimitedCall {
+        topic: crate::Name::new("resize").expect("a name"),
+        wait_ms: 200,
+        body: b"50%".to_vec(),
+    };
+    vectors.push(Vector {
+        file: "call-limited".to_owned(),
+        about: format!("{limited:?}"),
+        bytes: limited.encode(),
+    });
     for (file, about, bytes) in crate::locks::samples() {
         let file = format!("lock-{file}");
         vectors.push(Vector { file, about, bytes });

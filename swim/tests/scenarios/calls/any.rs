@@ -1,0 +1,83 @@
+//! Calls for any member with a tag go to one that is free.
+
+use muster_swim::sim::{Cluster, Pid};
+use muster_swim::{CallNews, CallOutcome, OfferId, Target};
+
+use super::{of, to, topic};
+use crate::support::*;
+use crate::verdicts::agreed;
+
+/// A caller and three workers that take one call at a time. The first worker has a job that does
+/// not end.
+fn pool(seed: u64) -> (Cluster, Vec<Pid>) {
+    let (mut cluster, pids) = agreed(seed, 4);
+    for worker in &pids[1..] {
+        cluster.set_tag(*worker, "role", "worker").expect("it fits");
+        cluster.attend(*worker, &topic(), 1);
+    }
+    let mut long = to(&cluster, pids[1], b"long");
+    long.deadline = secs(600);
+    cluster.call(pids[0], long).expect("it is known");
+    cluster.run_for(secs(2));
+    (cluster, pids)
+}
+
+/// Makes `calls` calls at once, which take `job_ms` each, and returns when the last was answered.
+fn milliseconds_for(cluster: &mut Cluster, pids: &[Pid], calls: usize, job_ms: u64) -> u64 {
+    for _ in 0..calls {
+        let target = Target::Any("role".to_owned(), "worker".to_owned());
+        cluster
+            .call(pids[0], of(target, b"", secs(10)))
+            .expect("there are workers");
+    }
+    let (mut answered, mut running): (usize, Vec<(u64, Pid, OfferId)>) = (0, Vec::new());
+    for now in 0.. {
+        cluster.run_for(ms(1));
+        for (_, worker, offer) in running.extract_if(.., |(ends, ..)| *ends <= now) {
+            cluster
+                .answer_call(worker, offer, 0, b"")
+                .expect("it has begun");
+        }
+        for pid in [pids[0], pids[2], pids[3]] {
+            for news in cluster.take_calls(pid) {
+                if let CallNews::Offered { offer, .. } = &news {
+                    cluster.begin_call(pid, offer.id).expect("it waits");
+                    running.push((now + job_ms, pid, offer.id));
+                }
+                if let CallNews::Told { outcome, .. } = news {
+                    assert!(
+                        matches!(outcome, CallOutcome::Answered { .. }),
+                        "{outcome:?}"
+                    );
+                    answered += 1;
+                }
+            }
+        }
+        if answered == calls {
+            assert_eq!(running, [], "each call is done once");
+            return now;
+        }
+    }
+    unreachable!("every call has a deadline")
+}
+
+#[test]
+fn no_call_waits_while_a_worker_is_free() {
+    for seed in seeds(0..5) {
+        let (mut cluster, pids) = pool(seed);
+        for _ in 0..20 {
+            let took = milliseconds_for(&mut cluster, &pids, 1, 1);
+            assert!(took < 50, "seed {seed}: {took} ms");
+        }
+    }
+}
+
+#[test]
+fn when_all_workers_are_busy_no_call_stays_behind_a_long_job() {
+    for seed in seeds(0..5) {
+        let (mut cluster, pids) = pool(seed);
+        // Two workers need 1,000 ms for them.
+        let took = milliseconds_for(&mut cluster, &pids, 20, 100);
+        assert!(took < 2000, "seed {seed}: {took} ms");
+    }
+}
