@@ -10,6 +10,9 @@
 //! | a member inside of your own program | [`daemon`]; `sidecar/examples/embedded.rs` |
 //! | the protocol alone, without any IO | the crate [`muster_swim`]; `swim/examples/two_nodes.rs` |
 
+// These macros panic when the reader of the stream is gone.
+#![deny(clippy::print_stdout, clippy::print_stderr)]
+
 pub mod access;
 pub mod agent;
 pub mod api;

@@ -38,7 +38,7 @@ step_quick_lint() {
 step_quick_tests() {
     local filter programs
     choose_tests
-    need_packages python3:python3 && need_nextest && cargo nextest run --profile quick --workspace --all-features --locked --lib "${programs[@]}" \
+    need_packages "${UNIT_PACKAGES[@]}" && need_nextest && cargo nextest run --profile quick --workspace --all-features --locked --lib "${programs[@]}" \
         --config 'profile.dev.package.muster-swim.opt-level=0' -E "$filter"
 }
 

@@ -2,6 +2,7 @@
 # is well. Sourced after install.sh and built.sh.
 
 readonly DEPLOY_PACKAGES=(curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
+readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server)
 readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server curl:curl jq:jq node:nodejs npm:npm python3:python3)
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
@@ -53,7 +54,7 @@ step_rustdoc() {
 step_unit() {
     # Without those that are run by name.
     # The manual is held against what the program says, by a script in Python.
-    need_packages python3:python3 && need_build units && run_tests units 'not binary(/^(cluster|container|deploy|programs|upgrade)$/)'
+    need_packages "${UNIT_PACKAGES[@]}" && need_build units && run_tests units 'not binary(/^(cluster|container|deploy|programs|upgrade)$/)'
 }
 
 # What takes the time is done by hand, with tests/fuzz/run: to build the targets for a fuzzer takes seven minutes.

@@ -39,9 +39,8 @@ use crate::waiting::{Woken, wait};
 /// for told in Client::find(None)?.watch(None, &["member-dead"])? {
 ///     match told? {
 ///         StreamData::Event(dead) => println!("{} is dead", dead.member.name),
-///         StreamData::Reset(now) => println!("something was missed: {} members", now.members.len()),
-///     }
-/// }
+///         StreamData::Reset(now) => println!("something was missed: {} members",
+///         now.members.len()), } }
 /// # Ok(())
 /// # }
 /// ```

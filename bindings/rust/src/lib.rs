@@ -47,6 +47,7 @@ mod asynchronous;
 mod attached;
 mod calls;
 mod client;
+mod clock;
 mod connection;
 mod error;
 mod events;

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
+use crate::clock::{ClockCheck, offset_header};
 use crate::error::Error;
 use crate::http::Request;
 use crate::pending::{Pending, Progress};
@@ -29,6 +30,7 @@ pub struct PendingLines {
     socket: PathBuf,
     /// What is said of one whose answer is none of lines.
     lacks: &'static str,
+    clock: ClockCheck,
 }
 
 /// What is there.
@@ -46,11 +48,13 @@ impl PendingLines {
         socket: &Path,
         request: &Request<'_>,
     ) -> Result<Option<PendingLines>, Error> {
-        let pending = Pending::begin(socket, request)?;
+        let clock = ClockCheck::start();
+        let pending = Pending::begin_with(socket, request, &offset_header())?;
         Ok(pending.map(|pending| PendingLines {
             pending,
             socket: socket.to_owned(),
             lacks: "it answers no lines",
+            clock,
         }))
     }
 
@@ -62,7 +66,8 @@ impl PendingLines {
     /// Whether the agent has agreed, as far as was looked by [`try_next`](PendingLines::try_next).
     pub fn is_agreed(&self) -> bool {
         let head = self.pending.head();
-        head.is_some_and(|head| head.status == 200 && head.media_type == LINES)
+        let is_refused = matches!(self.clock, ClockCheck::Differs(_));
+        head.is_some_and(|head| head.status == 200 && head.media_type == LINES) && !is_refused
     }
 
     /// The next line, if one is here: a JSON document. Never waits.
@@ -95,12 +100,12 @@ impl PendingLines {
     }
 
     /// Whether the answer has begun; an error when it is not one of lines.
-    fn check(&self, progress: Progress) -> Result<bool, Error> {
+    fn check(&mut self, progress: Progress) -> Result<bool, Error> {
         let Some(head) = self.pending.head() else {
             return Ok(false);
         };
         match head.status {
-            200 if self.is_agreed() => Ok(true),
+            200 if head.media_type == LINES => self.clock.verify(head).map(|()| true),
             200 => Err(Error::not_muster(&self.socket, self.lacks)),
             _ if progress == Progress::Done => {
                 Err(Error::refusal(&self.socket, head, &self.pending.body))

@@ -116,7 +116,16 @@ pub(crate) enum Progress {
 impl Pending {
     /// Connects and sends. `None`: the agent's queue of connections is full now.
     pub(crate) fn begin(socket: &Path, request: &Request<'_>) -> Result<Option<Pending>, Error> {
-        let head = request.head().map_err(Error::Invalid)?;
+        Pending::begin_with(socket, request, "")
+    }
+
+    /// The same with further header lines.
+    pub(crate) fn begin_with(
+        socket: &Path,
+        request: &Request<'_>,
+        headers: &str,
+    ) -> Result<Option<Pending>, Error> {
+        let head = request.head_with(headers).map_err(Error::Invalid)?;
         let opened = Connection::open(socket).map_err(|error| Error::nobody(socket, error))?;
         let Some(mut connection) = opened else {
             return Ok(None);

@@ -1,8 +1,14 @@
 //! What the kernel knows of the process at the other end of a local socket: its groups, and whether
 //! it reads.
 
+mod clock;
+mod signals;
+
 use std::io;
 use std::os::fd::{AsFd, AsRawFd};
+
+pub use clock::boot_clock_offset;
+pub use signals::{SignalState, kill_with_parent, raise_with_default_action};
 
 /// As many groups as most processes have.
 const USUAL: usize = 32;

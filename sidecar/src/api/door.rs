@@ -3,7 +3,6 @@
 use std::cell::Cell;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
-use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 
@@ -11,6 +10,7 @@ use hyper::StatusCode;
 use hyper::http::request::Parts;
 use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
+use smol::net::unix::UnixStream as SharedStream;
 
 use super::http::{self, HttpListener};
 use super::problem::{Kind, Problem};
@@ -37,7 +37,7 @@ pub(super) trait Door {
 
 /// A connection, for those whose answer depends on whether it is read.
 #[derive(Clone, Debug)]
-pub(super) struct Line(Arc<OwnedFd>);
+pub(super) struct Line(Arc<Async<UnixStream>>);
 
 impl Line {
     /// Whether all that was written has been read.
@@ -81,20 +81,19 @@ pub(super) struct Doors {
 }
 
 impl Door for Listener {
-    type Stream = Async<UnixStream>;
+    type Stream = SharedStream;
     const NAME: DoorName = DoorName::Socket;
 
-    async fn accept(&self) -> io::Result<Async<UnixStream>> {
-        Ok(self.inner.accept().await?.0)
+    async fn accept(&self) -> io::Result<SharedStream> {
+        Ok(self.inner.accept().await?.0.into())
     }
 
-    fn caller(stream: &Async<UnixStream>) -> io::Result<Caller> {
+    fn caller(stream: &SharedStream) -> io::Result<Caller> {
         Peer::of(stream).map(Caller::Local)
     }
 
-    fn line(stream: &Async<UnixStream>) -> Option<Line> {
-        let line = stream.as_fd().try_clone_to_owned().ok()?;
-        Some(Line(Arc::new(line)))
+    fn line(stream: &SharedStream) -> Option<Line> {
+        Some(Line(stream.clone().into()))
     }
 }
 

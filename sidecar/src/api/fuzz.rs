@@ -78,7 +78,9 @@ pub(crate) fn connection(input: &[u8]) {
     };
     let state = line.state.clone();
     let (_keep, stopped) = bounded(1);
-    let serving = serve::<Hatch>(line, context.clone(), Bounds::default(), stopped);
+    let bounds = Bounds::default();
+    let slot = smol::future::block_on(bounds.slots().reserve());
+    let serving = serve::<Hatch>(line, slot, context.clone(), bounds, stopped);
     let asked = member.run(serving, &state);
     let output = state.output.borrow();
     assert!(!output.starts_with(b"HTTP/1.1 500"), "nobody fails");

@@ -9,6 +9,7 @@ use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
 
+use super::client_clock::ClientClock;
 use super::door::Line;
 use super::stream::Stopping;
 use crate::agent::{Handle, Locking};
@@ -26,6 +27,7 @@ pub(super) struct LockBody {
     news: Pin<Box<Receiver<LockNews>>>,
     first: Option<LockNews>,
     line: Option<Line>,
+    client_clock: ClientClock,
     /// When to look whether the last line was read, and the pause after that.
     look: Option<(Timer, Duration)>,
     /// Until when it has the lock, unless that is renewed.
@@ -43,7 +45,7 @@ impl LockBody {
     pub(super) fn new(
         handle: &Handle,
         (locking, first): (Locking, LockNews),
-        line: Option<Line>,
+        (line, client_clock): (Option<Line>, ClientClock),
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> LockBody {
@@ -53,6 +55,7 @@ impl LockBody {
             locking,
             first: Some(first),
             line,
+            client_clock,
             look: None,
             until: Time::ZERO,
             ends: None,
@@ -107,7 +110,8 @@ impl LockBody {
             LockNews::Waits { .. } | LockNews::Changed(_) => {}
             LockNews::Refused { .. } => self.over = true,
         }
-        let line = shapes::lock_line(news, self.handle.clock())?;
+        let mut line = shapes::lock_line(news, self.handle.clock())?;
+        line.until = line.until.map(|until| self.client_clock.convert(until));
         let mut text = serde_json::to_vec(&line).expect("the shapes have only text as keys");
         text.push(b'\n');
         Some(text)

@@ -6,6 +6,7 @@
 
 mod attached;
 mod calling;
+mod client_clock;
 mod door;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
@@ -17,6 +18,7 @@ mod problem;
 mod query;
 mod routes;
 mod server;
+mod slots;
 mod socket;
 mod stream;
 #[cfg(test)]

@@ -25,9 +25,11 @@ use hyper::{Method, Request, Response, StatusCode};
 use muster_swim::AskError;
 use serde::Serialize;
 
+use super::client_clock::ClientClock;
 use super::door::{Caller, DoorName, Doors, Line, Traffic};
 use super::problem::{Kind, Problem};
 use super::query::{decode, parameters};
+use super::slots::Usage;
 use super::stream::{Answer, Stopping};
 use crate::access::Access;
 use crate::agent::{Command, CommandError, Handle, Outcome};
@@ -177,6 +179,27 @@ impl Context {
         self.doors.traffic(self.door)
     }
 
+    /// The limit that a request counts against.
+    pub(super) fn usage<B>(&self, caller: &Caller, request: &Request<B>) -> Usage {
+        let lasting = [
+            Endpoint::Lock,
+            Endpoint::App,
+            Endpoint::Inbox,
+            Endpoint::Call,
+        ];
+        match find(request.uri().path(), request.method()) {
+            Ok((Endpoint::Events, _)) => Usage::Events,
+            Ok((endpoint, _))
+                if lasting.contains(&endpoint)
+                    && request.method() == Method::POST
+                    && caller.admit_change(&self.access).is_ok() =>
+            {
+                Usage::Session
+            }
+            Ok(_) | Err(_) => Usage::Short,
+        }
+    }
+
     /// Answers one request of `caller`; a problem is an answer too.
     pub(super) async fn answer<B>(&self, caller: &Caller, request: Request<B>) -> Response<Answer>
     where
@@ -285,7 +308,10 @@ impl Context {
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
             Endpoint::App => self.attach(argument, &head.headers, body).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
-            Endpoint::Call => self.call(&argument, &second, &query, body).await,
+            Endpoint::Call => {
+                let clock = ClientClock::of(&head.headers)?;
+                self.call((&argument, &second), &query, clock, body).await
+            }
             Endpoint::Inbox => self.inbox(&argument, &query).await,
             Endpoint::Begin => self.begin_call(&argument).await,
             Endpoint::Answered => self.answer_call(&argument, &query, body).await,
@@ -296,7 +322,8 @@ impl Context {
             Endpoint::Locks => self.locks().await,
             Endpoint::Lock if posts => {
                 let line = head.extensions.get::<Line>().cloned();
-                self.want_lock(&argument, &query, line).await
+                let clock = ClientClock::of(&head.headers)?;
+                self.want_lock(&argument, &query, line, clock).await
             }
             Endpoint::Lock if deletes => self.take_lock(&argument, &query).await,
             Endpoint::Lock => self.held_lock(&argument).await,

@@ -5,23 +5,25 @@ use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::rc::Rc;
-use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
+use hyper::header::{CONNECTION, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
+use muster_swim::limits;
+use rustix::process::{Resource, getrlimit};
 use smol::channel::{Receiver, Sender, bounded};
 use smol::future::{or, yield_now};
-use smol::lock::Semaphore;
 use smol::{LocalExecutor, Timer};
 use smol_hyper::rt::FuturesIo;
 
-use super::door::{Door, DoorName};
+use super::door::{Caller, Door, DoorName};
 use super::http::HttpListener;
 use super::problem::{Kind, Problem};
 use super::routes::{Context, Shared};
+use super::slots::{Slot, Slots, Usage};
 use super::socket::Listener;
 use super::stream::Answer;
 use super::timer::SmolTimer;
@@ -30,8 +32,11 @@ use crate::agent::AcceptWatch;
 /// How much the server takes on. Each bound has a test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// Connections served at one time; one more is told so, unless it asks a question of [`VITAL`].
+    /// Connections for short requests, and as many for streams of events. One more is refused,
+    /// unless it asks for a path of [`VITAL`].
     pub(super) connections: usize,
+    /// Connections that hold a lock, an attachment, an inbox or a call.
+    pub(super) sessions: usize,
     /// Connections beyond that being answered at one time; more wait in the kernel's queue.
     pub(super) refusals: usize,
     /// How long a connection may be idle, and how long the head of a request may take.
@@ -67,6 +72,7 @@ impl Default for Bounds {
     fn default() -> Bounds {
         Bounds {
             connections: 256,
+            sessions: sessions(),
             refusals: 16,
             head_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(10),
@@ -74,6 +80,19 @@ impl Default for Bounds {
             waiting: 128,
             stop_timeout: Duration::from_secs(1),
         }
+    }
+}
+
+/// Half of the descriptors stay for short requests and for the protocol.
+fn sessions() -> usize {
+    let half = getrlimit(Resource::Nofile).current.map(|files| files / 2);
+    let half = half.and_then(|half| usize::try_from(half).ok());
+    half.map_or(limits::LOCKS_WANTED, |half| half.min(limits::LOCKS_WANTED))
+}
+
+impl Bounds {
+    pub(super) fn slots(&self) -> Rc<Slots> {
+        Slots::new(self.connections, self.sessions, self.refusals)
     }
 }
 
@@ -179,12 +198,10 @@ impl Server {
 
     /// Accepts for ever.
     async fn accept<'a, D: Door>(&self, executor: &LocalExecutor<'a>, door: &D) {
-        let served = Arc::new(Semaphore::new(self.bounds.connections));
-        let refused = Arc::new(Semaphore::new(self.bounds.refusals));
+        let slots = self.bounds.slots();
         let mut watch = AcceptWatch::default();
         loop {
-            // A place to at least say no, before one more connection is taken from the queue.
-            let place = refused.acquire_arc().await;
+            let slot = slots.reserve().await;
             let stream = match door.accept().await {
                 Ok(stream) => stream,
                 Err(error) if gave_up(&error) => continue,
@@ -196,24 +213,14 @@ impl Server {
                 }
             };
             let (stopped, alive) = (self.stopped.clone(), self.alive.clone());
-            match served.try_acquire_arc() {
-                Some(permit) => {
-                    let (context, bounds) = (self.context.clone(), self.bounds);
-                    let task = async move {
-                        serve::<D>(stream, context, bounds, stopped).await;
-                        drop((permit, alive));
-                    };
-                    executor.spawn(task).detach();
-                }
-                None => {
-                    let (context, bound) = (self.context.clone(), self.bounds.connections);
-                    let task = async move {
-                        serve_briefly::<D>(stream, &context, bound).await;
-                        drop((place, alive));
-                    };
-                    executor.spawn(task).detach();
-                }
-            }
+            let (context, bounds) = (self.context.clone(), self.bounds);
+            // If there is no room, its request may still find some.
+            let _ = slot.claim(Usage::Short);
+            let task = async move {
+                serve::<D>(stream, slot, context, bounds, stopped).await;
+                drop(alive);
+            };
+            executor.spawn(task).detach();
         }
     }
 }
@@ -231,6 +238,7 @@ fn gave_up(error: &io::Error) -> bool {
 /// Serves one connection to its end.
 pub(super) async fn serve<D: Door>(
     stream: D::Stream,
+    slot: Slot,
     context: Rc<Context>,
     bounds: Bounds,
     stopped: Receiver<Infallible>,
@@ -244,14 +252,15 @@ pub(super) async fn serve<D: Door>(
         }
     };
     let _open = Open::new(&context);
-    let caller = Rc::new(caller);
     let line = D::line(&stream);
+    let has_asked = Cell::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
-        let (context, caller) = (context.clone(), Rc::clone(&caller));
+        has_asked.set(true);
         if let Some(line) = line.clone() {
             request.extensions_mut().insert(line);
         }
-        async move { Ok::<_, Infallible>(context.answer(&caller, request).await) }
+        let answer = answer(&context, &caller, &slot, request);
+        async move { Ok::<_, Infallible>(answer.await) }
     });
     let connection = http1::Builder::new()
         .timer(SmolTimer)
@@ -265,13 +274,25 @@ pub(super) async fn serve<D: Door>(
         let _closed = stopped.recv().await;
         None
     };
-    let result = match or(until_end, until_stop).await {
+    let until_evicted = async {
+        if slot.is_overflow() {
+            wait(REFUSAL_TIMEOUT).await;
+        }
+        if !slot.is_overflow() {
+            std::future::pending::<()>().await;
+        }
+        Some(Ok(()))
+    };
+    let result = match or(until_end, or(until_stop, until_evicted)).await {
         Some(result) => result,
         None => {
             connection.as_mut().graceful_shutdown();
             connection.await
         }
     };
+    if slot.is_overflow() && !has_asked.get() {
+        count_refusal(&context);
+    }
     if let Err(error) = result {
         let pid = caller.peer().map(|peer| peer.pid);
         let from = caller.from().map(tracing::field::display);
@@ -297,43 +318,33 @@ impl Drop for Open<'_> {
     }
 }
 
-/// Answers a question of [`VITAL`], whatever else is asked with a problem, and closes.
-async fn serve_briefly<D: Door>(stream: D::Stream, context: &Context, bound: usize) {
-    let Ok(caller) = D::caller(&stream) else {
-        return;
+/// Beyond the limit only the paths of [`VITAL`] are answered, and the connection is closed.
+async fn answer(
+    context: &Context,
+    caller: &Caller,
+    slot: &Slot,
+    request: Request<Incoming>,
+) -> Response<Answer> {
+    let Err(detail) = slot.claim(context.usage(caller, &request)) else {
+        return context.answer(caller, request).await;
     };
-    let is_refused = Cell::new(true);
-    let count = || {
-        let refused = &context.traffic().refused;
-        refused.set(refused.get() + u64::from(is_refused.replace(false)));
+    let mut response = if VITAL.contains(&request.uri().path()) {
+        context.answer(caller, request).await
+    } else {
+        count_refusal(context);
+        let problem = Problem::new(Kind::TooManyConnections, detail);
+        problem
+            .respond(Some(request.uri().path()))
+            .map(Answer::Whole)
     };
-    let service = service_fn(|request: Request<Incoming>| async {
-        if VITAL.contains(&request.uri().path()) {
-            is_refused.set(false);
-            return Ok::<_, Infallible>(context.answer(&caller, request).await);
-        }
-        count();
-        Ok(too_many(bound, request.uri().path()))
-    });
-    let connection = http1::Builder::new()
-        .timer(SmolTimer)
-        .keep_alive(false)
-        .max_buf_size(HEAD_BYTES)
-        .max_headers(HEADERS)
-        .serve_connection(FuturesIo::new(stream), service);
-    let talk = async { drop(connection.await) };
-    or(talk, wait(REFUSAL_TIMEOUT)).await;
-    // Who asked nothing was turned away, too.
-    count();
+    let close = HeaderValue::from_static("close");
+    response.headers_mut().insert(CONNECTION, close);
+    response
 }
 
-fn too_many(bound: usize, path: &str) -> Response<Answer> {
-    let detail = format!(
-        "{bound} connections are open already: close some (each stream of events is one), and try \
-         again"
-    );
-    let problem = Problem::new(Kind::TooManyConnections, detail);
-    problem.respond(Some(path)).map(Answer::Whole)
+fn count_refusal(context: &Context) {
+    let refused = &context.traffic().refused;
+    refused.set(refused.get() + 1);
 }
 
 async fn wait(duration: Duration) {

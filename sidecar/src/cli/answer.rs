@@ -1,46 +1,47 @@
-//! `muster answer`.
+//! `muster answer`: runs a command for each call of a topic.
 
-use std::ffi::OsString;
-use std::os::unix::process::CommandExt;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io;
+use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
-use async_signal::{Signal, Signals};
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
 use muster_client::{AsyncClient, AsyncInbox, Error};
 use muster_swim::limits::CALL_BYTES;
-use smol::future::{or, pending, poll_once};
+use rustix::io::ioctl_fionread;
+use rustix::process::Signal;
+use smol::channel::{Receiver, bounded};
+use smol::future::{or, pending};
 use smol::io::{AsyncReadExt, AsyncWriteExt};
-use smol::process::{Child, ChildStdout, Command};
-use smol::stream::StreamExt;
-use smol::{LocalExecutor, Timer};
+use smol::{Async, LocalExecutor, Timer};
 
 use super::Failure;
-use super::program::{End, Program};
-use super::waiting::{may_pass, once_there};
+use super::output::notice;
+use super::supervisor::{Problem, Program, Role, Signals, Supervised, UNKILLABLE};
+use super::waiting::{LOOK_AGAIN, may_pass, once_there};
 use crate::shapes::Offered;
 
-/// The pause before an agent that went away is asked again.
-const LOOK_AGAIN: Duration = Duration::from_millis(100);
-
 const EXAMPLES: &str = "\
-The body of the call is on the standard input of the command. What it prints until it ends is the
-answer, at most 64 KiB, and its exit status that of `muster call`; its standard error stays here. It
-finds MUSTER_SOCKET, MUSTER_CALL_TOPIC and MUSTER_CALL_FROM (the member that calls) in its
-environment.
+The command reads the body of the call from its standard input. What it prints until it exits is the
+answer, at most 64 KiB, and its exit status becomes that of `muster call`. Its standard error stays
+on this host. Its environment has MUSTER_SOCKET, MUSTER_CALL_TOPIC and MUSTER_CALL_FROM (the calling
+member). Processes that it starts in the background keep running, and their output goes to standard
+error.
 
-Several programs at one member share the calls of a topic. TERM and INT let the commands that run
-end first; a second one ends at once.
+Several consumers on one member share the calls of a topic. TERM and INT let running commands
+finish; a second signal kills them.
 
 Examples:
   muster answer kill -- ./kill-job
   muster answer resize --jobs 4 -- sh -c 'convert - -resize 50% -'
-  muster answer kill -- xargs kill             the body as arguments
+  muster answer kill -- xargs kill             pass the body as arguments
 
-Exit status: 0 ended by a signal, 1 failed, 126 and 127 the command cannot be run.";
+Exit status: 0 after TERM or INT, 1 on failure, 126 if the command cannot be run, 127 if it was not
+found.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -64,16 +65,11 @@ pub(super) struct AnswerArgs {
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failure> {
-    let program = match Program::find(&args.command) {
-        Ok(program) => program,
-        Err(problem) => return Err(Failure::Ended(problem.tell().code())),
-    };
+    let program = Program::find(&args.command)?;
+    let mut signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
     let executor = LocalExecutor::new();
     smol::block_on(executor.run(async {
-        let signals = Signals::new([Signal::Int, Signal::Term]);
-        let mut signals = signals
-            .map_err(|error| Failure::Message(format!("signals cannot be taken: {error}")))?;
-        let (stopping, stopped) = smol::channel::bounded::<()>(1);
+        let ((stop, stopped), (abort, aborted)) = (bounded(1), bounded(1));
         let workers: Vec<_> = (0..args.jobs)
             .map(|_| {
                 let worker = Worker {
@@ -81,6 +77,7 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
                     args,
                     program: &program,
                     stopped: stopped.clone(),
+                    aborted: aborted.clone(),
                 };
                 executor.spawn(worker.work())
             })
@@ -91,23 +88,30 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
             }
             Ok(())
         };
-        let asked_to_end = async {
-            signals.next().await;
-            stopping.close();
-            signals.next().await;
+        let signalled = async {
+            for channel in [stop, abort] {
+                let signal = signals.terminating().await;
+                if ![Signal::TERM, Signal::INT].contains(&signal) {
+                    return Err(Failure::Signalled(signal));
+                }
+                channel.close();
+            }
+            Timer::after(UNKILLABLE * 2).await;
             Ok(())
         };
-        or(all, asked_to_end).await
+        or(all, signalled).await
     }))
 }
 
-/// One of those who take calls, one after another.
+/// Takes calls, one after another.
 struct Worker<'a> {
     socket: Option<&'a Path>,
     args: &'a AnswerArgs,
     program: &'a Program,
     /// Closed once no more calls are to be taken.
-    stopped: smol::channel::Receiver<()>,
+    stopped: Receiver<()>,
+    /// Closed once the running command is to be killed.
+    aborted: Receiver<()>,
 }
 
 impl Worker<'_> {
@@ -118,13 +122,17 @@ impl Worker<'_> {
             let inbox = client.inbox(topic).await?;
             Ok((client, inbox))
         };
-        let mut held = Some(once_there(self.args.wait, open).await?);
+        let first = async { Some(once_there(self.args.wait, open).await) };
+        let mut held = or(self.is_stopped(), first).await.transpose()?;
+        if held.is_none() {
+            return Ok(());
+        }
         loop {
             let (client, inbox) = match held.take() {
                 Some(held) => held,
                 None => match open().await {
                     Ok(held) => {
-                        eprintln!("muster: calls for {topic:?} are taken again");
+                        notice!("calls for {topic:?} are taken again");
                         held
                     }
                     Err(error) if may_pass(&error) => {
@@ -139,8 +147,8 @@ impl Worker<'_> {
             };
             match self.answer_all(&client, inbox).await {
                 Ok(()) => return Ok(()),
-                Err(error) if may_pass(&error) => eprintln!(
-                    "muster: the agent at {} gives no more calls; it is asked again as soon as \
+                Err(error) if may_pass(&error) => notice!(
+                    "the agent at {} gives no more calls; it is asked again as soon as \
                      possible",
                     client.socket().display()
                 ),
@@ -168,7 +176,16 @@ impl Worker<'_> {
                 Err(Error::Refused(_)) => continue,
                 Err(error) => return Err(error),
             }
-            let (status, output) = self.run(client, &offered).await;
+            let (status, output) = match self.run(client, &offered).await {
+                Ok(Some(answer)) => answer,
+                Ok(None) if self.stopped.is_closed() => return Ok(()),
+                Ok(None) => {
+                    // Closing the old inbox reports the outcome as unknown.
+                    inbox = client.inbox(&self.args.topic).await?;
+                    continue;
+                }
+                Err(problem) => (problem.report().code(), Vec::new()),
+            };
             match client.answer_call(offered.id, status, &output).await {
                 Ok(()) | Err(Error::Refused(_)) => {}
                 Err(error) => return Err(error),
@@ -176,67 +193,82 @@ impl Worker<'_> {
         }
     }
 
-    /// Runs the command; gives its status and what it printed.
-    async fn run(&self, client: &AsyncClient, offered: &Offered) -> (u8, Vec<u8>) {
-        let mut command = std::process::Command::new(&self.program.file);
-        command
-            .args(&self.program.arguments)
-            .env("MUSTER_SOCKET", client.socket())
-            .env("MUSTER_CALL_TOPIC", &offered.topic)
-            .env("MUSTER_CALL_FROM", &offered.from)
-            // A terminal's Ctrl-C is for this process, which lets the command end.
-            .process_group(0);
-        let mut command = Command::from(command);
-        command.stdin(Stdio::piped()).stdout(Stdio::piped());
-        match command.kill_on_drop(true).spawn() {
-            Ok(child) => feed(child, offered.bytes()).await,
-            Err(error) => (self.program.refused(&error).tell().code(), Vec::new()),
-        }
-    }
-}
-
-/// Gives the command the body, and reads what it prints until it ends. What it leaves behind in the
-/// background may print on; nobody waits for that.
-async fn feed(mut child: Child, body: Vec<u8>) -> (u8, Vec<u8>) {
-    let (mut stdin, mut stdout) = (child.stdin.take(), child.stdout.take());
-    let mut output = Output::default();
-    let ended = {
+    /// Runs the command, and returns its exit status and what it printed; `None` if it was aborted.
+    async fn run(
+        &self,
+        client: &AsyncClient,
+        call: &Offered,
+    ) -> Result<Option<(u8, Vec<u8>)>, Problem> {
+        let pipes = Pipes::open().map_err(|error| self.program.unsupervised(&error))?;
+        let variables = [
+            ("MUSTER_SOCKET", client.socket().as_os_str()),
+            ("MUSTER_CALL_TOPIC", OsStr::new(&call.topic)),
+            ("MUSTER_CALL_FROM", OsStr::new(&call.from)),
+        ];
+        let role = Role::Job {
+            stdin: pipes.stdin.as_fd(),
+            stdout: pipes.stdout.as_fd(),
+            output: pipes.output.as_fd(),
+        };
+        let command = Supervised::start(self.program, &variables, role).await?;
+        let command = command.expect("only a lease can expire");
+        drop((pipes.stdin, pipes.stdout));
+        let mut output = Output::default();
         let write = async {
-            if let Some(mut stdin) = stdin.take() {
-                // A command need not read it.
-                let _ = stdin.write_all(&body).await;
-            }
+            // A command need not read its input.
+            let _ = { pipes.input }.write_all(&call.bytes()).await;
             pending().await
         };
         let read = async {
-            while output.read(&mut stdout).await {}
+            while output.read(&pipes.output).await {}
             pending().await
         };
-        or(child.status(), or(write, read)).await
-    };
-    // All that it printed itself is here by now.
-    while poll_once(output.read(&mut stdout)).await == Some(true) {}
-    // It is our own child: nobody else can have waited for it.
-    let code = ended.map_or(u8::MAX, |ended| End::of(ended).code());
-    output.with(code)
+        let abort = async {
+            let _closed = self.aborted.recv().await;
+            command.abort();
+            pending().await
+        };
+        let outcome = or(command.wait(None), or(abort, or(write, read))).await;
+        // Background processes may keep printing, so the answer ends with what is there now.
+        let length = output.length + ioctl_fionread(&pipes.output).unwrap_or_default();
+        while output.length < length && output.read(&pipes.output).await {}
+        Ok((!outcome.was_aborted).then(|| output.with(outcome.end.code())))
+    }
+}
+
+/// The standard input and output of a command, and this process's ends of them.
+struct Pipes {
+    stdin: OwnedFd,
+    stdout: OwnedFd,
+    input: Async<File>,
+    output: Async<File>,
+}
+
+impl Pipes {
+    fn open() -> io::Result<Pipes> {
+        let ((stdin, input), (output, stdout)) = (io::pipe()?, io::pipe()?);
+        Ok(Pipes {
+            stdin: stdin.into(),
+            stdout: stdout.into(),
+            input: Async::new(File::from(OwnedFd::from(input)))?,
+            output: Async::new(File::from(OwnedFd::from(output)))?,
+        })
+    }
 }
 
 /// What a command prints.
 #[derive(Default)]
 struct Output {
     bytes: Vec<u8>,
-    /// How much there was in all.
+    /// Including what did not fit.
     length: u64,
 }
 
 impl Output {
-    /// Takes what is there next; false at the end.
-    async fn read(&mut self, stdout: &mut Option<ChildStdout>) -> bool {
+    /// Reads once; false at the end.
+    async fn read(&mut self, mut pipe: &Async<File>) -> bool {
         let mut buffer = [0; 16 * 1024];
-        let Some(stdout) = stdout else {
-            return false;
-        };
-        let count = stdout.read(&mut buffer).await.unwrap_or_default();
+        let count = pipe.read(&mut buffer).await.unwrap_or_default();
         let room = CALL_BYTES.saturating_sub(self.bytes.len());
         self.bytes.extend_from_slice(&buffer[..count.min(room)]);
         self.length += count as u64;
@@ -249,10 +281,9 @@ impl Output {
             return (code, self.bytes);
         }
         let length = self.length;
-        let refused = format!(
-            "muster: the command printed {length} bytes, and an answer has at most {CALL_BYTES}\n"
-        );
-        eprint!("{refused}");
-        (code.max(1), refused.into_bytes())
+        let refused =
+            format!("the command printed {length} bytes, but an answer is limited to {CALL_BYTES}");
+        notice!("{refused}");
+        (code.max(1), format!("muster: {refused}\n").into_bytes())
     }
 }

@@ -1,6 +1,6 @@
 //! `muster call`.
 
-use std::io::{Read, Write};
+use std::io::Read;
 use std::path::Path;
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use humantime::parse_duration;
 use muster_client::{AsyncClient, AsyncOutcomes, Call, Error};
 use muster_swim::limits::CALL_BYTES;
 
-use super::output::{Format, say, say_lines};
+use super::output::{Format, notice, say, say_lines, write};
 use super::table::printable;
 use super::{Failure, OutputArgs, words};
 use crate::shapes::Called;
@@ -127,11 +127,7 @@ impl CallArgs {
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &CallArgs) -> Result<(), Failure> {
-    let code = smol::block_on(call(socket, args))?;
-    if code == 0 {
-        return Ok(());
-    }
-    Err(Failure::Ended(code))
+    Failure::unless_zero(smol::block_on(call(socket, args))?)
 }
 
 async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
@@ -143,7 +139,7 @@ async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
     match calling().await {
         Ok(outcomes) => follow(outcomes, args).await,
         Err(error) => {
-            eprintln!("muster: {}", words::of_error(&error));
+            notice!("{}", words::of_error(&error));
             Ok(match error {
                 Error::Silent { .. } | Error::Broken { .. } => UNKNOWN,
                 Error::Refused(problem) if WRONG.contains(&&*problem.kind) => WRONG_USAGE,
@@ -169,7 +165,7 @@ async fn follow(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Fail
             }
             Ok(None) => break,
             Err(error) => {
-                eprintln!("muster: {}", words::of_error(&error));
+                notice!("{}", words::of_error(&error));
                 return Ok(UNKNOWN);
             }
         }
@@ -207,14 +203,10 @@ fn tell(called: &Called, args: &CallArgs) -> Result<(), Failure> {
         return say_lines(&lines(&member, called, reason));
     }
     match &*called.outcome {
-        "answered" => {
-            let mut out = std::io::stdout().lock();
-            out.write_all(&called.answer_bytes())?;
-            out.flush()?;
-        }
+        "answered" => write(&called.answer_bytes())?,
         "told" => {}
-        "not-done" => eprintln!("muster: {member} did nothing: {}", meaning(reason)),
-        _ => eprintln!("muster: {member} may have done it: {}", meaning(reason)),
+        "not-done" => notice!("{member} did nothing: {}", meaning(reason)),
+        _ => notice!("{member} may have done it: {}", meaning(reason)),
     }
     Ok(())
 }

@@ -1,13 +1,13 @@
 //! `muster ledger`.
 
-use std::io::{Read, Write};
+use std::io::Read;
 
 use clap::builder::NonEmptyStringValueParser;
 use clap::{Args, Subcommand};
 use muster_client::{AsyncClient, LedgerOf};
 use muster_swim::limits::LEDGER_BYTES;
 
-use super::output::{Format, say, say_json, say_lines};
+use super::output::{Format, notice, say, say_json, say_lines, write};
 use super::table::{Cell, Look, Table, Tone, printable};
 use super::{Failure, OutputArgs};
 use crate::shapes::{LeftLedger, LeftLedgers};
@@ -106,9 +106,7 @@ pub(super) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), F
         Action::Put(args) => put(client, args).await,
         Action::Get(args) => {
             let ledger = client.ledger(&args.of()).await?;
-            let mut out = std::io::stdout().lock();
-            out.write_all(&ledger.body)?;
-            Ok(out.flush()?)
+            write(&ledger.body)
         }
         Action::List(args) => {
             let left = client.left_ledgers().await?;
@@ -142,10 +140,7 @@ async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
 
 fn list(left: &LeftLedgers) -> Result<(), Failure> {
     for silent in &left.silent {
-        eprintln!(
-            "muster: {} does not answer: it may know of more",
-            printable(silent)
-        );
+        notice!("{} does not answer: it may know of more", printable(silent));
     }
     if left.ledgers.is_empty() {
         return say("No ledger is left behind.");

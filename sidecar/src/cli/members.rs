@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use muster_client::{AsyncClient, question};
 
-use super::output::{Format, ago, apps, rtt, say_json, say_lines, tags, tone_of};
+use super::output::{Format, ago, apps, notice, rtt, say_json, say_lines, tags, tone_of};
 use super::table::{Cell, Look, Table, Tone};
 use super::{Failure, OutputArgs};
 use crate::shapes::{Member, STATES, Status};
@@ -77,8 +77,8 @@ pub(super) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), 
             say_lines(&table(&answer.members, SystemTime::now(), look).lines(look))?;
             let status: Status = client.ask(&question::status()).await?;
             if status.quorum == "lost" {
-                eprintln!(
-                    "muster: too few voters are here to decide anything: each verdict is the last one \
+                notice!(
+                    "too few voters are here to decide anything: each verdict is the last one \
                      that was agreed. See `muster status`"
                 );
             }

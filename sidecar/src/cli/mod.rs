@@ -16,12 +16,12 @@ mod locks;
 mod manual;
 mod members;
 mod output;
-mod program;
 mod recover;
 mod remove;
 mod ring;
 mod simulate;
 mod status;
+mod supervisor;
 mod tag;
 mod waiting;
 mod watch;
@@ -36,9 +36,10 @@ use clap::{Args, CommandFactory, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
 use muster_client::AsyncClient;
 
-use self::output::{Format, say};
+use self::output::{Format, notice, say};
 #[cfg(feature = "fuzz")]
 pub(crate) use self::simulate::check_only;
+use self::supervisor::Termination;
 use crate::{daemon, settings};
 
 const EXAMPLES: &str = "\
@@ -141,9 +142,23 @@ enum Command {
     /// Removes the folder of `dev` when standard input ends.
     #[command(hide = true, name = dev::JANITOR)]
     Janitor(dev::JanitorArgs),
-    /// Ends the command of `lock` in time.
-    #[command(hide = true, name = lock::GUARD)]
-    Guard,
+}
+
+impl Command {
+    fn termination(&self) -> Termination {
+        let has_handlers = matches!(
+            self,
+            Command::Agent(_)
+                | Command::Dev(_)
+                | Command::Attach(_)
+                | Command::Answer(_)
+                | Command::Lock(_)
+        );
+        match has_handlers {
+            true => Termination::Handled,
+            false => Termination::Default,
+        }
+    }
 }
 
 const AGENT_EXAMPLES: &str = "\
@@ -201,6 +216,18 @@ enum Failure {
     /// All was said: this is the exit status.
     #[error("ended with {0}")]
     Ended(u8),
+    /// The process is to die by this signal, so that a calling shell stops as well.
+    #[error("terminated by {0:?}")]
+    Signalled(rustix::process::Signal),
+}
+
+impl Failure {
+    fn unless_zero(status: u8) -> Result<(), Failure> {
+        match status {
+            0 => Ok(()),
+            status => Err(Failure::Ended(status)),
+        }
+    }
 }
 
 impl From<io::Error> for Failure {
@@ -227,11 +254,21 @@ impl From<dev::DevError> for Failure {
 
 /// Runs the command given on the command line.
 pub fn main() -> ExitCode {
-    match run(Cli::parse()) {
+    if let Some(result) = supervisor::run_helper() {
+        let failed = |error| Failure::Message(format!("cannot supervise the command: {error}"));
+        return exit_code(result.map_err(failed));
+    }
+    let cli = Cli::parse();
+    supervisor::run_as_init(cli.command.termination(), || exit_code(run(cli)))
+}
+
+fn exit_code(result: Result<(), Failure>) -> ExitCode {
+    match result {
+        Err(Failure::Signalled(signal)) => supervisor::die_by(signal),
         Ok(()) | Err(Failure::ReaderGone) => ExitCode::SUCCESS,
         Err(Failure::Ended(code)) => ExitCode::from(code),
         Err(failure) => {
-            eprintln!("muster: {failure}");
+            notice!("{failure}");
             match failure {
                 Failure::Settings(_) => ExitCode::from(2),
                 Failure::Agent(error) => ExitCode::from(error.exit_code()),
@@ -241,6 +278,7 @@ pub fn main() -> ExitCode {
                 | Failure::Message(_)
                 | Failure::ReaderGone
                 | Failure::Ended(_)
+                | Failure::Signalled(_)
                 | Failure::Output(_) => ExitCode::FAILURE,
             }
         }
@@ -274,10 +312,6 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Simulate(args) => simulate::run(&args),
         Command::Janitor(args) => {
             dev::clean_up(&args);
-            Ok(())
-        }
-        Command::Guard => {
-            lock::guard();
             Ok(())
         }
         Command::Version => say(concat!("muster ", env!("CARGO_PKG_VERSION"))),
@@ -347,7 +381,7 @@ fn completions(shell: Shell) -> Result<(), Failure> {
         .subcommands(shown.cloned());
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command, "muster", &mut script);
-    Ok(io::Write::write_all(&mut io::stdout(), &script)?)
+    output::write(&script)
 }
 
 /// The choice of every listing.

@@ -1,6 +1,7 @@
 //! Standard output, and how values are shown on it.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
 
@@ -22,12 +23,33 @@ pub(super) enum Format {
     Json,
 }
 
+/// Prints a line that starts with `muster: ` on standard error. Unlike `eprintln!`, it does not
+/// panic when nobody reads it.
+macro_rules! notice {
+    ($($argument:tt)*) => {
+        $crate::cli::output::write_notice(format_args!($($argument)*))
+    };
+}
+pub(super) use notice;
+
+pub(super) fn write_notice(text: fmt::Arguments<'_>) {
+    // One write, so that the lines of several processes do not mix.
+    let _ = io::stderr().write_all(format!("muster: {text}\n").as_bytes());
+}
+
+/// Writes to standard output. If the reader is gone, the command still finishes its work and exits
+/// with its real status; one that only prints uses [`reader_gone`].
+pub(super) fn write(bytes: &[u8]) -> Result<(), Failure> {
+    let mut out = io::stdout().lock();
+    match out.write_all(bytes).and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(Failure::Output(error)),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
 /// Writes one or more lines.
 pub(super) fn say(text: impl AsRef<str>) -> Result<(), Failure> {
-    let mut out = io::stdout().lock();
-    out.write_all(text.as_ref().as_bytes())?;
-    out.write_all(b"\n")?;
-    Ok(out.flush()?)
+    write(format!("{}\n", text.as_ref()).as_bytes())
 }
 
 /// Returns once nobody can read standard output any more: who only writes now and then would learn

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Args;
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
 
-use super::output::{Format, reader_gone, say, say_lines, tone_of};
+use super::output::{Format, notice, reader_gone, tone_of};
 use super::table::{Look, Tone, printable};
 use super::waiting::{may_pass, once_there};
 use super::{Failure, words};
@@ -74,7 +74,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
     let (client, mut events) = match open(socket, args).await {
         Err(error) if args.wait && may_pass(&error) => {
             let why = words::of_error(&error);
-            eprintln!("muster: {why}\nmuster: waiting for one");
+            notice!("{why}\nmuster: waiting for one");
             once_there(Duration::MAX, async || open(socket, args).await).await?
         }
         opened => opened?,
@@ -96,7 +96,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
             Err(error) if may_pass(&error) => say_lost(&words::of_error(&error)),
             Ok(News::Back) => {
                 let cursor = events.cursor().unwrap_or_default();
-                eprintln!("muster: connected again, going on after cursor {cursor}");
+                notice!("connected again, going on after cursor {cursor}");
             }
             Err(error) => return Err(error.into()),
         }
@@ -104,7 +104,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 fn say_lost(why: &str) {
-    eprintln!("muster: {why}; waiting for it to come back");
+    notice!("{why}; waiting for it to come back");
 }
 
 /// The agent, and its events after a cursor.
@@ -143,9 +143,14 @@ fn was_last(message: &Message, left: &mut Option<u64>) -> bool {
 fn deliver(message: &Message, socket: &Path, args: &WatchArgs) -> Result<(), Failure> {
     match (&args.exec, args.output) {
         (Some(command), _) => execute(command, message, socket),
-        (None, Format::Json) => say(&message.data),
-        (None, Format::Table) => say_lines(&lines(message, Look::of_stdout())),
+        (None, Format::Json) => print(&message.data),
+        (None, Format::Table) => print(&lines(message, Look::of_stdout()).join("\n")),
     }
+}
+
+/// Fails when the reader is gone, because printing is all that this command does.
+fn print(text: &str) -> Result<(), Failure> {
+    Ok(writeln!(io::stdout(), "{text}")?)
 }
 
 /// An event in one line; a `reset` has one more for each member.
@@ -266,7 +271,7 @@ fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failur
     let status = child.wait().map_err(cannot_run)?;
     if !status.success() {
         let cursor = message.id.as_deref().unwrap_or("-");
-        eprintln!("muster: the command ended with {status} for the event at cursor {cursor}");
+        notice!("the command ended with {status} for the event at cursor {cursor}");
     }
     Ok(())
 }

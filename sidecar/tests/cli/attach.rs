@@ -217,7 +217,7 @@ fn an_app_without_an_agent_ends_with_its_own_status() {
     assert_eq!(running.wait().code(), Some(9));
     running
         .stderr
-        .line("a word about it", |line| line.contains("nobody is told"));
+        .line("a word about it", |line| line.contains("cannot report"));
 }
 
 #[test]

@@ -17,7 +17,7 @@ use tempfile::TempDir;
 const DEADLINE: Duration = Duration::from_secs(60);
 
 /// Asked when the test runs: what is built may be used in another clone.
-fn program() -> OsString {
+pub(crate) fn program() -> OsString {
     std::env::var_os("CARGO_BIN_EXE_muster").expect("whoever runs the test says it")
 }
 

@@ -87,7 +87,7 @@ fn an_agent_that_is_not_there_yet_is_waited_for() {
     let mut early = muster(&["lock", "web", "--", "echo", "leads"]);
     let mut early = Running::start(early.env("MUSTER_SOCKET", place.join("n1.sock")));
     early.stderr.line("that it waits", |line| {
-        line.contains("waiting some seconds")
+        line.contains("waiting a few seconds")
     });
     let _agent = Agent::start(&place, "n1");
     early.stdout.line("that it leads", |line| line == "leads");

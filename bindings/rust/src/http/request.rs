@@ -61,6 +61,11 @@ impl<'a> Request<'a> {
 
     /// What is sent before the body, or why no part of it may be: it would pass for another.
     pub(crate) fn head(&self) -> Result<Vec<u8>, String> {
+        self.head_with("")
+    }
+
+    /// The same with further header lines.
+    pub(crate) fn head_with(&self, headers: &str) -> Result<Vec<u8>, String> {
         let is_token = |byte: u8| byte.is_ascii_alphabetic();
         if self.method.is_empty() || !self.method.bytes().all(is_token) {
             let method = &self.method;
@@ -74,7 +79,7 @@ impl<'a> Request<'a> {
             ));
         }
         let mut head = format!(
-            "{} {} HTTP/1.1\r\nhost: muster\r\nuser-agent: muster-client/{}\r\n",
+            "{} {} HTTP/1.1\r\nhost: muster\r\nuser-agent: muster-client/{}\r\n{headers}",
             self.method.to_ascii_uppercase(),
             self.target,
             env!("CARGO_PKG_VERSION"),

@@ -10,9 +10,9 @@ use muster_swim::{CallError, Instance, Name, NewCall, OfferId, Target, limits};
 use super::{Context, Result, empty, unknown_parameter, with_type};
 use crate::agent::{CallCommand, Command, Outcome};
 use crate::api::calling::{CallBody, InboxBody};
+use crate::api::client_clock::ClientClock;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
-use crate::clock::since_boot;
 
 /// How long a call may take when nothing else is said.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -30,9 +30,9 @@ impl Context {
     /// The answer has a line for each member, as it comes.
     pub(super) async fn call<B>(
         &self,
-        target: &str,
-        topic: &str,
+        (target, topic): (&str, &str),
         query: &[(String, String)],
+        clock: ClientClock,
         body: B,
     ) -> Result<Response<Answer>>
     where
@@ -56,7 +56,7 @@ impl Context {
         for (key, value) in query {
             match key.as_str() {
                 "deadline" => call.deadline = deadline(value)?,
-                "asked" => waited = since(value)?,
+                "asked" => waited = since(value, clock)?,
                 "instance" => call.instance = Some(Instance(number("instance", value)?)),
                 "key" => call.key = Some(name("key", value)?),
                 "redeliver" => call.redeliver = one_of("redeliver", value, ["true", "false"])?,
@@ -73,12 +73,18 @@ impl Context {
             ));
         }
         call.deadline = call.deadline.saturating_sub(waited);
+        let is_expired = call.deadline.is_zero();
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
         let command = Command::Calls(CallCommand::Call(call));
         let Outcome::Calling(calling) = self.command(command).await? else {
             unreachable!("a call that was begun is held")
         };
-        Ok(lines(Answer::Call(Box::new(CallBody::new(calling)))))
+        let mut response = lines(Answer::Call(Box::new(CallBody::new(calling))));
+        // A wrong clock may be the cause. For a call that can begin, its outcome matters more.
+        if is_expired {
+            clock.stamp(response.headers_mut());
+        }
+        Ok(response)
     }
 
     /// Calls as they come, as long as the answer is read.
@@ -203,13 +209,13 @@ fn one_of(what: &str, text: &str, [first, second]: [&str; 2]) -> Result<bool> {
 }
 
 /// How long ago that was, in seconds of `CLOCK_BOOTTIME`.
-fn since(text: &str) -> Result<Duration> {
+fn since(text: &str, clock: ClientClock) -> Result<Duration> {
     let then = text.parse().ok().map(Duration::try_from_secs_f64);
     let Some(Ok(then)) = then else {
         let detail = format!("`asked` is in seconds of CLOCK_BOOTTIME, not {text:?}");
         return Err(Problem::invalid(detail));
     };
-    Ok(since_boot().saturating_sub(then))
+    Ok(Duration::try_from_secs_f64(clock.now() - then.as_secs_f64()).unwrap_or_default())
 }
 
 fn deadline(text: &str) -> Result<Duration> {

@@ -9,6 +9,7 @@ use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, To
 use super::calls::{lines, name, number};
 use super::{Context, Result, empty, json, unknown_parameter};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
+use crate::api::client_clock::ClientClock;
 use crate::api::door::Line;
 use crate::api::locking::LockBody;
 use crate::api::problem::Problem;
@@ -23,6 +24,7 @@ impl Context {
         of: &str,
         query: &[(String, String)],
         line: Option<Line>,
+        clock: ClientClock,
     ) -> Result<Response<Answer>> {
         let mut lock = NewLock {
             name: name("name of a lock", of)?,
@@ -48,8 +50,16 @@ impl Context {
             Err(_) => return Err(CommandError::Stopping.into()),
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
-        let body = LockBody::new(&self.handle, (locking, first), line, keep_alive, stopping);
-        Ok(lines(Answer::Lock(Box::new(body))))
+        let body = LockBody::new(
+            &self.handle,
+            (locking, first),
+            (line, clock),
+            keep_alive,
+            stopping,
+        );
+        let mut response = lines(Answer::Lock(Box::new(body)));
+        clock.stamp(response.headers_mut());
+        Ok(response)
     }
 
     /// Who has which.

@@ -10,6 +10,47 @@ async fn assert_fine(world: &World) {
     assert_eq!(get(&world.path, "/v1/status").await.status, 200);
 }
 
+/// As many as there may be for short requests.
+async fn idle_connections(world: &World) -> Vec<Connection> {
+    let mut idle = Vec::new();
+    for _ in 0..world.bounds.connections {
+        let mut connection = Connection::open(&world.path).await;
+        connection.ask("GET", "/v1/ring", "", b"").await;
+        assert_eq!(connection.read_reply("GET").await.status, 200);
+        idle.push(connection);
+    }
+    idle
+}
+
+#[test]
+fn long_lived_requests_have_limits_of_their_own() {
+    let mut world = World::new(100);
+    (world.bounds.connections, world.bounds.sessions) = (4, 6);
+    let refusal = async |method: &str, path: &str| {
+        let mut connection = Connection::open(&world.path).await;
+        connection.ask(method, path, "", b"").await;
+        connection.read_reply(method).await.problem()
+    };
+    world.run(async |_| {
+        let (mut streams, mut inboxes) = (Vec::new(), Vec::new());
+        for _ in 0..4 {
+            streams.push(Stream::open(&world.path, "", "").await);
+        }
+        for _ in 0..6 {
+            let mut inbox = Connection::open(&world.path).await;
+            inbox.ask("POST", "/v1/inbox/jobs", "", b"").await;
+            assert_eq!(inbox.read_head().await.status, 200);
+            inboxes.push(inbox);
+        }
+        let (_, detail) = refusal("GET", "/v1/events").await;
+        assert!(detail.starts_with("4 event streams"), "{detail}");
+        let (kind, detail) = refusal("POST", "/v1/locks/job").await;
+        assert_eq!(kind, "too-many-connections");
+        assert!(detail.starts_with("6 requests for locks"), "{detail}");
+        assert_eq!(idle_connections(&world).await.len(), 4);
+    });
+}
+
 #[test]
 fn nonsense_is_refused_and_hurts_nobody() {
     let world = World::new(100);
@@ -157,10 +198,7 @@ fn a_body_that_does_not_come_is_not_waited_for() {
 fn one_connection_too_many_is_told_so_and_a_place_is_free_again() {
     let world = World::new(100);
     world.run(async |_| {
-        let mut streams = Vec::new();
-        for _ in 0..world.bounds.connections {
-            streams.push(Stream::open(&world.path, "", "").await);
-        }
+        let idle = idle_connections(&world).await;
         // More than are refused at one time: the others wait their turn.
         let mut turned_away = Vec::new();
         for _ in 0..2 * world.bounds.refusals {
@@ -174,7 +212,7 @@ fn one_connection_too_many_is_told_so_and_a_place_is_free_again() {
             assert_eq!(kind, "too-many-connections");
             assert!(detail.contains("256 connections"), "{detail}");
         }
-        drop(streams);
+        drop(idle);
         within("a free place", async {
             while get(&world.path, "/v1/members").await.status != 200 {}
         })
@@ -194,10 +232,7 @@ fn however_many_read_health_checks_are_answered() {
             alone.push((reply.status, reply.header("content-type").to_owned()));
         }
         assert_eq!(alone[0].0, 200);
-        let mut streams = Vec::new();
-        for _ in 0..world.bounds.connections {
-            streams.push(Stream::open(&world.path, "", "").await);
-        }
+        let _idle = idle_connections(&world).await;
         let other = get(&world.path, "/v1/members").await;
         assert_eq!(other.problem().0, "too-many-connections");
         for (path, expected) in vital.into_iter().zip(&alone) {

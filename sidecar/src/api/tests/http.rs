@@ -147,7 +147,7 @@ fn connections_over_tcp_are_bounded_and_leave_the_socket_room() {
             assert_eq!(connection.read_head().await.status, 200);
             streams.push(connection);
         }
-        let (kind, detail) = read(addr, "/v1/members").await.problem();
+        let (kind, detail) = read(addr, "/v1/events").await.problem();
         assert_eq!(kind, "too-many-connections", "{detail}");
         let local = Stream::open(&world.path, "", "").await;
         let page = get(&world.path, "/metrics").await;
@@ -164,7 +164,14 @@ fn connections_over_tcp_are_bounded_and_leave_the_socket_room() {
         drop((local, streams));
         // Free again as soon as the server saw their ends.
         within("a free place", async {
-            while read(addr, "/v1/members").await.status != 200 {}
+            loop {
+                let mut connection = Connection::open_tcp(addr).await;
+                let request = format!("GET /v1/events HTTP/1.1\r\nHost: {addr}\r\n\r\n");
+                connection.send(request.as_bytes()).await;
+                if connection.read_head().await.status == 200 {
+                    break;
+                }
+            }
         })
         .await;
     });

@@ -5,6 +5,7 @@ use std::time::Duration;
 use muster_client::{AsyncAttached, AsyncClient};
 use smol::Timer;
 
+use crate::cli::output::notice;
 use crate::cli::waiting::may_pass;
 use crate::cli::words;
 
@@ -34,6 +35,10 @@ impl Link {
         }
     }
 
+    pub(super) fn client(&self) -> &AsyncClient {
+        &self.client
+    }
+
     pub(super) fn app(&self) -> &str {
         &self.app
     }
@@ -52,8 +57,8 @@ impl Link {
                 let _ = held.ended().await;
                 self.held = None;
                 self.pause = RETRY_FIRST;
-                eprintln!(
-                    "muster: the agent at {} holds {:?} no more; the command goes on, and is \
+                notice!(
+                    "the agent at {} holds {:?} no more; the command goes on, and is \
                      attached again as soon as possible",
                     self.client.socket().display(),
                     self.app
@@ -72,13 +77,13 @@ impl Link {
             Ok(held) => {
                 self.held = Some(held);
                 self.refused = None;
-                eprintln!("muster: {:?} is attached again", self.app);
+                notice!("{:?} is attached again", self.app);
             }
             Err(error) if may_pass(&error) => {}
             Err(error) => {
                 let text = words::of_error(&error);
                 if self.refused.as_ref() != Some(&text) {
-                    eprintln!("muster: {text}; trying again");
+                    notice!("{text}; trying again");
                     self.refused = Some(text);
                 }
             }

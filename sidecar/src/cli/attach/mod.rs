@@ -1,50 +1,49 @@
-//! `muster attach`: runs a command and ties it to the member.
+//! `muster attach`: runs a command as an app of the local member.
 //!
-//! The app is attached before its command is started, so that a name that is taken or an agent that
-//! is missing is an error with nothing to undo; a command that is missing is noticed before that.
-//! From then on the command is what counts: it goes on while the agent is away, and is attached
-//! again when that is back.
+//! The app is attached before its command starts, so that a name that is taken or a missing agent
+//! is an error with nothing to undo. From then on the command keeps running whatever happens to the
+//! agent, and is attached again when the agent is back.
 
 mod link;
-mod process;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
 use humantime::parse_duration;
-use muster_client::{AsyncAttached, AsyncClient, Error};
+use muster_client::{AsyncClient, Error};
 use muster_swim::App;
+use rustix::process::Signal;
+use smol::future::or;
 
 use self::link::Link;
-use self::process::{Input, Process};
-use super::Failure;
-use super::program::{End, Program};
+use super::output::notice;
+use super::supervisor::{End, Program, Role, Signals, Supervised};
 use super::waiting::once_there;
-use super::words;
+use super::{Failure, words};
 use crate::shapes;
 
-/// The exit status when `attach` itself failed, as of `timeout` and `env`.
+/// The exit status when `attach` itself failed, as with `timeout` and `env`.
 const OWN_FAILURE: u8 = 125;
 
-/// How long telling the end of the command may take.
-const LAST_WORD: Duration = Duration::from_secs(2);
+/// How long reporting the command's exit to the agent may take.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const EXAMPLES: &str = "\
-All members are told that the app is up, and how it ended as soon as it does. Signals to this
-process (INT, TERM, HUP, QUIT, USR1, USR2) go to the command, which finds MUSTER_SOCKET and
-MUSTER_APP in its environment. An agent that stops or restarts does not stop the command: it is
+Every member learns that the app is up, and how it ended as soon as it does. The signals INT, TERM,
+HUP, QUIT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose environment has
+MUSTER_SOCKET and MUSTER_APP. If the agent stops or restarts, the command keeps running and is
 attached again.
 
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
   muster attach --name web --leave-on-exit --wait 30s -- ./server --port 80
-  muster members --app web                 where it runs
-  muster watch --types app-up,app-down     when and how it ends
+  muster members --app web                 list where it runs
+  muster watch --types app-up,app-down     follow when and how it ends
 
-Exit status: that of the command, 128 and the number of the signal that ended it, 126 when it cannot
-be run, 127 when there is no such command, 125 when no agent attaches it: then it was not started.";
+Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 125
+if the app could not be attached, 126 if the command cannot be run, 127 if it was not found.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -77,89 +76,93 @@ impl AttachArgs {
 
 pub(super) fn run(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure> {
     match smol::block_on(attach(socket, args)) {
-        Ok(0) => Ok(()),
-        Ok(code) => Err(Failure::Ended(code)),
-        Err(failure) => {
-            eprintln!("muster: {failure}; the command was not started");
+        Err(failure @ (Failure::Client(_) | Failure::Message(_))) => {
+            notice!("{failure}; the command was not started");
             Err(Failure::Ended(OWN_FAILURE))
         }
+        other => other,
     }
 }
 
-/// The exit status of the command.
-async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<u8, Failure> {
+async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure> {
     let app = args.app();
     App::check_name(&app).map_err(|error| {
-        Failure::Message(format!("{error}: {app:?} is none, choose one with --name"))
+        Failure::Message(format!(
+            "{app:?} is not a valid app name ({error}); choose one with --name"
+        ))
     })?;
-    let (client, end) = match Program::find(&args.command) {
-        Ok(program) => run_attached(socket, args.wait, &app, &program).await?,
-        // Nobody is told of an app that never was.
+    let signals = Signals::install();
+    let mut signals =
+        signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
+    let (client, status) = match Program::find(&args.command) {
+        Ok(program) => {
+            let link = signals.unless_terminated(connect(socket, &app, args.wait));
+            let mut link = link.await.map_err(Failure::Signalled)??;
+            let status = supervise(&program, &mut link, &mut signals).await;
+            (link.client().clone(), status)
+        }
+        // An app that never started is not announced.
         Err(problem) => {
-            let client = once_there(args.wait, async || AsyncClient::find(socket)).await?;
-            (client, problem.tell())
+            let client = once_there(args.wait, async || AsyncClient::find(socket));
+            let client = signals.unless_terminated(client).await;
+            (client.map_err(Failure::Signalled)??, Err(problem.into()))
         }
     };
     if args.leave_on_exit
-        && let Err(error) = client.leave().await
+        && let Ok(Err(error)) = signals.unless_terminated(client.leave()).await
     {
         let why = words::of_error(&error);
-        eprintln!("muster: the member does not leave: {why}");
+        notice!("the member did not leave the cluster: {why}");
     }
-    Ok(end.code())
+    status
 }
 
-/// Attaches the app, and runs its command to the end.
-async fn run_attached(
-    socket: Option<&Path>,
-    wait: Duration,
-    app: &str,
-    program: &Program,
-) -> Result<(AsyncClient, End), Error> {
-    let (client, held) = begin(socket, app, wait).await?;
-    let mut link = Link::new(client.clone(), app.to_owned(), held);
-    let end = match Process::start(program, client.socket(), app) {
-        Ok(mut process) => follow(&mut process, &mut link).await,
-        Err(problem) => problem.tell(),
-    };
-    tell(&client, &link, end).await;
-    Ok((client, end))
-}
-
-/// Attaches the app, once an agent answers.
-async fn begin(
-    socket: Option<&Path>,
-    app: &str,
-    wait: Duration,
-) -> Result<(AsyncClient, AsyncAttached), Error> {
+/// Attaches the app as soon as an agent answers.
+async fn connect(socket: Option<&Path>, app: &str, wait: Duration) -> Result<Link, Error> {
     let attach = async || {
         let client = AsyncClient::find(socket)?;
         let held = client.attach(app, None).await?;
-        Ok((client, held))
+        Ok(Link::new(client, app.to_owned(), held))
     };
     once_there(wait, attach).await
 }
 
-/// Waits for the end of the process, passes signals on to it and keeps it attached.
-async fn follow(process: &mut Process, link: &mut Link) -> End {
-    loop {
-        let kept = async {
-            link.keep().await;
-            Input::Again
-        };
-        match smol::future::or(process.next(), kept).await {
-            Input::Ended(end) => return end,
-            Input::Signal(signal) => process.pass_on(signal),
-            Input::Again => {}
+/// Runs the command to its end and keeps it attached meanwhile.
+async fn supervise(
+    program: &Program,
+    link: &mut Link,
+    signals: &mut Signals,
+) -> Result<(), Failure> {
+    let variables = [
+        ("MUSTER_SOCKET", link.client().socket().as_os_str()),
+        ("MUSTER_APP", OsStr::new(link.app())),
+    ];
+    let (end, was_interrupted) = match Supervised::start(program, &variables, Role::Attached).await
+    {
+        Ok(command) => {
+            let command = command.expect("only a lease can expire");
+            let keep_attached = async {
+                loop {
+                    link.keep().await;
+                }
+            };
+            let outcome = or(command.wait(Some(signals)), keep_attached).await;
+            (outcome.end, outcome.was_interrupted)
         }
+        Err(problem) => (problem.report(), false),
+    };
+    report_end(link, end).await;
+    match was_interrupted {
+        true => Err(Failure::Signalled(Signal::INT)),
+        false => Failure::unless_zero(end.code()),
     }
 }
 
-/// Says how it ended, while the app is attached.
-async fn tell(client: &AsyncClient, link: &Link, end: End) {
+async fn report_end(link: &Link, end: End) {
+    let client = link.client();
     let Some(attachment) = link.attachment() else {
         let socket = client.socket().display();
-        eprintln!("muster: the agent at {socket} is away: nobody is told how the command ended");
+        notice!("cannot report how the command ended: the agent at {socket} is not running");
         return;
     };
     let (status, signal) = match end {
@@ -171,9 +174,9 @@ async fn tell(client: &AsyncClient, link: &Link, end: End) {
         signal,
         attachment: Some(attachment),
     };
-    let patient = client.clone().with_patience(LAST_WORD);
+    let patient = client.clone().with_patience(REPORT_TIMEOUT);
     if let Err(error) = patient.end_app(link.app(), &ended).await {
         let why = words::of_error(&error);
-        eprintln!("muster: nobody is told how the command ended: {why}");
+        notice!("cannot report how the command ended: {why}");
     }
 }

@@ -1,11 +1,9 @@
-//! `muster lock`: runs a command while this host's member has a lock for it.
+//! `muster lock`: runs a command while holding a lock.
 
-mod family;
-mod guard;
-mod terminal;
-mod turn;
+mod acquire;
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -13,51 +11,69 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
 use muster_client::AsyncLockLines;
+use rustix::net::{Shutdown, shutdown};
+use rustix::process::Signal;
+use smol::Timer;
+use smol::future::{or, pending};
 
-pub(super) use self::guard::{GUARD, watch as guard};
-use self::guard::{Guarded, Input};
-use self::turn::NotHeld;
-use super::program::{End, Program};
+use self::acquire::{Acquired, NotAcquired};
+use super::output::notice;
+use super::supervisor::{Lease, Outcome, Process, Program, Role, Signals, Supervised};
 use super::table::printable;
 use super::{Failure, words};
 
-/// The exit status when nothing was started.
+/// The exit status when the lock was lost and the command would otherwise report success.
+const LOST: u8 = 123;
+
+/// The exit status when the lock was not acquired in time.
+const TIMED_OUT: u8 = 124;
+
+/// The exit status when the command was not started for another reason.
 const NOT_STARTED: u8 = 125;
 
-/// The exit status when it was waited in vain.
-const IN_VAIN: u8 = 124;
-
 const EXAMPLES: &str = "\
-Waits until this host has the lock, runs the command while it has it, and ends it when it is lost.
-The command finds MUSTER_LOCK, MUSTER_TOKEN and MUSTER_SOCKET in its environment. Whoever it writes
-to can refuse an older token: only that helps where a whole host was frozen for a while.
+Waits for the lock, runs the command while holding it, and stops the command if the lock is lost.
+The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Have
+your storage reject older tokens: nothing else protects against a host that was frozen.
 
-When a third of the lease is left the command and all that it started get TERM, and KILL before it
-ends: also when the agent is gone, or this process was killed or stopped. What the command leaves
-running ends with it.
+If the lock cannot be renewed, the command and all its descendants get TERM when a third of the
+lease is left, and KILL before it ends. That also holds if this process is killed or stopped.
+Processes that are left when the command exits are terminated before the lock is released.
 
 Examples:
   muster lock broker -- ./broker --port 5672
-  muster lock migration --timeout 0s -- ./migrate     now or not at all
+  muster lock migration --timeout 0s -- ./migrate     fail if the lock is held
+  muster lock report --min-hold 30s -- ./report       in the crontab of every host
+  muster lock restart --keep-daemons -- ./restart.sh  one host at a time
   muster lock broker --value 10.0.0.1:5672 -- ./broker
-  muster locks                                        who has which
-  muster explain --lock broker                        who had it, and why no more
+  muster locks                                        list the holders
+  muster explain --lock broker                        show earlier holders
 
-Exit status: that of the command, 128 and the number of the signal that ended it, 126 when it cannot
-be run, 127 when there is no such command, 125 when nothing was started, 124 waited in vain.";
+Exit status: that of the command, or 128 plus the number of the signal that killed it. Otherwise 123
+if the lock was lost and the command exited with 0, 124 if the lock was not acquired in time, 125 if
+the request failed, 126 if the command cannot be run, 127 if it was not found.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct LockArgs {
-    /// Which lock
+    /// Name of the lock
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
 
-    /// How long to wait for it; without this as long as it takes
+    /// How long to wait for the lock [default: no limit, or 0s with --min-hold]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     timeout: Option<Duration>,
 
-    /// What its holder publishes, its address as a rule: at most 256 bytes
+    /// Hold the lock until this long after the command started, even if it exits sooner. Hosts
+    /// that start the same job within that time skip it
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    min_hold: Option<Duration>,
+
+    /// Release the lock when the command exits, and let the processes that it started keep running
+    #[arg(long)]
+    keep_daemons: bool,
+
+    /// Text to publish while holding the lock, such as an address; at most 256 bytes
     #[arg(long, value_name = "TEXT", default_value = "")]
     value: String,
 
@@ -67,76 +83,112 @@ pub(super) struct LockArgs {
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure> {
-    let program = match Program::find(&args.command) {
-        Ok(program) => program,
-        Err(problem) => return Err(Failure::Ended(problem.tell().code())),
-    };
-    let end = match smol::block_on(lead(socket, args, &program)) {
-        Ok(end) => end.code(),
-        Err(NotHeld::InVain(why)) => {
-            eprintln!("muster: the command was not started: {why}");
-            IN_VAIN
+    let program = Program::find(&args.command)?;
+    let mut signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
+    smol::block_on(async {
+        let since = Instant::now();
+        loop {
+            let acquired = signals.unless_terminated(acquire::wait_for(socket, args, since));
+            let acquired = acquired.await.map_err(Failure::Signalled)?;
+            let mut lock = acquired.map_err(not_started)?;
+            let status = hold(&mut lock, args, &program, &mut signals).await;
+            // Closing would not do: a daemon may have inherited the descriptor.
+            let _ = shutdown(&lock.lines, Shutdown::Both);
+            if let Some(status) = status? {
+                return Failure::unless_zero(status);
+            }
         }
-        Err(NotHeld::Refused(why)) => {
-            eprintln!("muster: the command was not started: {why}");
-            NOT_STARTED
-        }
-    };
-    match end {
-        0 => Ok(()),
-        code => Err(Failure::Ended(code)),
-    }
+    })
 }
 
-async fn lead(socket: Option<&Path>, args: &LockArgs, program: &Program) -> Result<End, NotHeld> {
-    let since = Instant::now();
-    loop {
-        let (client, mut lines, held) = turn::wait_for(socket, args, since).await?;
-        match Guarded::start(program, &client, &args.name, &held, &lines) {
-            Ok(Some(mut guarded)) => {
-                return Ok(follow(&mut guarded, &mut lines, &args.name).await);
-            }
-            Ok(None) => {}
-            Err(problem) => return Ok(problem.tell()),
-        }
-    }
+fn not_started(failure: NotAcquired) -> Failure {
+    let (status, why) = match failure {
+        NotAcquired::TimedOut(why) => (TIMED_OUT, why),
+        NotAcquired::Refused(why) => (NOT_STARTED, why),
+    };
+    notice!("the command was not started: {why}");
+    Failure::Ended(status)
 }
 
-/// Reads how the lock stands, as long as the command runs.
-async fn follow(guarded: &mut Guarded, lines: &mut AsyncLockLines, name: &str) -> End {
-    let (mut is_over, mut is_lost) = (false, false);
-    loop {
-        let told = async {
-            match is_over {
-                true => std::future::pending().await,
-                false => Input::Told(lines.next().await),
-            }
+/// Runs the command and returns the exit status; `None` if the lease ran out before it started.
+async fn hold(
+    lock: &mut Acquired,
+    args: &LockArgs,
+    program: &Program,
+    signals: &mut Signals,
+) -> Result<Option<u8>, Failure> {
+    let token = lock.held.token.unwrap_or_default().to_string();
+    let variables = [
+        ("MUSTER_SOCKET", lock.client.socket().as_os_str()),
+        ("MUSTER_LOCK", OsStr::new(&args.name)),
+        ("MUSTER_TOKEN", OsStr::new(&token)),
+    ];
+    let role = Role::Locked {
+        lease: Lease::of(&lock.held),
+        connection: lock.lines.as_fd(),
+        keep_daemons: args.keep_daemons,
+    };
+    let Some(command) = Supervised::start(program, &variables, role).await? else {
+        return Ok(None);
+    };
+    let started = Instant::now();
+    let name = printable(&args.name);
+    let mut is_lost = false;
+    let renewals = async {
+        let why = until_lost(&mut lock.lines, |lease| command.renew(lease)).await;
+        is_lost = true;
+        command.abort();
+        notice!("the lock {name} is lost: {why}; stopping the command");
+        pending().await
+    };
+    let outcome = or(command.wait(Some(signals)), renewals).await;
+    report(&outcome, &name, is_lost);
+    if outcome.was_interrupted {
+        return Err(Failure::Signalled(Signal::INT));
+    }
+    let left = args.min_hold.unwrap_or_default();
+    let left = left.saturating_sub(started.elapsed());
+    if !(left.is_zero() || is_lost || outcome.was_aborted || outcome.was_asked_to_stop) {
+        let lost = async {
+            let why = until_lost(&mut lock.lines, |_| ()).await;
+            notice!("the command has finished, but the lock {name} is lost early: {why}");
         };
-        match smol::future::or(guarded.next(), told).await {
-            Input::Over(end) => {
-                if guarded.has_run_out() && !is_lost {
-                    let name = printable(name);
-                    eprintln!(
-                        "muster: {name} is lost: it was not renewed in time, for the agent or this \
-                         process was stopped, or most voters are out of reach; the command was ended"
-                    );
-                }
-                return end;
-            }
-            Input::Again => {}
-            Input::Told(Ok(Some(line))) if line.state == "held" => guarded.renew(&line),
-            // It is freed, not lost.
-            Input::Told(_) if guarded.has_ended() => is_over = true,
-            Input::Told(told) => {
-                (is_over, is_lost) = (true, true);
-                let why = match told {
-                    Ok(line) => line.and_then(|line| line.detail).unwrap_or_default(),
-                    Err(error) => words::of_error(&error),
-                };
-                let name = printable(name);
-                eprintln!("muster: {name} is lost: {why}; the command is ended");
-                guarded.end();
-            }
+        let held = or(lost, async {
+            Timer::after(left).await;
+        });
+        if signals.unless_terminated(held).await == Err(Signal::INT) {
+            return Err(Failure::Signalled(Signal::INT));
         }
+    }
+    Ok(Some(match outcome.end.code() {
+        0 if outcome.was_aborted => LOST,
+        status => status,
+    }))
+}
+
+/// Reads the lock's lines, which is what keeps it renewed, and returns why it was lost.
+async fn until_lost(lines: &mut AsyncLockLines, mut renewed: impl FnMut(Lease)) -> String {
+    loop {
+        match lines.next().await {
+            Ok(Some(line)) if line.state == "held" => renewed(Lease::of(&line)),
+            Ok(line) => return line.and_then(|line| line.detail).unwrap_or_default(),
+            Err(error) => return words::of_error(&error),
+        }
+    }
+}
+
+fn report(outcome: &Outcome, name: &str, is_lost: bool) {
+    if outcome.was_aborted && !is_lost {
+        notice!(
+            "the lock {name} is lost: it was not renewed in time, because the agent or this process \
+             was paused or a majority of the voters is unreachable; the command was stopped"
+        );
+    }
+    if !outcome.terminated.is_empty() {
+        notice!(
+            "terminated {}, which the command left running; use --keep-daemons if it is meant to \
+             start a daemon",
+            Process::listed(&outcome.terminated)
+        );
     }
 }

@@ -1,28 +1,19 @@
-//! A command before it runs, which file it is and whether that can be run; and how it ended.
+//! Finds the file of a command before it runs, and describes how it ended.
 
 use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::ExitStatus;
 
-use async_signal::Signal as OsSignal;
 use rustix::fs::{Access, FileType, access, stat};
 use rustix::io::Errno;
-use rustix::process::Signal;
+use rustix::process::{Signal, WaitStatus};
+use serde::{Deserialize, Serialize};
 
-/// The signals that are passed on to a command, and as what.
-pub(super) const PASSED_ON: [(OsSignal, Signal); 6] = [
-    (OsSignal::Int, Signal::INT),
-    (OsSignal::Term, Signal::TERM),
-    (OsSignal::Hup, Signal::HUP),
-    (OsSignal::Quit, Signal::QUIT),
-    (OsSignal::Usr1, Signal::USR1),
-    (OsSignal::Usr2, Signal::USR2),
-];
+use crate::cli::Failure;
+use crate::cli::output::notice;
 
 /// The exit status of a shell for a command that is not there.
 const NOT_FOUND: u8 = 127;
@@ -37,25 +28,32 @@ const HEAD: u64 = 256;
 const SHELL: &str = "/bin/sh";
 
 /// How a command ended.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(in crate::cli) enum End {
     Exited(u8),
     Signalled(u8),
 }
 
 impl End {
-    pub(super) fn of(status: ExitStatus) -> End {
+    pub(super) const KILLED: End = End::by(Signal::KILL);
+
+    /// The exit status that a shell reports for Ctrl-C.
+    pub(super) const INTERRUPTED: u8 = End::by(Signal::INT).code();
+
+    pub(super) fn of(status: WaitStatus) -> End {
         let byte = |number: i32| u8::try_from(number).unwrap_or(u8::MAX);
-        match (status.code(), status.signal()) {
-            (Some(code), _) => End::Exited(byte(code)),
-            (None, Some(signal)) => End::Signalled(byte(signal)),
-            // A process that was waited for has one of them.
-            (None, None) => End::Exited(u8::MAX),
+        match status.terminating_signal() {
+            Some(signal) => End::Signalled(byte(signal)),
+            None => End::Exited(status.exit_status().map_or(u8::MAX, byte)),
         }
     }
 
-    /// As a shell reports it.
-    pub(super) fn code(self) -> u8 {
+    const fn by(signal: Signal) -> End {
+        End::Signalled(signal.as_raw() as u8)
+    }
+
+    /// The exit status as a shell reports it.
+    pub(in crate::cli) const fn code(self) -> u8 {
         match self {
             End::Exited(code) => code,
             End::Signalled(signal) => signal.saturating_add(128),
@@ -63,31 +61,37 @@ impl End {
     }
 }
 
-/// What is to be run.
-pub(super) struct Program {
+/// A command that was found.
+pub(in crate::cli) struct Program {
     /// As it was typed.
     typed: String,
     pub(super) file: OsString,
     pub(super) arguments: Vec<OsString>,
 }
 
-/// Why it did not start.
-pub(super) struct Problem {
+/// Why a command did not start.
+pub(in crate::cli) struct Problem {
     text: String,
     code: u8,
 }
 
 impl Problem {
-    /// Says it, and gives the end that a shell would report.
-    pub(super) fn tell(self) -> End {
-        eprintln!("muster: {}", self.text);
+    /// Prints the problem, and returns the status that a shell would report.
+    pub(in crate::cli) fn report(self) -> End {
+        notice!("{}", self.text);
         End::Exited(self.code)
+    }
+}
+
+impl From<Problem> for Failure {
+    fn from(problem: Problem) -> Failure {
+        Failure::Ended(problem.report().code())
     }
 }
 
 impl Program {
     /// Finds the file of a command, and what runs it.
-    pub(super) fn find(command: &[OsString]) -> Result<Program, Problem> {
+    pub(in crate::cli) fn find(command: &[OsString]) -> Result<Program, Problem> {
         let (typed, arguments) = command.split_first().expect("clap requires a command");
         let mut program = Program {
             typed: typed.to_string_lossy().into_owned(),
@@ -123,11 +127,14 @@ impl Program {
         }
     }
 
-    /// It would not get the signals to this process.
-    pub(super) fn is_deaf(&self, error: &io::Error) -> Problem {
+    /// The processes or handlers that supervise it could not be set up.
+    pub(in crate::cli) fn unsupervised(&self, error: &io::Error) -> Problem {
         let typed = &self.typed;
         Problem {
-            text: format!("signals cannot be taken: {error}; {typed:?} was not started"),
+            text: format!(
+                "cannot supervise {typed:?}: {error}; check that /proc is mounted and that the \
+                 limits on processes and open files allow three more"
+            ),
             code: NOT_RUN,
         }
     }

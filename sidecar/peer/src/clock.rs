@@ -1,0 +1,28 @@
+//! The time namespace of this process.
+
+use std::fs;
+
+/// By how many nanoseconds `CLOCK_BOOTTIME` in this process is ahead of the host's. Zero where the
+/// kernel has no time namespaces or `/proc` is not mounted.
+pub fn boot_clock_offset() -> i128 {
+    let offsets = fs::read_to_string("/proc/self/timens_offsets").unwrap_or_default();
+    parse(&offsets).unwrap_or_default()
+}
+
+/// Each line has a clock, seconds, and nanoseconds that are never negative: time_namespaces(7).
+fn parse(offsets: &str) -> Option<i128> {
+    let line = offsets
+        .lines()
+        .find_map(|line| line.strip_prefix("boottime"))?;
+    let mut numbers = line.split_ascii_whitespace().map(str::parse::<i128>);
+    Some(numbers.next()?.ok()? * 1_000_000_000 + numbers.next()?.ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn nanoseconds_are_added_to_negative_seconds() {
+        let offsets = "monotonic           7         0\nboottime          -60 250000000\n";
+        assert_eq!(super::parse(offsets), Some(-59_750_000_000));
+    }
+}

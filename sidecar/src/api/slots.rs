@@ -1,0 +1,103 @@
+//! Separate limits for the kinds of connection, so that none can starve another.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use smol::lock::{Semaphore, SemaphoreGuardArc};
+
+/// What a connection is used for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Usage {
+    /// A request that is answered and done, or none yet.
+    Short,
+    /// A stream of events, which every reader may open.
+    Events,
+    /// A lock, an attachment, an inbox or a call, which needs the right to make changes.
+    Session,
+}
+
+/// The limit of one usage.
+#[derive(Debug)]
+struct Pool {
+    size: usize,
+    free: Arc<Semaphore>,
+}
+
+/// The limits of one listener.
+#[derive(Debug)]
+pub(super) struct Slots {
+    short: Pool,
+    events: Pool,
+    sessions: Pool,
+    /// For connections beyond the limit, until their request shows what they are for.
+    overflow: Arc<Semaphore>,
+}
+
+/// The place of one connection.
+pub(super) struct Slot {
+    slots: Rc<Slots>,
+    /// Without a usage it is a place in the overflow.
+    held: RefCell<(Option<Usage>, SemaphoreGuardArc)>,
+}
+
+impl Slots {
+    /// `connections` applies to short requests and to streams of events, each.
+    pub(super) fn new(connections: usize, sessions: usize, overflow: usize) -> Rc<Slots> {
+        let pool = |size| Pool {
+            size,
+            free: Arc::new(Semaphore::new(size)),
+        };
+        Rc::new(Slots {
+            short: pool(connections),
+            events: pool(connections),
+            sessions: pool(sessions),
+            overflow: Arc::new(Semaphore::new(overflow)),
+        })
+    }
+
+    /// Waits until one more connection can at least be refused. Others stay in the kernel's queue.
+    pub(super) async fn reserve(self: &Rc<Slots>) -> Slot {
+        let place = self.overflow.acquire_arc().await;
+        Slot {
+            slots: Rc::clone(self),
+            held: RefCell::new((None, place)),
+        }
+    }
+
+    fn pool(&self, usage: Usage) -> &Pool {
+        match usage {
+            Usage::Short => &self.short,
+            Usage::Events => &self.events,
+            Usage::Session => &self.sessions,
+        }
+    }
+}
+
+impl Slot {
+    /// Moves the connection to the pool of `usage`. If that is full, the error says so.
+    pub(super) fn claim(&self, usage: Usage) -> Result<(), String> {
+        let mut held = self.held.borrow_mut();
+        let pool = self.slots.pool(usage);
+        if held.0 != Some(usage) {
+            let place = pool.free.try_acquire_arc();
+            *held = (Some(usage), place.ok_or_else(|| full(usage, pool.size))?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn is_overflow(&self) -> bool {
+        self.held.borrow().0.is_none()
+    }
+}
+
+fn full(usage: Usage, size: usize) -> String {
+    match usage {
+        Usage::Short => format!("{size} connections are open already; close idle ones and retry"),
+        Usage::Events => format!("{size} event streams are open already; close some and retry"),
+        Usage::Session => format!(
+            "{size} requests for locks, apps, inboxes and calls are open already; close some and \
+             retry. The limit is at most half of the agent's limit of open files"
+        ),
+    }
+}

@@ -1,0 +1,51 @@
+//! The deadlines that follow from a lease. All times are readings of `CLOCK_BOOTTIME`.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::clock::since_boot;
+use crate::shapes::LockLine;
+
+/// How long a lock is held unless it is renewed.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(in crate::cli) struct Lease {
+    until: Duration,
+    length: Duration,
+}
+
+impl Lease {
+    /// The lease in a `held` line.
+    pub(in crate::cli) fn of(line: &LockLine) -> Lease {
+        let seconds = Duration::try_from_secs_f64(line.until.unwrap_or_default());
+        Lease {
+            until: seconds.unwrap_or_default(),
+            length: Duration::from_millis(line.lease_ms.unwrap_or_default()),
+        }
+    }
+
+    /// Whether the command should have been asked to stop by now.
+    pub(in crate::cli) fn is_nearly_over(&self) -> bool {
+        since_boot() >= self.term_at()
+    }
+
+    /// When the command gets TERM.
+    pub(super) fn term_at(&self) -> Duration {
+        self.until.saturating_sub(self.length / 3)
+    }
+
+    /// When it gets KILL.
+    pub(super) fn kill_at(&self) -> Duration {
+        self.until.saturating_sub(self.length / 16)
+    }
+
+    /// When the wrapper stops relying on the guard.
+    pub(super) fn last_resort_at(&self) -> Duration {
+        self.until.saturating_sub(self.length / 48)
+    }
+
+    /// When another process may hold the lock.
+    pub(super) fn until(&self) -> Duration {
+        self.until
+    }
+}

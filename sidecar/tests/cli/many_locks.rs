@@ -1,0 +1,62 @@
+//! The documented numbers of locks and waiters, on one agent.
+
+use muster_client::{Client, LockLines, WantedLock};
+use rustix::process::{Resource, getrlimit, setrlimit};
+
+use crate::harness::{Agent, Place};
+
+const MANY: usize = 1000;
+
+fn client(place: &Place) -> (Agent, Client) {
+    let mut limit = getrlimit(Resource::Nofile);
+    limit.current = limit.maximum;
+    setrlimit(Resource::Nofile, limit).expect("the soft limit can be raised");
+    let agent = Agent::start(place, "n1");
+    let client = Client::at(&agent.socket);
+    (agent, client)
+}
+
+fn next_token(lines: &mut LockLines) -> u64 {
+    let mut lines = lines.map(|line| line.expect("the agent answers"));
+    let line = lines.find(|line| line.state != "waiting").expect("a line");
+    line.token.unwrap_or_else(|| panic!("{line:?}"))
+}
+
+#[test]
+fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
+    let place = Place::new();
+    let (_agent, client) = client(&place);
+    let request = |_| {
+        client
+            .lock(&WantedLock::new("deploy"))
+            .expect("it may wait")
+    };
+    let waiters: Vec<LockLines> = (0..=MANY).map(request).collect();
+    assert!(client.members(&[]).is_ok(), "short requests are served");
+    // The first lease may have run out unread, so the lock goes down the queue until it is read.
+    let tokens = waiters.into_iter().map(|mut lines| next_token(&mut lines));
+    assert!(tokens.collect::<Vec<u64>>().is_sorted_by(|a, b| a < b));
+}
+
+#[test]
+fn one_host_holds_a_thousand_locks() {
+    let place = Place::new();
+    let (_agent, client) = client(&place);
+    let wanted = |number| WantedLock::new(format!("tenant-{number}"));
+    let (lost, first_lost) = std::sync::mpsc::channel();
+    for number in 0..MANY {
+        let mut lines = client.lock(&wanted(number)).expect("it may hold it");
+        next_token(&mut lines);
+        let lost = lost.clone();
+        std::thread::spawn(move || {
+            let _ = lost.send(lines.find(|line| !line.as_ref().is_ok_and(|is| is.state == "held")));
+        });
+    }
+    let held = client.locks().expect("short requests are served").locks;
+    assert_eq!(
+        held.iter().filter(|lock| lock.state == "held").count(),
+        MANY
+    );
+    let ended = first_lost.recv_timeout(std::time::Duration::from_secs(4));
+    assert!(ended.is_err(), "all are renewed past one lease: {ended:?}");
+}
