@@ -44,12 +44,13 @@ const LINGER: Duration = Duration::from_secs(5);
 /// How long the other end of a stream may be silent, or take nothing, before the stream is over.
 const SILENCE: Duration = Duration::from_secs(600);
 
-/// A stream on which nothing came for so long is tried: two packets, so that idle links stay
-/// within the budget of a quiet member. What is left until [`SILENCE`] is for trying again.
-const KEEPALIVE: Duration = Duration::from_secs(540);
+/// The idle time before a TCP keepalive probe. Firewalls and load balancers silently drop idle
+/// connections, Azure's load balancer after 240 s. The margin covers the kernel's timers, which can
+/// fire an eighth late, and one lost probe.
+const KEEPALIVE: Duration = Duration::from_secs(180);
 
-/// How often it is tried before the stream is over.
-const KEEPALIVE_TRIES: u32 = 3;
+/// Unanswered probes before the stream is closed. They fill the rest of [`SILENCE`], 15 s apart.
+const KEEPALIVE_TRIES: u32 = 28;
 
 /// Streams that may do so at a time; more are cut off.
 const LINGERING: usize = 256;

@@ -219,3 +219,15 @@ fn a_dead_link_ends_after_ten_minutes() {
         Some(ten_minutes)
     );
 }
+
+#[test]
+fn an_idle_link_is_probed_twice_before_a_load_balancer_drops_it() {
+    let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let socket = SockRef::from(&listener);
+    end_when_silent(&socket).expect("the kernel accepts the options");
+    let time = socket.tcp_keepalive_time().expect("an option");
+    let interval = socket.tcp_keepalive_interval().expect("an option");
+    // Kernel timers can fire an eighth late.
+    let second_probe = (time + interval) * 9 / 8;
+    assert!(second_probe < Duration::from_secs(240), "{second_probe:?}");
+}
