@@ -10,6 +10,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 
+use hyper::Version;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
@@ -56,22 +57,27 @@ pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, Htt
 /// Refuses what a page of another site may have sent.
 pub(super) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
     let asked = asked_host(head)?;
-    for host in head.uri.authority().into_iter().chain([&asked]) {
+    for host in head.uri.authority().into_iter().chain(&asked) {
         check_host(host.host(), hosts)?;
     }
-    check_origin(&head.headers, asked.as_str())?;
+    check_origin(&head.headers, asked.as_ref())?;
     check_site(&head.headers)
 }
 
-/// The one `Host` of the request.
-fn asked_host(head: &Parts) -> Result<Authority, Problem> {
+/// The request's single `Host`. HTTP/1.0 does not require one, and health checks often omit it.
+/// Browsers always send it, so such a request cannot be a case of DNS rebinding.
+fn asked_host(head: &Parts) -> Result<Option<Authority>, Problem> {
+    if head.version == Version::HTTP_10 && !head.headers.contains_key(HOST) {
+        return Ok(None);
+    }
     let mut values = head.headers.get_all(HOST).iter();
     let host = match (values.next(), values.next()) {
         (Some(host), None) => host.to_str().ok().and_then(|host| host.parse().ok()),
         (Some(_), Some(_)) | (None, _) => None,
     };
     let host = host.filter(|host: &Authority| !host.as_str().contains('@'));
-    host.ok_or_else(|| Problem::invalid("a request needs one field Host, as in `Host: 127.0.0.1`"))
+    host.map(Some)
+        .ok_or_else(|| Problem::invalid("a request needs one field Host, as in `Host: 127.0.0.1`"))
 }
 
 /// No page can have an IP address for its name, so no name server can lead its visitors here.
@@ -93,11 +99,11 @@ fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
 }
 
 /// A page may ask where it came from.
-fn check_origin(headers: &HeaderMap, asked: &str) -> Result<(), Problem> {
+fn check_origin(headers: &HeaderMap, asked: Option<&Authority>) -> Result<(), Problem> {
     let own = |origin: &HeaderValue| {
         let text = origin.to_str().unwrap_or_default();
         let (_, site) = text.split_once("://").unwrap_or_default();
-        site.eq_ignore_ascii_case(asked)
+        asked.is_some_and(|asked| site.eq_ignore_ascii_case(asked.as_str()))
     };
     match headers.get_all(ORIGIN).iter().find(|origin| !own(origin)) {
         None => Ok(()),

@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use serde_json::Value;
+use smol::io::{AsyncReadExt, AsyncWriteExt};
+use smol::net::TcpStream;
 
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Reply, Stream, get, within};
@@ -200,4 +202,29 @@ fn the_tcp_address_closes_with_the_socket() {
         },
         stopped,
     );
+}
+
+#[test]
+fn http_1_0_needs_no_host_header() {
+    let world = World::new(100);
+    let addr = world.open_http(&[]);
+    world.run(async |_| {
+        for (request, status) in [
+            ("GET /healthz HTTP/1.0\r\n", "200"),
+            ("HEAD /healthz HTTP/1.0\r\n", "200"),
+            ("GET /metrics HTTP/1.0\r\n", "200"),
+            ("GET /healthz HTTP/1.1\r\nConnection: close\r\n", "400"),
+            ("GET /healthz HTTP/1.0\r\nHost: other.example\r\n", "421"),
+            ("GET http://other.example/healthz HTTP/1.0\r\n", "421"),
+            ("GET /healthz HTTP/1.0\r\nOrigin: null\r\n", "403"),
+        ] {
+            let mut stream = TcpStream::connect(addr).await.expect("it listens");
+            let head = format!("{request}\r\n");
+            stream.write_all(head.as_bytes()).await.expect("it reads");
+            let mut response = String::new();
+            stream.read_to_string(&mut response).await.expect("text");
+            let found = response.split(' ').nth(1);
+            assert_eq!(found, Some(status), "{request}{response}");
+        }
+    });
 }
