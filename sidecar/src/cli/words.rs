@@ -106,6 +106,16 @@ fn refusal(problem: &Problem) -> String {
     }
 }
 
+/// Quotes a word for a POSIX shell, if it needs quoting.
+pub(super) fn shell_quote(word: &str) -> String {
+    let plain = |c: char| c.is_alphanumeric() || "-_=./:+,@%".contains(c);
+    if !word.is_empty() && word.chars().all(plain) {
+        word.to_owned()
+    } else {
+        format!("'{}'", word.replace('\'', "'\\''"))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;

@@ -76,3 +76,15 @@ fn the_terminal_is_given_back_also_when_it_is_killed() {
     assert!(!dev.dev.wait().expect("it is our child").success());
     dev.wait_until_given_back();
 }
+
+#[test]
+fn commands_to_copy_are_complete_on_a_narrow_terminal() {
+    let dev = OnTerminal::start();
+    dev.terminal.wait_until_drawn("2 of 2");
+    let socket = format!("{}/n1.sock", dev.place.files()[0]);
+    let curl = format!("curl --unix-socket {socket} http://muster/v1/members");
+    assert!(curl.len() > 80, "{curl}");
+    dev.terminal.wait_until_drawn(&curl);
+    let explain = format!(" explain n2 --socket {socket}");
+    dev.terminal.wait_until_drawn(&explain);
+}

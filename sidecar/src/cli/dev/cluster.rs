@@ -13,6 +13,7 @@ use smol::{LocalExecutor, Task};
 
 use super::super::output::tone_of;
 use super::super::table::{Cell, Table, Tone};
+use super::super::words::shell_quote;
 use super::children::{Child, ProcessState, Setup};
 use super::commands::{self, Act, Command, HELP};
 use super::story::{Deed, Story};
@@ -405,10 +406,10 @@ impl Cluster {
         let (Some(first), Some(last)) = (running.first(), running.last()) else {
             return vec![command];
         };
-        let socket = first.socket.display();
+        let socket = shell_quote(&first.socket.to_string_lossy());
         let program = std::env::args()
             .next()
-            .unwrap_or_else(|| "muster".to_owned());
+            .map_or_else(|| "muster".to_owned(), |path| shell_quote(&path));
         let pid = last.pid().unwrap_or_default();
         vec![
             hint("ask", format!("{program} members --socket {socket}")),
@@ -422,7 +423,10 @@ impl Cluster {
             ),
             hint(
                 "end",
-                format!("kill -9 {pid}   (that is {}; or any other pid)", last.name),
+                format!(
+                    "kill -9 {pid}   # {}, or any other PID in the table",
+                    last.name
+                ),
             ),
             command,
         ]

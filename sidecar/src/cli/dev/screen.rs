@@ -6,8 +6,9 @@ use std::io::{self, Write};
 use crossterm::event::{Event, KeyCode, KeyEvent, KeyEventKind, KeyModifiers};
 use crossterm::terminal::{self, ClearType};
 use crossterm::{cursor, execute, queue};
+use unicode_width::UnicodeWidthChar;
 
-use super::super::table::{Look, Tone, shorten};
+use super::super::table::{Cell, Look, Tone, shorten};
 use super::Picture;
 
 /// At least so many lines of events are shown, however long the table is.
@@ -84,14 +85,15 @@ impl Screen {
             return Ok(());
         }
         let mut out = io::stdout().lock();
-        queue!(
-            out,
-            terminal::BeginSynchronizedUpdate,
-            cursor::Hide,
-            cursor::MoveTo(0, 0)
-        )?;
-        // Cleared before and not after: behind the last column it would take the last character.
-        write!(out, "{CLEAR}{}", lines.join(&format!("\r\n{CLEAR}")))?;
+        queue!(out, terminal::BeginSynchronizedUpdate, cursor::Hide)?;
+        // Bottom up, so that a long line wraps into rows that have already been cleared. The prompt
+        // comes last, to leave the cursor there.
+        let mut order: Vec<(u16, &String)> = (0..).zip(&lines).collect();
+        order[..rows - 1].reverse();
+        for (row, line) in order {
+            // Cleared first: clearing after the last column would erase the last character.
+            write!(out, "{}{CLEAR}{line}", cursor::MoveTo(0, row))?;
+        }
         queue!(out, cursor::Show, terminal::EndSynchronizedUpdate)?;
         self.drawn = lines;
         out.flush()
@@ -106,9 +108,17 @@ impl Drop for Screen {
 }
 
 /// Exactly `rows` lines: table and hints as far as they fit, then the newest events.
+///
+/// Hints are commands to copy, so they are not truncated. The terminal wraps a long one, and copies
+/// it as a single line. An empty line stands for each row that it wraps into.
 fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
     let mut table = picture.table.lines(look);
-    let around = picture.hints.len() + 5;
+    let height = |hint: &[Cell]| {
+        let columns = look.width.unwrap_or(usize::MAX);
+        wrapped_rows(&Look::PLAIN.line(hint), columns)
+    };
+    let hint_rows: usize = picture.hints.iter().map(|hint| height(hint)).sum();
+    let around = hint_rows + 5;
     let table_rows = rows.saturating_sub(around + EVENTS_LEAST).max(2);
     if table.len() > table_rows {
         let hidden = table.len() - (table_rows - 1);
@@ -118,7 +128,19 @@ fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
     let mut lines = vec![look.line(&picture.title), String::new()];
     lines.extend(table);
     lines.push(String::new());
-    lines.extend(picture.hints.iter().map(|hint| look.line(hint)));
+    for hint in &picture.hints {
+        let end = lines.len() + height(hint);
+        if end <= rows {
+            lines.push(
+                Look {
+                    width: None,
+                    ..look
+                }
+                .line(hint),
+            );
+            lines.resize(end, String::new());
+        }
+    }
     lines.push(String::new());
     let heading = shorten(
         "EVENTS, each once, with who saw it when",
@@ -129,6 +151,18 @@ fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
     lines.extend(picture.story.last(room).map(|line| look.line(&line)));
     lines.resize(rows, String::new());
     lines
+}
+
+/// The rows that a terminal needs for `text`. A wide character is never split between two rows.
+fn wrapped_rows(text: &str, columns: usize) -> usize {
+    let (mut rows, mut column) = (1, 0);
+    for width in text.chars().filter_map(UnicodeWidthChar::width) {
+        if column + width > columns {
+            (rows, column) = (rows + 1, 0);
+        }
+        column += width;
+    }
+    rows
 }
 
 /// The line that is being typed.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueHint};
 
 use crate::cli::output::Format;
+use crate::cli::words::shell_quote;
 use crate::settings::{ProtocolFlags, human};
 
 const EXAMPLES: &str = "\
@@ -192,18 +193,8 @@ impl SimulateArgs {
         }
         words.extend(self.formed.then(|| "--formed".to_owned()));
         words.push(format!("--replay={seed}"));
-        let words: Vec<String> = words.iter().map(|word| quoted(word)).collect();
+        let words: Vec<String> = words.iter().map(|word| shell_quote(word)).collect();
         words.join(" ")
-    }
-}
-
-/// A word as a shell takes it.
-fn quoted(word: &str) -> String {
-    let plain = |c: char| c.is_alphanumeric() || "-_=./:+,@%".contains(c);
-    if !word.is_empty() && word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', "'\\''"))
     }
 }
 

@@ -72,10 +72,11 @@ fn the_layout_fills_any_screen_exactly() {
             Cell::plain("/tmp/s".repeat(20)),
         ])
     });
+    let hint = "hint ".repeat(12);
     let picture = Picture {
         title: vec![Cell::plain("title ".repeat(30))],
         table,
-        hints: vec![vec![Cell::plain("hint ".repeat(30))]; 4],
+        hints: vec![vec![Cell::plain(&hint)]; 2],
         story: &story,
     };
     for rows in 0..60 {
@@ -85,10 +86,18 @@ fn the_layout_fills_any_screen_exactly() {
         };
         let lines = layout(&picture, look, rows);
         assert_eq!(lines.len(), rows);
-        assert!(lines.iter().all(|line| line.width() <= 40));
+        for (row, line) in lines.iter().enumerate() {
+            if line.starts_with("hint") {
+                assert_eq!(*line, hint, "a hint is never truncated");
+                assert_eq!(lines[row + 1], "", "it wraps into the next row");
+            } else {
+                assert!(line.width() <= 40, "{line}");
+            }
+        }
         if rows < 20 {
             continue;
         }
+        assert_eq!(lines.iter().filter(|line| **line == hint).count(), 2);
         assert!(lines[rows - 1].ends_with("note 49"), "{}", lines[rows - 1]);
         assert_eq!(
             lines.iter().any(|line| line.contains("more")),
