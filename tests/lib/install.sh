@@ -54,6 +54,12 @@ need_clang_runtime() {
     need_packages "no-program:libclang-rt-$(clang -dumpversion | cut -d. -f1)-dev"
 }
 
+# The package busybox has a program of the same name, which is linked dynamically.
+need_static_busybox() {
+    [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 && return
+    need_packages no-program:busybox-static
+}
+
 # An environment for Python's packages, in $TOOLS: `need_python NAME PACKAGE...`. Made again when others are wanted.
 # Where its programs are is in $MUSTER_PYTHON afterwards.
 need_python() {

@@ -2,7 +2,7 @@
 # is well. Sourced after install.sh and built.sh.
 
 readonly DEPLOY_PACKAGES=(curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
-readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server)
+readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
 readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server curl:curl jq:jq node:nodejs npm:npm python3:python3)
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
@@ -180,8 +180,8 @@ step_install() {
 }
 
 step_container() {
-    need_root "a Docker daemon" container && need_packages "${CONTAINER_PACKAGES[@]}" && need_build shipped &&
-        make_packages && run_tests programs 'binary(container)' --success-output final
+    need_root "a Docker daemon" container && need_packages "${CONTAINER_PACKAGES[@]}" && need_static_busybox &&
+        need_build shipped && make_packages && run_tests programs 'binary(container)' --success-output final
 }
 
 # Twice: they must be the same.

@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::net::TcpStream;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{PermissionsExt, symlink};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -73,18 +73,54 @@ impl Docker {
         docker
     }
 
+    /// Builds the image with the README's command and the legacy builder.
     fn build(&self) {
+        self.import_rust_image();
+        let root = deploy().join("../..");
+        let readme = fs::read_to_string(root.join("README.md")).expect("there is a README");
+        let line = readme
+            .split('`')
+            .find(|code| code.starts_with("docker build "));
+        let arguments = line
+            .expect("the README builds the image")
+            .split(' ')
+            .skip(1);
+        let mut build = Command::new("docker");
+        build
+            .args(arguments)
+            .args(["--network", "none", "--tag", IMAGE]);
+        let built = self.run(build.current_dir(root));
+        built.unwrap_or_else(|why| panic!("{build:?}: {why}"));
+    }
+
+    /// Creates a substitute for the Rust image, which this daemon has no network to pull. Its
+    /// `cargo` copies the binary that `MUSTER_STATIC` names to where the real one would build it.
+    fn import_rust_image(&self) {
         let binary = std::env::var_os("MUSTER_STATIC").map(PathBuf::from);
         let binary = binary.expect("MUSTER_STATIC names the binary: `tests/run container`");
-        let context = self.folder.path().join("context");
-        for folder in ["run/muster", "var/lib/muster"] {
-            let folder = context.join("empty").join(folder);
-            fs::create_dir_all(folder).expect("the folder can be written");
+        let root = self.folder.path().join("rust");
+        let bin = root.join("bin");
+        fs::create_dir_all(&bin).expect("the folder can be written");
+        fs::copy(&binary, root.join("muster")).expect("MUSTER_STATIC names a binary");
+        fs::copy("/bin/busybox", bin.join("busybox")).expect("busybox-static is installed");
+        for tool in ["sh", "sed", "mkdir", "cp"] {
+            symlink("busybox", bin.join(tool)).expect("the folder can be written");
         }
-        fs::copy(&binary, context.join("muster")).expect("MUSTER_STATIC names a binary");
-        fs::copy(deploy().join("Dockerfile"), context.join("Dockerfile")).expect("it is there");
-        let context = context.display().to_string();
-        self.docker(&["build", "--target", "prebuilt", "--tag", IMAGE, &context]);
+        let cargo =
+            "test -f Cargo.lock && mkdir -p target/host/release && cp /muster target/host/release";
+        for (tool, script) in [("rustc", "echo 'host: host'"), ("cargo", cargo)] {
+            fs::write(bin.join(tool), format!("#!/bin/sh\n{script}\n")).expect("it is written");
+            let executable = fs::Permissions::from_mode(0o755);
+            fs::set_permissions(bin.join(tool), executable).expect("it is ours");
+        }
+        let archive = self.folder.path().join("rust.tar").display().to_string();
+        let packed = self.run(
+            Command::new("tar")
+                .args(["-cf", &archive, "."])
+                .current_dir(root),
+        );
+        packed.expect("the archive can be written");
+        self.docker(&["import", &archive, "rust:1-bookworm"]);
     }
 
     /// Brings up the compose file, on a network with addresses of ours.
