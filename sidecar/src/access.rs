@@ -7,6 +7,8 @@ use std::os::fd::AsFd;
 
 use nix::sys::socket::{getsockopt, sockopt};
 
+use crate::proc_status::StatusFile;
+
 /// Who may use the local socket. Both reading and changing need access to its file; changing needs
 /// the agent's user, root or an entry of the allow-list, reading an entry of another one if it has
 /// any. Whoever may change may read.
@@ -92,12 +94,27 @@ impl Peer {
     /// non-zero and reports an error without one for a peer in another container.
     pub(crate) fn of(socket: &impl AsFd) -> io::Result<Peer> {
         let credentials = getsockopt(&socket.as_fd(), sockopt::PeerCredentials)?;
-        Ok(Peer {
+        let mut peer = Peer {
             pid: credentials.pid(),
             uid: credentials.uid(),
             gid: credentials.gid(),
-            groups: muster_peer::groups(socket)?,
-        })
+            groups: Vec::new(),
+        };
+        peer.groups = muster_peer::groups(socket)
+            .ok()
+            .or_else(|| peer.groups_in_proc())
+            .unwrap_or_default();
+        Ok(peer)
+    }
+
+    /// The supplementary groups according to `/proc`, for kernels without `SO_PEERGROUPS`.
+    ///
+    /// Since it connected, the process may have changed its credentials, or exited and left its ID
+    /// to another process. The groups therefore count only if user and group are still the same.
+    fn groups_in_proc(&self) -> Option<Vec<u32>> {
+        let mut file = StatusFile::open(u32::try_from(self.pid).ok()?).ok()?;
+        let status = file.read().ok()?;
+        (status.uid == self.uid && status.gid == self.gid).then_some(status.groups)
     }
 
     /// Whether it is one of these users or in one of these groups. Names are looked up each time: a

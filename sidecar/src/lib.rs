@@ -22,5 +22,6 @@ pub mod daemon;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod log;
+mod proc_status;
 pub mod settings;
 pub mod shapes;

@@ -90,6 +90,23 @@ fn supplementary_groups_are_told_by_the_kernel() {
 }
 
 #[test]
+fn groups_from_proc_count_only_if_user_and_group_match() {
+    let peer = Peer::of(&UnixStream::pair().expect("a pair").0).expect("credentials");
+    assert_eq!(peer.groups_in_proc().as_ref(), Some(&peer.groups));
+    let (pid, uid, gid) = (peer.pid, peer.uid, peer.gid);
+    // ID 0 stands for a process in another PID namespace.
+    for (pid, uid, gid) in [(pid, uid + 1, gid), (pid, uid, gid + 1), (0, uid, gid)] {
+        let other = Peer {
+            pid,
+            uid,
+            gid,
+            groups: Vec::new(),
+        };
+        assert_eq!(other.groups_in_proc(), None, "{other:?}");
+    }
+}
+
+#[test]
 fn unknown_names_are_found_at_the_start() {
     assert_eq!(Access::default().check(), Ok(()));
     let unknown = Some("no such".to_owned());

@@ -33,6 +33,7 @@ use std::time::{Duration, Instant, SystemTime};
 use muster_swim::{
     Identity, Instance, Keyring, Memory, NewError, Node, Seed, SeedError, Tags, Time, VoterKey,
 };
+use rustix::io::Errno;
 use smol::Timer;
 use zeroize::Zeroizing;
 
@@ -235,7 +236,13 @@ fn draw_voter_key() -> io::Result<VoterKey> {
 fn draw(bytes: &mut [u8]) -> io::Result<()> {
     let (mut drawn, flags) = (0, rustix::rand::GetRandomFlags::empty());
     while drawn < bytes.len() {
-        drawn += rustix::rand::getrandom(&mut bytes[drawn..], flags)?;
+        match rustix::rand::getrandom(&mut bytes[drawn..], flags) {
+            Ok(count) => drawn += count,
+            // Before Linux 3.17, or denied by seccomp. The crate then reads /dev/urandom. It is not
+            // the first choice, because in a static binary it always needs /dev.
+            Err(Errno::NOSYS | Errno::PERM) => return Ok(getrandom::fill(bytes)?),
+            Err(error) => return Err(error.into()),
+        }
     }
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! The answer that lasts as long as an app is attached.
 
-use std::os::fd::OwnedFd;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use smol::{Async, Timer};
+use smol::Timer;
 
+use super::process_watch::ProcessWatch;
 use super::stream::Stopping;
 use crate::agent::events::ReaderId;
 use crate::agent::{Attached, Handle};
@@ -21,7 +21,7 @@ pub(super) struct AttachedBody {
     attachment: u64,
     /// Given back when the process has ended.
     attached: Option<Attached>,
-    process: Option<Async<OwnedFd>>,
+    process: Option<ProcessWatch>,
     /// The next event may be the app's end.
     reader: ReaderId,
     greeted: bool,
@@ -35,7 +35,7 @@ impl AttachedBody {
     pub(super) fn new(
         handle: &Handle,
         attached: Attached,
-        process: Option<Async<OwnedFd>>,
+        process: Option<ProcessWatch>,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> AttachedBody {
@@ -74,8 +74,8 @@ impl AttachedBody {
             .log()
             .borrow_mut()
             .wait(self.reader, context.waker());
-        let ended = |process: &Async<OwnedFd>| process.poll_readable(context).is_ready();
-        if self.process.as_ref().is_some_and(ended) {
+        let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
+        if self.process.as_mut().is_some_and(ended) {
             // The loop hears of it, and its event wakes this body for the last line.
             (self.process, self.attached) = (None, None);
         }

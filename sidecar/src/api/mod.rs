@@ -15,6 +15,7 @@ mod listing;
 mod locking;
 mod metrics;
 mod problem;
+mod process_watch;
 mod query;
 mod routes;
 mod server;

@@ -13,6 +13,7 @@ mod ledgers;
 mod locks;
 mod many_locks;
 mod memory;
+mod old_kernel;
 mod screen;
 mod simulate;
 mod supervisor;

@@ -1,18 +1,16 @@
 //! Routes of the apps that live beside this member.
 
-use std::os::fd::OwnedFd;
-
 use hyper::body::{Body, Bytes};
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::Attachment;
-use rustix::process::{Pid, PidfdFlags, pidfd_open};
-use smol::Async;
+use rustix::process::Pid;
 
 use super::{Context, Result, empty, json, unknown_parameter, with_type};
 use crate::agent::{AppCommand, Command, Outcome};
 use crate::api::attached::AttachedBody;
 use crate::api::problem::Problem;
+use crate::api::process_watch::ProcessWatch;
 use crate::api::stream::Answer;
 use crate::shapes::{self, HEALTHS};
 
@@ -117,7 +115,7 @@ impl Context {
 }
 
 /// What tells of the end of a process, whoever started it.
-fn process(pid: i32) -> Result<Async<OwnedFd>> {
+fn process(pid: i32) -> Result<ProcessWatch> {
     let refused = |why: String| {
         Problem::invalid(format!(
             "process {pid} cannot be watched: {why}. Give its number as the agent sees it, or \
@@ -126,8 +124,5 @@ fn process(pid: i32) -> Result<Async<OwnedFd>> {
     };
     let known = Pid::from_raw(pid).filter(|_| pid > 0);
     let known = known.ok_or_else(|| refused("that is no process".to_owned()))?;
-    let watched = pidfd_open(known, PidfdFlags::empty());
-    let watched = watched.map_err(|error| refused(error.to_string()))?;
-    // Nothing is ever read from it, so it need not be told not to block.
-    Async::new_nonblocking(watched).map_err(|error| refused(error.to_string()))
+    ProcessWatch::new(known).map_err(|error| refused(error.to_string()))
 }

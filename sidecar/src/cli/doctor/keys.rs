@@ -2,15 +2,17 @@
 
 use std::fs::{self, Metadata};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{AtFlags, CWD, StatVfsMountFlags, StatxAttributes, StatxFlags, statvfs, statx};
+use rustix::fs::{Mode, OFlags, StatVfsMountFlags, statvfs};
 
 use super::files::rights;
 use super::finding::Finding;
 use crate::agent::{KeyFileError, read_keys};
 use crate::clock::Clock;
+use crate::proc_status::ProcStatus;
 
 const CHECK: &str = "key-file";
 
@@ -51,17 +53,11 @@ impl Agent {
         })
     }
 
-    /// From proc_pid_status(5): `Uid:` and `Gid:` with the effective one second, `Groups:`.
+    /// From the text of `/proc/PID/status`.
     fn read(root: PathBuf, status: &str) -> Option<Agent> {
-        let numbers = |name: &str| -> Option<Vec<u32>> {
-            let line = status.lines().find_map(|line| line.strip_prefix(name))?;
-            line.split_whitespace()
-                .map(|word| word.parse().ok())
-                .collect()
-        };
-        let user = *numbers("Uid:")?.get(1)?;
-        let mut groups = numbers("Groups:")?;
-        groups.push(*numbers("Gid:")?.get(1)?);
+        let status = ProcStatus::parse(status)?;
+        let (user, mut groups) = (status.uid, status.groups);
+        groups.push(status.gid);
         Some(Agent { root, user, groups })
     }
 
@@ -168,9 +164,16 @@ fn is_read_only(folder: &Path) -> bool {
     statvfs(folder).is_ok_and(|found| found.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
+/// Compares mount IDs, because `statx` reports mount points only since Linux 5.8.
 fn is_mounted(file: &Path) -> bool {
-    let found = statx(CWD, file, AtFlags::empty(), StatxFlags::BASIC_STATS);
-    found.is_ok_and(|found| found.stx_attributes.contains(StatxAttributes::MOUNT_ROOT))
+    let mount_id = |path: &Path| {
+        let opened = rustix::fs::open(path, OFlags::PATH | OFlags::CLOEXEC, Mode::empty()).ok()?;
+        let info = fs::read_to_string(format!("/proc/self/fdinfo/{}", opened.as_raw_fd())).ok()?;
+        let id = info.lines().find_map(|line| line.strip_prefix("mnt_id:"));
+        id.map(str::to_owned)
+    };
+    let ids = mount_id(file).zip(file.parent().and_then(mount_id));
+    ids.is_some_and(|(of_file, of_folder)| of_file != of_folder)
 }
 
 #[cfg(test)]
