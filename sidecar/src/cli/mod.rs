@@ -9,6 +9,7 @@ mod call;
 mod coordinator;
 mod doctor;
 mod explain;
+mod join;
 mod keys;
 mod ledger;
 mod lock;
@@ -16,9 +17,11 @@ mod locks;
 mod manual;
 mod members;
 mod output;
+mod own_address;
 mod recover;
 mod remove;
 mod ring;
+mod show_settings;
 mod simulate;
 mod status;
 mod supervisor;
@@ -81,6 +84,8 @@ enum Command {
     /// Run the sidecar: join the cluster, watch the others, serve the local socket
     #[command(after_help = AGENT_EXAMPLES)]
     Agent(settings::Flags),
+    /// Print the settings that an agent would start with, and the source of each
+    Settings(show_settings::SettingsArgs),
     /// Run a local cluster of real sidecars to play with: see them find each other, kill one
     Dev(dev::DevArgs),
     /// Try settings and sizes on a virtual network: what would crashes, loss, partitions do?
@@ -116,8 +121,7 @@ enum Command {
     /// Show who has which lock, or take one away
     Locks(locks::LocksArgs),
     /// Join a cluster through one or more of its members
-    #[command(after_help = "Example:\n  muster join 10.0.0.1 seed.example.org:7946")]
-    Join(JoinArgs),
+    Join(join::JoinArgs),
     /// Have the coordinator remove a member that is gone
     Remove(remove::RemoveArgs),
     /// Rebuild a quorum that is lost for good: the last resort
@@ -185,13 +189,6 @@ Examples:
 const MANUAL_EXAMPLES: &str = "\
 Example, as root; after it `man muster` and `man muster-lock` show the pages:
   muster manual /usr/local/share/man/man1";
-
-#[derive(Debug, Args)]
-struct JoinArgs {
-    /// Members of the cluster; without a port it is 7946
-    #[arg(required = true, value_name = "HOST[:PORT]", value_hint = ValueHint::Hostname)]
-    seeds: Vec<String>,
-}
 
 /// Why a command failed; shown after `muster: `.
 #[derive(Debug, thiserror::Error)]
@@ -308,6 +305,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
     let socket = socket.as_deref();
     match cli.command {
         Command::Agent(args) => Ok(daemon::run(settings::Settings::load(args)?)?),
+        Command::Settings(args) => show_settings::run(args),
         Command::Dev(args) => Ok(dev::run(&args)?),
         Command::Simulate(args) => simulate::run(&args),
         Command::Janitor(args) => {
@@ -336,7 +334,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Ledger(args) => ask(socket, async |client| ledger::run(client, &args).await),
         Command::Lock(args) => lock::run(socket, &args),
         Command::Locks(args) => ask(socket, async |client| locks::run(client, &args).await),
-        Command::Join(args) => ask(socket, async |client| join(client, &args.seeds).await),
+        Command::Join(args) => ask(socket, async |client| join::run(client, &args).await),
         Command::Leave => ask(socket, async |client| leave(client).await),
     }
 }
@@ -347,20 +345,6 @@ fn ask(
 ) -> Result<(), Failure> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(work(&client))
-}
-
-async fn join(client: &AsyncClient, seeds: &[String]) -> Result<(), Failure> {
-    if let Some(zoned) = seeds.iter().find(|seed| seed.contains('%')) {
-        return Err(Failure::Message(format!("{zoned}: {}", settings::ZONED)));
-    }
-    // What is no seed is the agent's to refuse.
-    let whole = |seed: &String| settings::seed(seed).unwrap_or_else(|| seed.clone());
-    let seeds: Vec<String> = seeds.iter().map(whole).collect();
-    client.join(&seeds).await?;
-    say(format!(
-        "Joining through {}; `muster members` shows who is there.",
-        seeds.join(", ")
-    ))
 }
 
 async fn leave(client: &AsyncClient) -> Result<(), Failure> {

@@ -8,6 +8,7 @@ use toml::de::{DeString, DeTable, DeValue};
 
 use super::document::{Document, read_text};
 use super::layer::{self, Given, Layer};
+use super::misplaced;
 use super::problem::Problem;
 use super::table::{self, Form, Setting};
 
@@ -168,7 +169,13 @@ impl Reader<'_> {
                     &value.span(),
                 );
             }
-            _ => self.refuse(setting, &name, &value.span()),
+            _ => {
+                self.refuse(setting, &name, &value.span());
+                let place = self.document.place(value.span().start);
+                let problem = misplaced::check(key.get_ref(), &place);
+                self.found
+                    .extend(problem.filter(|_| self.document.has_value(&value.span())));
+            }
         }
     }
 

@@ -18,6 +18,13 @@ pub(super) struct Given {
     pub(super) place: Place,
 }
 
+impl Given {
+    /// The key, if this is a tag.
+    pub(super) fn tag_key(&self) -> &str {
+        self.text.split_once('=').map_or(&self.text, |(key, _)| key)
+    }
+}
+
 /// All values of one source, by the name of the setting.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layer(BTreeMap<&'static str, Vec<Given>>);

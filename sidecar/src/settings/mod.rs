@@ -4,9 +4,11 @@
 //! variables, file and help are made from it.
 
 mod document;
+mod effective;
 mod file;
 mod flags;
 mod layer;
+mod misplaced;
 mod problem;
 mod protocol;
 mod socket;
@@ -36,9 +38,11 @@ pub(crate) use table::of_protocol;
 pub use table::{Setting, TABLE};
 
 pub(crate) use document::{Document, read_text};
+pub(crate) use effective::Effective;
 pub(crate) use file::{Scope, from_table};
 pub(crate) use flags::ProtocolFlags;
 pub(crate) use layer::Layer;
+pub(crate) use misplaced::{misplaced_in_file, setting_named_by_tag};
 pub(crate) use protocol::{merge_protocol, protocol_of_file, protocol_of_flags};
 pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
 
@@ -171,6 +175,8 @@ impl Layers {
             }));
         }
         let falling = [&self.flags, &self.variables, &self.file];
+        let tags = falling.into_iter().flat_map(misplaced::in_layer);
+        doubts.extend(tags.map(|problem| problem.to_string()));
         let counts = falling.map(|layer| layer.values("join").len());
         let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0));
         if let Some(seeds) = seeds.filter(|count| *count > most) {
@@ -491,6 +497,10 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
             text: "plaintext is accept, which needs a key: name its file with --key-file"
                 .to_owned(),
         });
+    }
+    if !problems.is_empty() {
+        // A setting that became a tag, such as `key_file`, may be the cause.
+        problems.extend(misplaced::in_layer(&settings.given.file));
     }
     settings
 }

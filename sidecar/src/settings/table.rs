@@ -22,7 +22,7 @@ pub struct Setting {
     pub(super) form: Form,
     allowed: Allowed,
     take: fn(&mut Settings, &str) -> bool,
-    show: fn(&Settings) -> String,
+    pub(super) show: fn(&Settings) -> String,
 }
 
 /// How a value is written.

@@ -147,6 +147,14 @@ pub(super) fn plaintext(text: &str) -> Option<Plaintext> {
     }
 }
 
+pub(super) fn plaintext_name(plaintext: Plaintext) -> &'static str {
+    match plaintext {
+        Plaintext::Refuse => "refuse",
+        Plaintext::Accept => "accept",
+        Plaintext::Send => "send",
+    }
+}
+
 /// How many vote: a number that the core takes, or its 0 for `auto`.
 pub(super) fn voters(text: &str) -> Option<usize> {
     match text {

@@ -244,7 +244,8 @@ fn a_seed_that_is_joined_through_needs_no_port() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
     // Of this host, and nobody's.
-    stdout(&mut agent.ask(&["join", "127.77.0.1"]));
+    let failed = output(&mut agent.ask(&["join", "--timeout", "0s", "127.77.0.1"]));
+    assert_eq!(failed.status.code(), Some(1), "{failed:?}");
     let status = stdout(&mut agent.ask(&["status"]));
     assert!(status.contains("127.77.0.1:7946"), "{status}");
     for (seed, words) in [

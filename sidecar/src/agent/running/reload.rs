@@ -87,6 +87,12 @@ impl Running {
             log.set_level(reloaded.log_level);
         }
         tracing::info!(log_level = %reloaded.log_level, "settings-reloaded");
+        let known = self.current.doubts();
+        for doubt in reloaded.doubts() {
+            if !known.contains(&doubt) {
+                tracing::warn!(doubt, "doubtful-settings");
+            }
+        }
         let waiting = self.at_start.waiting_for_restart(&reloaded);
         if !waiting.is_empty() {
             tracing::warn!(settings = waiting.join(","), "restart-needed");

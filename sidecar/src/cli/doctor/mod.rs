@@ -10,6 +10,7 @@ mod path;
 mod reach;
 mod seeds;
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -22,6 +23,7 @@ use self::finding::{Finding, Grade, Report};
 use self::host::Moment;
 use self::reach::Buddy;
 use super::output::{Format, say_json, say_lines};
+use super::own_address::OwnAddress;
 use super::table::Look;
 use super::{Failure, OutputArgs, words};
 use crate::agent::own_addresses;
@@ -60,6 +62,8 @@ struct Agent {
     socket: PathBuf,
     status: Status,
     rings: Rings,
+    /// The members that it considers alive, including itself.
+    alive: Vec<Member>,
     /// The members that it does not reach.
     gone: Vec<Member>,
     /// Why it is not ready, as `GET /readyz` says.
@@ -103,6 +107,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
         Ok(Agent {
             status: client.ask(&question::status()).await?,
             rings: client.ring().await?,
+            alive: client.members(&[("state", "alive")]).await?.members,
             gone: client.members(&[("state", agent::GONE)]).await?.members,
             unready: client.ready().await.err().as_ref().map(words::of_error),
             socket: client.socket().to_owned(),
@@ -138,12 +143,16 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         joined: seed.joined,
         last_error: seed.last_error.clone(),
     });
-    findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), Some(status.addr)));
+    let address = OwnAddress::of_agent(status, &agent.alive);
+    findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), &address));
     findings.push(files::socket(&agent.socket, true));
     let own = status.config.as_deref().map(Path::new);
     let named = config.filter(|file| own != Some(*file));
     findings.extend((own.is_some() || named.is_none()).then(|| files::config(own)));
     findings.extend(named.map(|file| files::config(Some(file))));
+    let me = agent.alive.iter().find(|member| member.name == status.name);
+    let tags = me.into_iter().flat_map(|me| me.tags.keys());
+    findings.extend(misplaced_settings(own.into_iter().chain(named), tags));
     let of_disk = disk::Agent {
         votes: status.role == "voter",
         failed: status.memory_failed,
@@ -156,6 +165,27 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     findings.extend(keys::look(path, &keys::Agent::of(Some(status.pid))));
     findings.push(host::descriptors(Some(status)));
     findings
+}
+
+/// Tags with the name of a setting, in these settings files or among the published `tags`.
+fn misplaced_settings<'a>(
+    files: impl Iterator<Item = &'a Path>,
+    tags: impl Iterator<Item = &'a String>,
+) -> Vec<Finding> {
+    let mut found: BTreeMap<String, String> = BTreeMap::new();
+    for key in tags {
+        if let Some(setting) = settings::setting_named_by_tag(key) {
+            let text = format!("{key} is a tag and does not change the setting {setting}");
+            found.insert(key.clone(), text);
+        }
+    }
+    // These replace the above, because they include the line number.
+    let in_files = files.flat_map(settings::misplaced_in_file);
+    found.extend(in_files.map(|(key, problem)| (key, problem.to_string())));
+    let advice = "check the effective settings with `muster settings`; if the tag is intended, \
+                  rename it or ignore this warning";
+    let warn = |text| Finding::warn("settings", text, advice);
+    found.into_values().map(warn).collect()
 }
 
 /// What can be said of an agent that does not run.
@@ -179,10 +209,15 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
                 joined: false,
                 last_error: None,
             });
-            let own = settings.advertise.map_or(settings.bind, |told| {
+            let advertised = settings.advertise.map_or(settings.bind, |told| {
                 SocketAddr::new(told.ip, told.port.unwrap_or(settings.bind.port()))
             });
-            findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), Some(own)));
+            let own = OwnAddress {
+                advertised,
+                bind: Some(settings.bind),
+                others: Vec::new(),
+            };
+            findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), &own));
             let usual = settings::usual_data_directories(&settings.name);
             let usual = usual.filter(|_| !settings.non_voting && !settings.bind.ip().is_loopback());
             let data = settings.data_dir.or_else(|| usual?.into_iter().next());

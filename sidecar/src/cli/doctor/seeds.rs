@@ -1,6 +1,6 @@
 //! The seeds: whether each name resolves, to what, how soon, and how the agent fared with it.
 
-use std::net::{SocketAddr, ToSocketAddrs, UdpSocket};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use muster_swim::SeedError;
 
 use super::finding::Finding;
+use crate::cli::own_address::OwnAddress;
 use crate::settings::ZONED;
 
 /// Resolvers give up after ten seconds or more.
@@ -36,7 +37,7 @@ pub(super) struct Resolved {
 }
 
 /// Looks up all seeds at once; `own` is where this member listens.
-pub(super) fn look(seeds: &[Seed], own: Option<SocketAddr>) -> Vec<Finding> {
+pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
     if seeds.is_empty() {
         let found = "none given: this member waits for others to join it";
         return vec![Finding::ok("seeds", found)];
@@ -64,8 +65,7 @@ pub(super) fn look(seeds: &[Seed], own: Option<SocketAddr>) -> Vec<Finding> {
         };
         answers[number] = Some(resolved);
     }
-    let is_own = |addr: &SocketAddr| own.is_some_and(|own| is_ours(*addr, own));
-    judge_all(seeds, &answers, is_own)
+    judge_all(seeds, &answers, |addr| own.matches(*addr))
 }
 
 /// That one seed is this member itself is usual: all have the same list. That all are is not.
@@ -74,15 +74,19 @@ fn judge_all(
     answers: &[Option<Resolved>],
     is_own: impl Fn(&SocketAddr) -> bool,
 ) -> Vec<Finding> {
-    let is_alone = |resolved: &Option<Resolved>| {
+    // A seed that the agent failed to join is not the agent itself.
+    let is_alone = |(seed, resolved): (&Seed, &Option<Resolved>)| {
         let addresses = resolved
             .as_ref()
             .and_then(|known| known.outcome.as_ref().ok());
-        addresses.is_some_and(|known| !known.is_empty() && known.iter().all(&is_own))
+        seed.last_error.is_none()
+            && addresses.is_some_and(|known| !known.is_empty() && known.iter().all(&is_own))
     };
-    let judge = |(seed, resolved)| judge(seed, Option::as_ref(resolved), is_alone(resolved));
-    let mut findings: Vec<Finding> = seeds.iter().zip(answers).map(judge).collect();
-    if answers.iter().all(is_alone) {
+    let all = || seeds.iter().zip(answers);
+    let judge =
+        |(seed, resolved)| judge(seed, Option::as_ref(resolved), is_alone((seed, resolved)));
+    let mut findings: Vec<Finding> = all().map(judge).collect();
+    if all().all(is_alone) {
         findings.push(Finding::warn(
             "seeds",
             "all of them are this member itself",
@@ -90,12 +94,6 @@ fn judge_all(
         ));
     }
     findings
-}
-
-/// Whether an address leads back to this member.
-fn is_ours(addr: SocketAddr, own: SocketAddr) -> bool {
-    let of_host = || UdpSocket::bind((addr.ip(), 0)).is_ok();
-    addr == own || addr.port() == own.port() && of_host()
 }
 
 fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {

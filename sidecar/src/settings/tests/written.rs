@@ -225,3 +225,37 @@ fn the_examples_of_the_packaged_file_are_settings() {
     assert!(examples.len() > 5, "{text}");
     assert_eq!(load_file(&examples.join("\n")).map(drop), Ok(()));
 }
+
+#[test]
+fn a_tag_with_the_name_of_a_setting_is_reported() {
+    let text = "[tags]\nzone = \"a\"\nlog_level = \"warn\"\nkey-file = \"secret\"\n";
+    let warnings = load_file(text).expect("they are valid tags").doubts();
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
+    let warnings = warnings.join("\n");
+    for expected in [
+        ":3:13: log_level is a tag here and does not change the setting log_level; ",
+        ":4:12: key-file is a tag here and does not change the setting key_file; ",
+        "above the first [table] header",
+    ] {
+        assert!(warnings.contains(expected), "{warnings}");
+    }
+    assert!(!warnings.contains("secret"), "{warnings}");
+    let warnings = doubts(&[("MUSTER_TAGS", "zone=a,preset=wan")]);
+    assert!(warnings.starts_with("MUSTER_TAGS: preset is a tag here"));
+    assert_eq!(doubts(&[("MUSTER_TAGS", "zone=name,names=a")]), "");
+}
+
+#[test]
+fn an_error_names_the_setting_that_became_a_tag() {
+    for (text, expected) in [
+        ("[tags]\njoin = [\"db1\"]\n", "join is a tag here"),
+        ("[tags]\nexpect = 3\n", "expect is a tag here"),
+        (
+            "bind = \"0.0.0.0\"\n[tags]\nkey_file = \"keys\"\n",
+            "key_file is a tag here",
+        ),
+    ] {
+        let error = load_file(text).expect_err(text);
+        assert_eq!(error.matches(expected).count(), 1, "{error}");
+    }
+}

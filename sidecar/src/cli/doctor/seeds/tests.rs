@@ -3,6 +3,7 @@ use std::time::Duration;
 
 use super::{Resolved, Seed, judge, judge_all, look};
 use crate::cli::doctor::finding::{Finding, Grade};
+use crate::cli::own_address::OwnAddress;
 
 fn seed(name: &str) -> Seed {
     Seed {
@@ -81,14 +82,18 @@ fn seeds_that_are_all_this_member_are_doubtful_and_one_among_others_is_not() {
 
 #[test]
 fn names_are_looked_up() {
-    let own = SocketAddr::from(([127, 0, 0, 1], 7946));
+    let own = OwnAddress {
+        advertised: SocketAddr::from(([127, 0, 0, 1], 7946)),
+        bind: None,
+        others: Vec::new(),
+    };
     let seeds = [
         "127.0.0.1:7946",
         "127.0.0.2:7946",
         "127.0.0.1:7947",
         "nowhere.invalid:1",
     ];
-    let found = look(&seeds.map(seed), Some(own));
+    let found = look(&seeds.map(seed), &own);
     let told: Vec<(Grade, bool)> = found
         .iter()
         .map(|finding| {
@@ -101,13 +106,13 @@ fn names_are_looked_up() {
     let (ok, fail) = (Grade::Ok, Grade::Fail);
     assert_eq!(
         told,
-        [(ok, true), (ok, true), (ok, false), (fail, false)],
+        [(ok, true), (ok, false), (ok, false), (fail, false)],
         "{found:?}"
     );
     assert_eq!(
-        look(&[seed("127.0.0.1:7946")], Some(own)).len(),
+        look(&[seed("127.0.0.1:7946")], &own).len(),
         2,
         "all are this member"
     );
-    assert_eq!(look(&[], None).len(), 1, "none is told too");
+    assert_eq!(look(&[], &own).len(), 1, "none is told too");
 }

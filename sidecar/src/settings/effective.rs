@@ -1,0 +1,87 @@
+//! The effective value of each setting, and its source.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use toml::Value;
+
+use super::layer::Given;
+use super::table::Form;
+use super::{Place, Setting, Settings, TABLE};
+
+/// One setting, or one tag.
+pub(crate) struct Effective {
+    pub(crate) setting: &'static Setting,
+    /// The key, if this is a tag.
+    pub(crate) tag: Option<String>,
+    /// `None` if the setting is not set and its default is not a fixed value.
+    pub(crate) value: Option<Value>,
+    /// A flag, a variable, a position in the file, a preset, `host name` or `default`.
+    pub(crate) source: String,
+}
+
+impl Settings {
+    /// All settings in the order of the help, with one entry for each tag.
+    pub(crate) fn effective(&self) -> Vec<Effective> {
+        let mut all = Vec::new();
+        for setting in TABLE {
+            let entry = |tag: Option<&str>, value| Effective {
+                setting,
+                tag: tag.map(str::to_owned),
+                value,
+                source: self.source(setting, tag),
+            };
+            if matches!(setting.form, Form::Tags) && self.tags.iter().next().is_some() {
+                let tags = self.tags.iter();
+                all.extend(tags.map(|(key, value)| entry(Some(key), Some(value.into()))));
+            } else {
+                all.push(entry(None, self.value(setting)));
+            }
+        }
+        all
+    }
+
+    fn source(&self, setting: &Setting, tag: Option<&str>) -> String {
+        let layers = [&self.given.flags, &self.given.variables, &self.given.file];
+        let mut values = layers.iter().flat_map(|layer| layer.values(setting.name));
+        let applies = |given: &&Given| tag.is_none_or(|key| given.tag_key() == key);
+        match (values.find(applies), setting.name) {
+            (Some(given), _) => given.place.to_string(),
+            (None, "name") => "host name".to_owned(),
+            (None, name) if name != "preset" && setting.is_protocol() => {
+                Place::Preset(self.preset.as_str()).to_string()
+            }
+            (None, _) => "default".to_owned(),
+        }
+    }
+
+    fn value(&self, setting: &Setting) -> Option<Value> {
+        if let Form::List(list) = setting.form {
+            return Some(list(&mut self.clone()).clone().into());
+        }
+        let path = |path: &PathBuf| path.display().to_string();
+        // For these settings the table describes the default in words instead of showing a value.
+        let text = match setting.name {
+            "name" => self.name.to_string(),
+            "advertise" => self.advertise.map(|advertise| match advertise.port {
+                Some(port) => SocketAddr::new(advertise.ip, port).to_string(),
+                None => advertise.ip.to_string(),
+            })?,
+            "tags" => return Some(toml::Table::new().into()),
+            "key_file" => path(self.key_file.as_ref()?),
+            "plaintext" => super::values::plaintext_name(self.plaintext?).to_owned(),
+            "data_dir" => path(self.data_dir.as_ref()?),
+            "require" => self.require.clone()?,
+            "socket" => path(self.socket.as_ref()?),
+            "socket_group" => self.access.group.clone()?,
+            "http" => self.http?.to_string(),
+            _ => (setting.show)(self),
+        };
+        let typed = match setting.form {
+            Form::Count | Form::Choice => text.parse().ok().map(Value::Integer),
+            Form::Switch => text.parse().ok().map(Value::Boolean),
+            Form::Text | Form::Mode | Form::Duration | Form::List(_) | Form::Tags => None,
+        };
+        Some(typed.unwrap_or(Value::String(text)))
+    }
+}

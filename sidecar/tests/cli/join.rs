@@ -1,0 +1,123 @@
+//! `muster join` reports the real outcome.
+
+use std::net::TcpListener;
+
+use serde_json::Value;
+
+use crate::harness::{Agent, Place, Running, muster, output, stdout, wait_for};
+
+fn status(agent: &Agent) -> Value {
+    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
+    serde_json::from_str(&text).expect("JSON")
+}
+
+fn address(agent: &Agent) -> String {
+    let status = status(agent);
+    status["addr"].as_str().expect("an address").to_owned()
+}
+
+/// An address on which nothing listens, with a loopback IP that no other test uses.
+fn unused_address(ip: &str) -> String {
+    let listener = TcpListener::bind((ip, 0)).expect("a free port");
+    listener.local_addr().expect("it is bound").to_string()
+}
+
+/// The error of a join that must fail.
+fn failure(agent: &Agent, seeds: &[&str], timeout: &str) -> String {
+    let result = output(agent.ask(&["join", "--timeout", timeout]).args(seeds));
+    assert_eq!(result.status.code(), Some(1), "{result:?}");
+    assert!(result.stdout.is_empty(), "{result:?}");
+    String::from_utf8_lossy(&result.stderr).into_owned()
+}
+
+/// Starts a cluster of two and waits until both are in its view.
+fn pair(place: &Place, first: &str, second: &str) -> [Agent; 2] {
+    let first = Agent::start(place, first);
+    let second = Agent::start_with(place, second, &["--join", &address(&first)]);
+    let is_ready = || {
+        output(&mut second.ask(&["status", "--quiet"]))
+            .status
+            .success()
+    };
+    let log = || second.running.stdout.get();
+    wait_for("a cluster of two", log, || is_ready().then_some(()));
+    [first, second]
+}
+
+#[test]
+fn a_failed_join_names_the_cause_for_each_seed() {
+    let place = Place::new();
+    let keys = ["a.keys", "b.keys"].map(|name| place.join(name));
+    for file in &keys {
+        stdout(&mut muster(&["keys", "generate", file]));
+    }
+    let plain = Agent::start(&place, "plain");
+    let other_cluster = Agent::start_with(&place, "other", &["--cluster", "other"]);
+    let encrypted = Agent::start_with(&place, "encrypted", &["--key-file", &keys[0]]);
+    let other_key = Agent::start_with(&place, "rekeyed", &["--key-file", &keys[1]]);
+    for (agent, seed, cause) in [
+        (&plain, unused_address("127.77.0.2"), "refuses connections"),
+        (&plain, "nowhere.invalid:1".to_owned(), "does not resolve"),
+        (&plain, address(&other_cluster), "another cluster"),
+        (&plain, address(&plain), "this member itself"),
+        (&encrypted, address(&other_key), "key"),
+    ] {
+        // On a busy machine, the agent's first attempt can take longer than the timeout.
+        let error = || failure(agent, &[&seed], "200ms");
+        wait_for(cause, error, || {
+            let error = error();
+            let (_, after_seed) = error.lines().next()?.split_once(&seed)?;
+            after_seed.contains(cause).then_some(())
+        });
+    }
+}
+
+#[test]
+fn a_seed_that_never_answers_fails_the_join() {
+    let place = Place::new();
+    let [agent, _other] = pair(&place, "n1", "n2");
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let seed = silent.local_addr().expect("it is bound").to_string();
+    // Neither the existing membership nor the agent's own address counts as success.
+    let error = failure(&agent, &[&address(&agent), &seed], "500ms");
+    assert!(error.contains("not joined after 500ms"), "{error}");
+    assert!(error.contains(&format!("{seed}: no answer")), "{error}");
+}
+
+#[test]
+fn one_working_seed_is_enough_and_may_start_late() {
+    let place = Place::new();
+    let agent = Agent::start(&place, "n1");
+    let (dead, late) = (unused_address("127.77.0.3"), unused_address("127.77.0.4"));
+    let mut join = Running::start(&mut agent.ask(&["join", "--timeout", "1m", &dead, &late]));
+    let failed = |line: &str| line.contains("seed-failed") && line.contains(&late);
+    agent.running.stdout.line("a failed attempt", failed);
+    let socket = place.join("n2.sock");
+    let flags = [
+        "agent", "--name", "n2", "--bind", &late, "--socket", &socket,
+    ];
+    let _seed = Running::start(&mut muster(&flags));
+    assert!(join.wait().success(), "{}", join.stderr.get());
+    let expected = format!("Joined through {late};");
+    join.stdout.line("success", |line| line.contains(&expected));
+    assert!(stdout(&mut agent.ask(&["members"])).contains("n2"));
+    // Joining again succeeds too.
+    stdout(&mut agent.ask(&["join", &late]));
+}
+
+#[test]
+fn clusters_that_cannot_merge_fail_the_join() {
+    let place = Place::new();
+    let (ours, theirs) = (pair(&place, "a1", "a2"), pair(&place, "b1", "b2"));
+    let error = failure(&ours[1], &[&address(&theirs[0])], "1m");
+    assert!(error.contains("cannot merge"), "{error}");
+}
+
+#[test]
+fn a_duplicate_member_name_fails_the_join() {
+    let (place, elsewhere) = (Place::new(), Place::new());
+    let cluster = pair(&place, "n1", "n2");
+    let duplicate = Agent::start(&elsewhere, "n1");
+    let error = failure(&duplicate, &[&address(&cluster[1])], "1m");
+    assert!(error.contains("name"), "{error}");
+}

@@ -1,0 +1,170 @@
+//! `muster settings`, and the warnings about settings in the log and in `muster doctor`.
+
+use std::fs;
+use std::net::TcpListener;
+
+use muster_sidecar::settings::{Settings, TABLE};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
+
+/// A value other than the default for each setting that is not a plain number or duration.
+const FILE: &str = r#"
+cluster = "c"
+name = "it's \"n1\""
+bind = "10.0.0.1"
+advertise = "[fd00::1]:8000"
+join = "db1, db2:1"
+tags = { zone = "a", "a.b 'c' \"d\"" = "x # y", "ü" = "" }
+key_file = "/etc/keys\nname = 1"
+key_grace = "36h"
+plaintext = "accept"
+data_dir = 'C:\data'
+require = "web"
+socket = "/run/s"
+socket_mode = 0o600
+socket_group = "0"
+read_users = ["0"]
+read_groups = ["0"]
+allow_users = ["root", "1"]
+allow_groups = ["1"]
+http = "127.0.0.1"
+http_hosts = ["DB1"]
+log_level = "debug"
+log_format = "json"
+preset = "wan"
+period = "1s 500ms"
+voters = 3
+"#;
+
+/// The loaded settings, without the record of where they came from.
+fn loaded(text: &str) -> String {
+    let settings = Settings::of_text("muster.toml".as_ref(), text);
+    let settings = settings.unwrap_or_else(|error| panic!("{error}\n{text}"));
+    let shown = format!("{settings:?}");
+    let (values, _) = shown.split_once("given: Layers").expect("the last field");
+    values.to_owned()
+}
+
+/// The texts of the findings of one check of `muster doctor`.
+fn findings(command: &mut std::process::Command, check: &str) -> Vec<String> {
+    let report = output(command.args(["--output", "json"]));
+    let report: Value = serde_json::from_slice(&report.stdout).expect("JSON");
+    let all = report["findings"].as_array().expect("a list").iter();
+    all.filter(|finding| finding["check"] == check)
+        .map(|finding| format!("{} {}", finding["grade"], finding["found"]))
+        .collect()
+}
+
+#[test]
+fn the_output_is_a_settings_file_with_the_same_effect() {
+    let place = Place::new();
+    let path = place.join("muster.toml");
+    for text in ["", FILE, "non_voting = true\n[tags]\nlease = \"1s\""] {
+        fs::write(&path, text).expect("the folder is writable");
+        let printed = stdout(&mut muster(&["settings", "--config", &path]));
+        assert_eq!(loaded(&printed), loaded(text), "{printed}");
+        for setting in TABLE {
+            let mut lines = printed.lines().map(|line| line.trim_start_matches("# "));
+            let is_listed = lines.any(|line| line.split([' ', '.']).next() == Some(setting.name));
+            assert!(is_listed, "{} is missing:\n{printed}", setting.name);
+        }
+    }
+}
+
+#[test]
+fn each_setting_is_printed_with_its_source() {
+    let place = Place::new();
+    let path = place.join("muster.toml");
+    let text = "rings = 2\nperiod = \"2s\"\njoin = [\"a\"]\ntags = { x = \"1\", y = \"1\" }\n";
+    fs::write(&path, text).expect("the folder is writable");
+    let settings = |format: &str| {
+        let mut command = muster(&["settings", "--output", format, "--socket", "/s"]);
+        command.args(["--period", "3s", "--tag", "y=2", "--preset", "wan"]);
+        command.env("MUSTER_CONFIG", &path);
+        stdout(command.envs([("MUSTER_PERIOD", "4s"), ("MUSTER_JOIN", "b,c")]))
+    };
+    let printed: Value = serde_json::from_str(&settings("json")).expect("JSON");
+    for (name, value, source) in [
+        ("rings", json!(2), format!("{path}:1:9").as_str()),
+        ("period", json!("3s"), "--period"),
+        ("join", json!(["b:7946", "c:7946"]), "MUSTER_JOIN"),
+        ("tags.x", json!("1"), format!("{path}:4:14").as_str()),
+        ("tags.y", json!("2"), "--tag"),
+        ("socket", json!("/s"), "--socket"),
+        ("lease", json!("8s"), "preset wan"),
+        ("cluster", json!("muster"), "default"),
+        ("http", Value::Null, "default"),
+    ] {
+        let expected = json!({"value": value, "source": source});
+        assert_eq!(printed["settings"][name], expected, "{name}");
+    }
+    let toml = settings("toml");
+    let is_period =
+        |line: &str| line.starts_with("period = \"3s\"") && line.ends_with("# --period");
+    assert!(toml.lines().any(is_period), "{toml}");
+    let invalid = output(&mut muster(&["settings", "--period", "soon"]));
+    assert_eq!(invalid.status.code(), Some(2), "{invalid:?}");
+}
+
+#[test]
+fn a_setting_below_the_tags_table_is_reported_everywhere() {
+    let place = Place::new();
+    let path = place.join("muster.toml");
+    let text = "[tags]\nzone = \"a\"\nlease = \"10s\"\n";
+    fs::write(&path, text).expect("the folder is writable");
+    let expected = "muster.toml:3:9: lease is a tag";
+    let printed = stdout(&mut muster(&["settings", "--config", &path]));
+    assert!(printed.contains(expected), "{printed}");
+    let socket = place.join("none.sock");
+    let mut doctor = muster(&["doctor", "--config", &path, "--socket", &socket]);
+    let found = findings(&mut doctor, "settings").join("\n");
+    assert!(
+        found.starts_with("\"warn\"") && found.contains(expected),
+        "{found}"
+    );
+
+    let agent = Agent::start_with(&place, "n1", &["--config", &path, "--tag", "rings=2"]);
+    let wait_for_warning = |text: &str| {
+        let is_it = |line: &str| line.contains("WARN doubtful-settings") && line.contains(text);
+        agent.running.stdout.line(text, is_it);
+    };
+    wait_for_warning(expected);
+    let found = findings(&mut agent.ask(&["doctor"]), "settings");
+    assert_eq!(found.len(), 2, "{found:?}");
+    assert!(found[0].contains(expected), "{found:?}");
+    assert!(found[1].contains("rings is a tag"), "{found:?}");
+
+    fs::write(&path, format!("{text}log_level = \"debug\"\n")).expect("the folder is writable");
+    signal(agent.running.pid(), Signal::HUP);
+    wait_for_warning("log_level is a tag");
+}
+
+#[test]
+fn doctor_tells_loopback_seeds_with_the_same_port_apart() {
+    let place = Place::new();
+    let free = TcpListener::bind("127.77.1.1:0").expect("a free port");
+    let port = free.local_addr().expect("it is bound").port();
+    drop(free);
+    let seeds = [1, 2, 3].map(|host| format!("127.77.1.{host}:{port}"));
+    let start = |name: &str, bind: &str| {
+        let mut command = muster(&["agent", "--name", name, "--bind", bind]);
+        command.args(["--socket", &place.join(name), "--join", &seeds.join(",")]);
+        Running::start(&mut command)
+    };
+    let _agents = [start("n1", &seeds[0]), start("n2", &seeds[1])];
+    let socket = place.join("n1");
+    let doctor = || findings(&mut muster(&["doctor", "--socket", &socket]), "seeds");
+    let found = wait_for(
+        "one working and one failed seed",
+        || doctor().join("\n"),
+        || {
+            let found = doctor();
+            let is_settled = found.get(1)?.starts_with("\"ok\"") && found[2].contains("refuses");
+            is_settled.then_some(found)
+        },
+    );
+    let is_itself = found.iter().map(|text| text.contains("this member itself"));
+    assert_eq!(is_itself.collect::<Vec<_>>(), [true, false, false]);
+}
