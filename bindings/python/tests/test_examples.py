@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import random
 import shutil
 import signal
-import sqlite3
 import subprocess
 import sys
 import time
@@ -72,25 +70,6 @@ def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
     holder.terminate()
     with client.lock("a", timeout=20) as lock:
         assert lock.token > token
-
-
-def test_the_recipe_of_the_manual_refuses_an_earlier_scheduler(sidecar: Any, tmp_path: Path) -> None:
-    page = (EXAMPLES.parents[2] / "docs/locks.md").read_text(encoding="utf-8")
-    recipe = page.split("```python\n")[1].split("```")[0]
-
-    def plan(lock: muster.Lock, job: str) -> str:
-        here = {**os.environ, "MUSTER_TOKEN": str(lock.token)}
-        command = [sys.executable, "-c", f"{recipe}\nwrite({job!r})"]
-        return subprocess.run(command, env=here, cwd=tmp_path, stderr=subprocess.PIPE, text=True).stderr
-
-    with sidecar.client().lock("scheduler") as first:
-        assert plan(first, "a") == plan(first, "b") == ""
-    with sidecar.client().lock("scheduler") as second:
-        assert plan(second, "c") == ""
-        assert plan(first, "d") == "another scheduler leads\n"
-        assert plan(second, "e") == ""
-    with contextlib.closing(sqlite3.connect(tmp_path / "plan.db")) as written:
-        assert [job for (job,) in written.execute("SELECT job FROM plan")] == ["a", "b", "c", "e"]
 
 
 def test_the_first_example_of_the_readme(

@@ -11,6 +11,7 @@ use crate::verdicts::agreed;
 
 mod copies;
 pub(crate) mod judge;
+mod outages;
 pub(crate) mod programs;
 
 fn leads() -> Name {

@@ -1,0 +1,38 @@
+//! How long an outage a lock survives, as `docs/locks.md` states it.
+
+use muster_swim::sim::Launch;
+use muster_swim::{Config, LockNews};
+
+use super::{coordinator, hear, new};
+use crate::support::*;
+use crate::verdicts::agreed_with;
+
+#[test]
+fn the_lease_setting_does_not_change_a_lock_s_lease_on_a_calm_network() {
+    for lease in [ms(500), Config::lan().lease, secs(10)] {
+        let launch = |number| Launch {
+            config: Config {
+                lease,
+                ..Config::lan()
+            },
+            ..Launch::numbered(number)
+        };
+        let (mut cluster, pids) = agreed_with(1, 3, launch);
+        cluster.run_for(secs(60));
+        let leader = coordinator(&cluster, &pids);
+        let holder = *pids.iter().find(|pid| **pid != leader).expect("a member");
+        let lock = cluster.lock(holder, new(None)).expect("a valid request");
+        let granted = (0..3).find_map(|_| match hear(&mut cluster, holder, lock, 5_000)? {
+            LockNews::Held { lease, .. } => Some(lease),
+            LockNews::Waits { .. }
+            | LockNews::Lost { .. }
+            | LockNews::Refused { .. }
+            | LockNews::Changed(_) => None,
+        });
+        let granted = granted.expect("the lock is free");
+        assert!(
+            (ms(2_500)..=secs(3)).contains(&granted),
+            "{granted:?} with lease = {lease:?}"
+        );
+    }
+}
