@@ -136,3 +136,18 @@ fn supplementary_groups_grant_access() {
         assert_eq!(outcome, expected, "with group {groups}");
     }
 }
+
+#[test]
+fn wrapped_commands_run_to_their_end() {
+    for errno in ERRORS {
+        on_old_kernel(errno, || {
+            let place = Place::new();
+            let agent = Agent::start(&place, "n1");
+            for wrapper in [&["lock", "job"][..], &["attach"]] {
+                let mut command = agent.ask(wrapper);
+                command.args(["--", "sh", "-c", "sleep 1; echo done"]);
+                assert_eq!(stdout(&mut command), "done\n", "{wrapper:?}");
+            }
+        });
+    }
+}
