@@ -25,7 +25,8 @@
  *
  * Fork. A child may use and free a muster_client. Other handles of the parent give it
  * MUSTER_STATUS_WRONG_PROCESS (descriptors: -1); it may free them, and make its own, but for agents:
- * see muster_agent_start. All descriptors close on exec.
+ * see muster_agent_start. A child does not keep its parent's apps, inboxes or locks alive. All
+ * descriptors close on exec.
  *
  * Signals. Handlers run as ever. A wait for an event ends with MUSTER_STATUS_INTERRUPTED then; requests
  * go on until their time is over.
@@ -524,8 +525,7 @@ muster_status muster_encode(const char *text, muster_response **encoded, muster_
  `muster_lines_free`, which gives up what was asked for.
 
  Lines are for one thread at a time: another one gets `MUSTER_STATUS_BUSY`. A child after
- `fork` gets `MUSTER_STATUS_WRONG_PROCESS`; one that lives on without exec keeps the
- connection open.
+ `fork` gets `MUSTER_STATUS_WRONG_PROCESS`, and does not keep the connection open.
  */
 muster_status muster_client_lines(const muster_client *client,
                                   const char *method,
@@ -834,8 +834,9 @@ void muster_member_free(muster_member *member);
  it is not. It lives as long as the handle, and no longer than the process. `body` is the
  JSON of `POST /v1/apps/{app}`, or NULL. Free it with `muster_attached_free`, which detaches.
 
- A child of `fork` that lives on without exec keeps the connection open: the app is up until
- it ends as well, unless `body` names the process (`{"pid": 123}`), whose end the agent sees.
+ The app belongs to the calling process: a child of `fork` does not keep it attached. A
+ daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
+ whose exit also ends the app.
 
  `POST`, `PUT` and `DELETE` of `/v1/apps/...` by `muster_client_request` say more of it: its
  health, and how it ended.
@@ -861,7 +862,7 @@ muster_status muster_attached_check(const muster_attached *attached, muster_erro
 
 /*
  Detaches the app and frees the handle. NULL is fine. In a child after `fork` it only frees:
- the app lives until both processes have.
+ the parent's app stays attached.
  */
 void muster_attached_free(muster_attached *attached);
 
@@ -878,10 +879,9 @@ void muster_attached_free(muster_attached *attached);
 
  After `fork` only the parent has the member. A process that was forked from one that ever
  started an agent can have none: it gets `MUSTER_STATUS_WRONG_PROCESS`. Exec first, as
- `posix_spawn` does. A child that lives on without exec keeps the member's descriptors open:
- when the parent dies, the others find it out by probes, within seconds and not at once, and
- the path of its local socket can be connected to, though nobody answers. All of them close
- on exec.
+ `posix_spawn` does. A child does not keep the member's port, its connections to other
+ members or its data directory in use. Until it calls exec or exits, it does keep the local
+ socket and the `http` address open, so a new agent cannot use those.
  */
 muster_status muster_agent_start(const char *settings,
                                  int64_t timeout_ms,

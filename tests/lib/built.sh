@@ -73,7 +73,7 @@ build_programs() {
 build_units() {
     local built="$TARGET/tests"
     need_packages jq:jq &&
-        list_tests --lib -p muster-cluster -p muster-client -p muster-ffi -p muster-tests -p muster-benches >"$built/libraries.json" &&
+        list_tests --lib -p muster-cluster -p muster-client -p muster-peer -p muster-ffi -p muster-tests -p muster-benches >"$built/libraries.json" &&
         list_tests --lib -p muster-swim --config profile.dev.package.muster-swim.opt-level=0 >"$built/core.json" &&
         jq -s 'reduce .[] as $list ({}; . * $list)' "$built"/{core,libraries,programs}.json >"$built/units.json"
 }

@@ -205,7 +205,7 @@ impl Work for Stream {
     type Output = News;
 
     fn advance(&mut self) -> Result<Option<News>, Error> {
-        self.turn();
+        self.turn()?;
         drop(self.take_gone());
         self.poll_news()
     }

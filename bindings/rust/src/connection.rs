@@ -4,6 +4,7 @@ use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
 
+use muster_peer::fork::ProcessLocal;
 use rustix::io::Errno;
 use rustix::net::{
     AddressFamily, RecvFlags, SendAncillaryBuffer, SendFlags, SocketAddrUnix, SocketFlags,
@@ -16,10 +17,10 @@ pub(crate) const READ_BYTES: usize = 64 * 1024;
 /// Largest answer: 65,536 members with all their tags stay below.
 pub(crate) const ANSWER_BYTES: usize = 256 * 1024 * 1024;
 
-/// A connection, and what of the request is still to be sent.
+/// A connection, and what of the request is still to be sent. Forked children do not keep it open.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    socket: OwnedFd,
+    socket: ProcessLocal<OwnedFd>,
     unsent: Vec<u8>,
 }
 
@@ -39,7 +40,8 @@ impl Connection {
     pub(crate) fn open(path: &Path) -> io::Result<Option<Connection>> {
         let address = SocketAddrUnix::new(path).map_err(|_| io::ErrorKind::InvalidInput)?;
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
-        let socket = socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+        let create = || socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None);
+        let socket = ProcessLocal::open(create)?;
         match connect(&socket, &address) {
             Ok(()) => Ok(Some(Connection {
                 socket,
@@ -57,6 +59,11 @@ impl Connection {
             self.unsent = [head, body].concat().split_off(sent);
         }
         Ok(())
+    }
+
+    /// Whether the connection was opened by a process from which this one was forked.
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.socket.is_inherited()
     }
 
     /// Whether it also waits for room to send.

@@ -77,7 +77,7 @@ pub enum Error {
     /// The agent refused what was asked, and says why. [`Problem::word`] tells the reasons apart.
     #[error("{}", refused(.0))]
     Refused(Box<Problem>),
-    /// The request cannot be sent as it is: nothing was.
+    /// The request is invalid, or the handle was inherited through `fork`. Nothing was sent.
     #[error("{0}")]
     Invalid(String),
     /// The system refuses what is needed, such as one more descriptor.
@@ -139,6 +139,15 @@ impl Error {
             socket: socket.to_owned(),
             reason: reason.to_string(),
         }
+    }
+
+    /// A forked child used a handle that belongs to its parent.
+    pub(crate) fn inherited() -> Error {
+        Error::Invalid(
+            "this handle was opened before a fork, and belongs to the process that opened it: open \
+             a new one in this process"
+                .to_owned(),
+        )
     }
 
     pub(crate) fn silent(socket: &Path, waited: Duration) -> Error {

@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, EventData, EventFlags};
 use rustix::event::{EventfdFlags, PollFlags, eventfd};
 use rustix::time::{
@@ -50,13 +51,13 @@ use crate::waiting::{Woken, wait};
 #[derive(Debug)]
 pub struct Events {
     stream: Stream,
-    epoll: OwnedFd,
+    epoll: ProcessLocal<OwnedFd>,
     /// Whether the present connection is in the epoll.
     is_watched: bool,
-    timer: OwnedFd,
+    timer: ProcessLocal<OwnedFd>,
     /// When the timer fires: no later than there is something to do.
     fires: Instant,
-    bell: OwnedFd,
+    bell: ProcessLocal<OwnedFd>,
     rings: bool,
     waker: EventsWaker,
 }
@@ -74,7 +75,7 @@ pub struct Events {
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct EventsWaker(Arc<OwnedFd>);
+pub struct EventsWaker(Arc<ProcessLocal<OwnedFd>>);
 
 /// What a wait for news came to.
 ///
@@ -107,12 +108,12 @@ impl Events {
         since: Option<&str>,
         types: &[&str],
     ) -> Result<Events, Error> {
-        let epoll = epoll::create(epoll::CreateFlags::CLOEXEC).map_err(system)?;
+        let epoll = open(|| epoll::create(epoll::CreateFlags::CLOEXEC))?;
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
-        let timer = timerfd_create(TimerfdClockId::Monotonic, flags).map_err(system)?;
+        let timer = open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-        let bell = eventfd(0, flags).map_err(system)?;
-        let waker = eventfd(0, flags).map_err(system)?;
+        let bell = open(|| eventfd(0, flags))?;
+        let waker = open(|| eventfd(0, flags))?;
         for descriptor in [&timer, &bell] {
             let number = EventData::new_u64(0);
             epoll::add(&epoll, descriptor, number, EventFlags::IN).map_err(system)?;
@@ -134,7 +135,7 @@ impl Events {
 
     /// What is there now. Never waits.
     pub fn try_next(&mut self) -> Result<Option<News>, Error> {
-        self.stream.turn();
+        self.stream.turn()?;
         self.follow()?;
         let news = self.stream.poll_news();
         self.ring(self.stream.has_news());
@@ -181,7 +182,7 @@ impl Events {
     /// Has the descriptor tell of the connection that there is now, and of the time.
     fn follow(&mut self) -> Result<(), Error> {
         if let Some(gone) = self.stream.take_gone() {
-            // It does not leave by itself when it is closed: a forked child may hold it as well.
+            // Closing is not enough: a child that is being spawned may still have it open.
             let _ = epoll::delete(&self.epoll, &gone);
             self.is_watched = false;
         }
@@ -249,15 +250,24 @@ impl Iterator for Events {
 }
 
 impl EventsWaker {
-    /// Has the wait end; when nobody waits, the next one does.
+    /// Ends the current wait, or the next one if there is none. Does nothing in a forked child.
     pub fn wake(&self) {
+        if self.0.is_inherited() {
+            return;
+        }
         // It fails only where it was woken more often than can be counted.
         let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
     }
 
     fn was_used(&self) -> bool {
-        rustix::io::read(&self.0, &mut [0_u8; 8][..]).is_ok()
+        !self.0.is_inherited() && rustix::io::read(&self.0, &mut [0_u8; 8][..]).is_ok()
     }
+}
+
+fn open(
+    create: impl FnOnce() -> rustix::io::Result<OwnedFd>,
+) -> Result<ProcessLocal<OwnedFd>, Error> {
+    ProcessLocal::open(create).map_err(system)
 }
 
 fn system(error: impl Into<io::Error>) -> Error {

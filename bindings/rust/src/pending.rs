@@ -169,6 +169,9 @@ impl Pending {
 
     /// Takes what is there, once.
     pub(crate) fn receive(&mut self) -> Result<Progress, Error> {
+        if self.connection.is_inherited() {
+            return Err(Error::inherited());
+        }
         if self.decoder.is_done() {
             return Ok(Progress::Done);
         }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 use std::time::Instant;
 
+use muster_peer::fork::Generation;
+
 use crate::connection::{Connection, READ_BYTES, Read};
 use crate::error::Error;
 use crate::feed::{Feed, News};
@@ -15,6 +17,7 @@ pub(crate) struct Stream {
     /// The one before, until whoever watched it has let go.
     gone: Option<Connection>,
     buffer: Vec<u8>,
+    opened_by: Generation,
 }
 
 impl Stream {
@@ -29,13 +32,17 @@ impl Stream {
             connection: None,
             gone: None,
             buffer: vec![0; READ_BYTES],
+            opened_by: Generation::current(),
         };
         stream.connect()?;
         Ok(stream)
     }
 
-    /// Does what there is to do.
-    pub(crate) fn turn(&mut self) {
+    /// Reconnects if that is due, and reads what has arrived. Fails only in a forked child.
+    pub(crate) fn turn(&mut self) -> Result<(), Error> {
+        if self.opened_by.is_inherited() {
+            return Err(Error::inherited());
+        }
         if self.feed.is_due(Instant::now())
             && let Err(error) = self.connect()
         {
@@ -63,6 +70,7 @@ impl Stream {
                 break;
             }
         }
+        Ok(())
     }
 
     fn connect(&mut self) -> Result<(), Error> {

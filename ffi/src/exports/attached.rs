@@ -9,8 +9,9 @@ export! {
     /// it is not. It lives as long as the handle, and no longer than the process. `body` is the
     /// JSON of `POST /v1/apps/{app}`, or NULL. Free it with `muster_attached_free`, which detaches.
     ///
-    /// A child of `fork` that lives on without exec keeps the connection open: the app is up until
-    /// it ends as well, unless `body` names the process (`{"pid": 123}`), whose end the agent sees.
+    /// The app belongs to the calling process: a child of `fork` does not keep it attached. A
+    /// daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
+    /// whose exit also ends the app.
     ///
     /// `POST`, `PUT` and `DELETE` of `/v1/apps/...` by `muster_client_request` say more of it: its
     /// health, and how it ended.
@@ -39,7 +40,7 @@ export! {
     }
 
     /// Detaches the app and frees the handle. NULL is fine. In a child after `fork` it only frees:
-    /// the app lives until both processes have.
+    /// the parent's app stays attached.
     fn muster_attached_free(attached: Option<Box<Attached>>) -> () {
         drop(attached);
     }

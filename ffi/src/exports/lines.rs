@@ -15,8 +15,7 @@ export! {
     /// `muster_lines_free`, which gives up what was asked for.
     ///
     /// Lines are for one thread at a time: another one gets `MUSTER_STATUS_BUSY`. A child after
-    /// `fork` gets `MUSTER_STATUS_WRONG_PROCESS`; one that lives on without exec keeps the
-    /// connection open.
+    /// `fork` gets `MUSTER_STATUS_WRONG_PROCESS`, and does not keep the connection open.
     fn muster_client_lines(
         client: Option<&Client>,
         method: *const c_char,

@@ -163,6 +163,11 @@ fn calls_are_made_taken_and_answered_with_any_bytes() {
 }
 
 #[test]
+fn forked_children_do_not_keep_the_apps_inboxes_and_locks_of_a_killed_worker() {
+    beside_a_sidecar("fork.c", &[]);
+}
+
+#[test]
 fn owners_of_cpp_free_and_throw() {
     beside_a_sidecar("owners.cpp", &[]);
 }

@@ -2,6 +2,7 @@
 //! it reads.
 
 mod clock;
+pub mod fork;
 mod signals;
 
 use std::io;

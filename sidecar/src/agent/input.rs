@@ -1,7 +1,7 @@
 //! Everything that can happen to the agent, and the tasks that wait for it.
 
 use std::collections::BTreeSet;
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
@@ -10,14 +10,14 @@ use std::time::Duration;
 use muster_swim::{KeyTicket, SaveTicket, StreamId};
 use smol::channel::{Receiver, Sender};
 use smol::stream::Stream;
-use smol::{Async, LocalExecutor, Timer};
+use smol::{LocalExecutor, Timer};
 
 use super::apps::Lost;
 use super::handle::Request;
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
 use super::report::AcceptWatch;
-use super::sockets::plain;
+use super::sockets::{self, Connection, Listener, plain};
 use super::streams::StreamInput;
 use crate::clock::Clock;
 use crate::settings::Settings;
@@ -42,7 +42,7 @@ pub(super) enum Input {
     /// The process got a signal.
     Signal(Signal),
     /// Somebody opened a stream.
-    Accepted(Async<TcpStream>, SocketAddr),
+    Accepted(Connection, SocketAddr),
     /// Something about a stream.
     Stream(StreamId, StreamInput),
     /// A seed's addresses; none when its name has none.
@@ -56,16 +56,12 @@ pub(super) enum Input {
 }
 
 /// Accepts streams for ever.
-pub(super) async fn accept(listener: Async<TcpListener>, inputs: Sender<Input>, clock: Clock) {
+pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clock) {
     let mut watch = AcceptWatch::default();
     loop {
-        match listener.accept().await {
+        match sockets::accept(&listener).await {
             Ok((stream, from)) => {
-                if inputs
-                    .send(Input::Accepted(stream, plain(from)))
-                    .await
-                    .is_err()
-                {
+                if inputs.send(Input::Accepted(stream, from)).await.is_err() {
                     return;
                 }
             }

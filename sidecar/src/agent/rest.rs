@@ -16,6 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Instant;
 
+use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::event::{EventfdFlags, Timespec, eventfd};
 
@@ -36,7 +37,7 @@ pub(crate) struct Rest {
 /// A socket and a deadline that the thread waits for.
 #[derive(Debug)]
 pub(crate) struct Post {
-    socket: UdpSocket,
+    socket: ProcessLocal<UdpSocket>,
     /// There may be datagrams.
     readable: Cell<bool>,
     /// There may be words in the error queue.
@@ -73,7 +74,7 @@ impl Rest {
     }
 
     /// Waits for this socket too, as long as the post is held.
-    pub(crate) fn watch(&self, socket: UdpSocket) -> io::Result<Rc<Post>> {
+    pub(crate) fn watch(&self, socket: ProcessLocal<UdpSocket>) -> io::Result<Rc<Post>> {
         let mut posts = self.posts.borrow_mut();
         let number = ALARM + 1 + posts.len() as u64;
         epoll::add(
@@ -212,8 +213,8 @@ mod tests {
 
     use super::*;
 
-    fn socket() -> UdpSocket {
-        let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    fn socket() -> ProcessLocal<UdpSocket> {
+        let socket = ProcessLocal::open(|| UdpSocket::bind("127.0.0.1:0")).expect("a free port");
         socket.set_nonblocking(true).expect("it can be set");
         socket
     }

@@ -4,12 +4,13 @@
 mod tests;
 
 use std::io::{self, IoSliceMut};
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::fd::{AsRawFd, RawFd};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use muster_peer::fork::ProcessLocal;
 use muster_swim::limits;
 use nix::ifaddrs::getifaddrs;
 use nix::libc;
@@ -19,7 +20,7 @@ use nix::sys::socket::{
     sockopt,
 };
 use smol::Async;
-use socket2::{Domain, Protocol, Socket, Type};
+use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 use super::rest::{Post, Rest};
 
@@ -51,11 +52,18 @@ const FIRST_CLOSED: RawFd = 1000;
 /// How often a port that is free for UDP is tried for TCP too, when any port will do.
 const PORT_TRIES: usize = 64;
 
+/// The TCP listener for other members. Like every socket of the agent, it is not inherited by the
+/// forked children of a program that embeds the agent: they would hide that program's death.
+pub(crate) type Listener = Async<ProcessLocal<TcpListener>>;
+
+/// A TCP connection to another member.
+pub(crate) type Connection = Async<ProcessLocal<TcpStream>>;
+
 /// The open sockets.
 #[derive(Debug)]
 pub(crate) struct Sockets {
     pub(crate) datagrams: Datagrams,
-    pub(crate) listener: Async<TcpListener>,
+    pub(crate) listener: Listener,
     /// Where both listen, with the port that was chosen.
     pub(crate) addr: SocketAddr,
 }
@@ -151,11 +159,13 @@ impl Sockets {
     }
 
     fn open_once(wanted: SocketAddr, rest: &Rest) -> Result<Sockets, SocketsError> {
-        let socket = open_udp(wanted).map_err(|error| fault(wanted, UDP, error))?;
+        let socket = ProcessLocal::open(|| open_udp(wanted));
+        let socket = socket.map_err(|error| fault(wanted, UDP, error))?;
         let addr = socket
             .local_addr()
             .map_err(|error| fault(wanted, UDP, error))?;
-        let listener = open_tcp(addr).map_err(|error| fault(addr, TCP, error))?;
+        let listener = ProcessLocal::open(|| open_tcp(addr)).and_then(Async::new_nonblocking);
+        let listener = listener.map_err(|error| fault(addr, TCP, error))?;
         let post = rest.watch(socket);
         let datagrams = Datagrams {
             post: post.map_err(|error| fault(addr, UDP, error))?,
@@ -311,7 +321,7 @@ fn open_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     Ok(closed_first(socket).into())
 }
 
-fn open_tcp(addr: SocketAddr) -> io::Result<Async<TcpListener>> {
+fn open_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     set_family(&socket, addr)?;
     // A restart must not wait for the old connections to fade. A live listener still excludes us.
@@ -323,7 +333,34 @@ fn open_tcp(addr: SocketAddr) -> io::Result<Async<TcpListener>> {
     let _ = setsockopt(&socket, sockopt::TcpMaxSeg, &SEGMENT_BYTES);
     socket.bind(&addr.into())?;
     socket.listen(BACKLOG)?;
-    Async::new_nonblocking(closed_first(socket).into())
+    Ok(closed_first(socket).into())
+}
+
+/// Waits for the next connection, and returns it with the peer's address.
+pub(crate) async fn accept(listener: &Listener) -> io::Result<(Connection, SocketAddr)> {
+    let mut from = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0));
+    let mut take = |listener: &TcpListener| {
+        let (stream, peer) = listener.accept()?;
+        from = peer;
+        io::Result::Ok(stream)
+    };
+    let accepting = listener.read_with(|listener| ProcessLocal::open(|| take(listener)));
+    let stream = Async::new(accepting.await?)?;
+    Ok((stream, plain(from)))
+}
+
+/// Connects to another member.
+pub(crate) async fn connect(to: SocketAddr) -> io::Result<Connection> {
+    let kind = Type::STREAM.nonblocking();
+    let create = || Socket::new(Domain::for_address(to), kind, Some(Protocol::TCP));
+    let stream = ProcessLocal::open(|| create().map(TcpStream::from))?;
+    match SockRef::from(&stream).connect(&to.into()) {
+        Err(error) if error.raw_os_error() != Some(libc::EINPROGRESS) => return Err(error),
+        Ok(()) | Err(_) => {}
+    }
+    let stream = Async::new_nonblocking(stream)?;
+    stream.writable().await?;
+    stream.get_ref().take_error()?.map_or(Ok(stream), Err)
 }
 
 /// The same under a large descriptor, if there may be one.

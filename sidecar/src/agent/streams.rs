@@ -16,10 +16,11 @@ use muster_swim::{StreamEnd, StreamId};
 use smol::channel::{Receiver, Sender, unbounded};
 use smol::future::FutureExt;
 use smol::lock::{Semaphore, SemaphoreGuardArc};
-use smol::{Async, LocalExecutor, Task, Timer};
+use smol::{LocalExecutor, Task, Timer};
 use socket2::{SockRef, TcpKeepalive};
 
 use super::input::Input;
+use super::sockets::{self, Connection};
 
 #[cfg(test)]
 mod tests;
@@ -166,7 +167,7 @@ impl Streams {
     }
 
     /// Carries a stream that somebody else opened.
-    pub(super) fn adopt(&mut self, id: StreamId, stream: Async<TcpStream>, from: SocketAddr) {
+    pub(super) fn adopt(&mut self, id: StreamId, stream: Connection, from: SocketAddr) {
         let shared = self.shared.clone();
         self.start(id, Some(from), async move |outgoing, waiting, _| {
             carry(id, stream, outgoing, waiting, shared).await;
@@ -266,8 +267,8 @@ impl Shared {
 }
 
 /// A connection, and its own end.
-async fn connect(to: SocketAddr) -> io::Result<(Async<TcpStream>, SocketAddr)> {
-    let stream = Async::<TcpStream>::connect(to).await?;
+async fn connect(to: SocketAddr) -> io::Result<(Connection, SocketAddr)> {
+    let stream = sockets::connect(to).await?;
     // On one host a connection to a port where nobody listens can, by chance, get that very port as
     // its own and meet itself (RFC 9293, simultaneous open).
     let own = stream.get_ref().local_addr()?;
@@ -280,7 +281,7 @@ async fn connect(to: SocketAddr) -> io::Result<(Async<TcpStream>, SocketAddr)> {
 /// Carries bytes both ways until either side ends it.
 async fn carry(
     id: StreamId,
-    stream: Async<TcpStream>,
+    stream: Connection,
     outgoing: Receiver<Vec<u8>>,
     waiting: Rc<Waiting>,
     shared: Shared,
@@ -319,7 +320,7 @@ fn end_when_silent(socket: &SockRef<'_>) -> io::Result<()> {
 }
 
 /// Hands over what comes until the peer ends it.
-async fn read_all(id: StreamId, stream: &Async<TcpStream>, shared: &Shared) -> StreamEnd {
+async fn read_all(id: StreamId, stream: &Connection, shared: &Shared) -> StreamEnd {
     while stream.readable().await.is_ok() {
         let permit = shared.permits.acquire_arc().await;
         let bytes = match read_some(stream, shared) {
@@ -341,22 +342,22 @@ async fn read_all(id: StreamId, stream: &Async<TcpStream>, shared: &Shared) -> S
     StreamEnd::Reset
 }
 
-fn read_some(stream: &Async<TcpStream>, shared: &Shared) -> io::Result<Vec<u8>> {
+fn read_some(stream: &Connection, shared: &Shared) -> io::Result<Vec<u8>> {
     let mut scratch = shared.scratch.borrow_mut();
-    let count = stream.get_ref().read(&mut scratch)?;
+    let count = socket(stream).read(&mut scratch)?;
     Ok(scratch[..count].to_vec())
 }
 
 /// Sends until there is no more sender.
 async fn write_all(
-    stream: &Async<TcpStream>,
+    stream: &Connection,
     outgoing: Receiver<Vec<u8>>,
     waiting: &Waiting,
 ) -> io::Result<()> {
     while let Ok(bytes) = outgoing.recv().await {
         let mut rest = &bytes[..];
         while !rest.is_empty() {
-            match stream.get_ref().write(rest) {
+            match socket(stream).write(rest) {
                 Ok(0) => return Err(io::ErrorKind::WriteZero.into()),
                 Ok(count) => {
                     waiting.remove(count);
@@ -372,9 +373,9 @@ async fn write_all(
 }
 
 /// Takes and forgets what the peer still sends.
-async fn discard(stream: &Async<TcpStream>, shared: &Shared) {
+async fn discard(stream: &Connection, shared: &Shared) {
     while stream.readable().await.is_ok() {
-        let count = stream.get_ref().read(&mut shared.scratch.borrow_mut());
+        let count = socket(stream).read(&mut shared.scratch.borrow_mut());
         match count {
             Ok(0) => return,
             Ok(_) => {}
@@ -382,6 +383,10 @@ async fn discard(stream: &Async<TcpStream>, shared: &Shared) {
             Err(_) => return,
         }
     }
+}
+
+fn socket(stream: &Connection) -> &TcpStream {
+    stream.get_ref()
 }
 
 fn is_passing(error: &io::Error) -> bool {

@@ -10,6 +10,7 @@
     reason = "redb's errors are large, rare, and go no further than this room"
 )]
 
+mod backend;
 mod figures;
 mod image;
 mod store;

@@ -5,6 +5,7 @@ use std::io::{self, Read, Write as _};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use muster_peer::fork::ProcessLocal;
 use muster_swim::{Memory, Name, Write};
 use redb::Database;
 use rustix::fs::{FlockOperation, flock};
@@ -12,6 +13,7 @@ use rustix::io::Errno;
 
 use super::super::draw_voter_key;
 use super::MemoryError;
+use super::backend::FileBackend;
 use super::image::{self, CORE, FILE_BYTES, FORMAT, Header, Unreadable};
 
 /// The store.
@@ -30,7 +32,7 @@ pub(crate) struct Store {
     dir: PathBuf,
     database: Database,
     /// Dropped last: until then nobody else may open the file.
-    _lock: File,
+    _lock: ProcessLocal<File>,
 }
 
 impl Store {
@@ -47,12 +49,9 @@ impl Store {
         if !path.try_exists().map_err(system(dir, "look into it"))? {
             create(dir, cluster, member)?;
         }
-        let mut file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .open(&path)
-            .map_err(system(dir, "open its file"))?;
-        let bytes = read(dir, &mut file)?;
+        let file = ProcessLocal::open(|| OpenOptions::new().read(true).write(true).open(&path));
+        let file = file.map_err(system(dir, "open its file"))?;
+        let bytes = read(dir, &file)?;
         let unreadable = |why| match why {
             Unreadable::Newer(found, writer) => MemoryError::Newer {
                 file: path.clone(),
@@ -74,7 +73,8 @@ impl Store {
         let (contents, length) = image::read(bytes).map_err(unreadable)?;
         check_owner(dir, &contents.header, cluster, member)?;
         lengthen(&file, length).map_err(system(dir, "lengthen its file"))?;
-        let opened = image::builder().create_file(file);
+        let opened =
+            FileBackend::lock(file).and_then(|file| image::builder().create_with_backend(file));
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
         let store = Store {
             dir: dir.to_owned(),
@@ -176,16 +176,18 @@ fn make_directory(dir: &Path) -> Result<(), MemoryError> {
 }
 
 /// The lock that lasts as long as the file is open, also through a crash.
-fn lock(dir: &Path) -> Result<File, MemoryError> {
-    let open = OpenOptions::new()
+fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
+    let mut options = OpenOptions::new();
+    options
         .read(true)
         .write(true)
         .create(true)
         .truncate(false)
-        .mode(0o600)
-        .open(dir.join(LOCK_FILE));
-    let mut file = open.map_err(system(dir, "open its lock"))?;
-    match flock(&file, FlockOperation::NonBlockingLockExclusive) {
+        .mode(0o600);
+    let lock = ProcessLocal::open(|| options.open(dir.join(LOCK_FILE)));
+    let lock = lock.map_err(system(dir, "open its lock"))?;
+    let mut file: &File = &lock;
+    match flock(file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
         Err(Errno::WOULDBLOCK) => {
             let mut pid = String::new();
@@ -203,7 +205,7 @@ fn lock(dir: &Path) -> Result<File, MemoryError> {
     // For people only: a full disk is told when something is saved.
     let _ = file.set_len(0);
     let _ = writeln!(file, "{}", std::process::id());
-    Ok(file)
+    Ok(lock)
 }
 
 /// Makes a new store, whole or not at all.
@@ -236,7 +238,7 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
     })
 }
 
-fn read(dir: &Path, file: &mut File) -> Result<Vec<u8>, MemoryError> {
+fn read(dir: &Path, file: &File) -> Result<Vec<u8>, MemoryError> {
     // Room for the whole at once: what grows step by step leaves gaps in the heap.
     let length = file.metadata().map_or(0, |found| found.len());
     let room = usize::try_from(length.min(FILE_BYTES) + 1).unwrap_or(0);

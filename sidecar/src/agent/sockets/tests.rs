@@ -142,9 +142,11 @@ fn a_dual_socket_hears_and_answers_ipv4() {
 #[test]
 fn packets_of_streams_are_no_larger_than_datagrams() {
     let listener = open_tcp(addr("127.0.0.1:0")).expect("a free port");
-    let to = listener.get_ref().local_addr().expect("it is bound");
+    let to = listener.local_addr().expect("it is bound");
     let connection = TcpStream::connect(to).expect("it listens");
-    let (accepted, _) = smol::block_on(listener.accept()).expect("there is one");
+    let (accepted, _) = Async::new(listener)
+        .and_then(|listener| smol::block_on(listener.accept()))
+        .expect("there is one");
     let size = |end: &dyn AsFd| getsockopt(&end.as_fd(), sockopt::TcpMaxSeg).expect("a size");
     assert!(size(&connection) <= SEGMENT_BYTES);
     assert!(size(accepted.get_ref()) <= SEGMENT_BYTES);

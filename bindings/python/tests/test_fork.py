@@ -1,0 +1,123 @@
+"""Apps, inboxes, locks and embedded agents belong to the process that opened them."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import Callable
+
+import pytest
+
+import muster
+from support import Programs, Sidecar, eventually
+
+POOL = """
+import asyncio, concurrent.futures, multiprocessing, muster, signal, sys
+
+def start_pool():
+    sys.pool = concurrent.futures.ProcessPoolExecutor(2, multiprocessing.get_context("fork"))
+    sys.pool.submit(abs, 1).result()
+    print("started", flush=True)
+    signal.pause()
+"""
+
+BLOCKING = """
+client = muster.Client(sys.argv[1])
+with client.attach("worker"), client.lock("job"), client.inbox("stop"):
+    start_pool()
+"""
+
+ASYNCIO = """
+async def main():
+    client = muster.aio.Client(sys.argv[1])
+    async with await client.attach("worker"), client.lock("job"), client.inbox("stop"):
+        start_pool()
+asyncio.run(main())
+"""
+
+EMBEDDED = """
+socket, data, seed = sys.argv[1:]
+agent = muster.Agent(
+    name="a", cluster="test", preset="local", bind="127.0.0.1:0", socket=socket, data_dir=data, join=[seed]
+)
+sys.stdin.readline()
+start_pool()
+"""
+
+
+@pytest.mark.parametrize("worker", [BLOCKING, ASYNCIO], ids=["blocking", "asyncio"])
+def test_a_killed_worker_is_gone_although_its_pool_lives(sidecar: Sidecar, programs: Programs, worker: str) -> None:
+    client = sidecar.client()
+    process, output = programs.start(sys.executable, "-c", POOL + worker, sidecar.socket)
+    output.wait_for("started")
+    with client.watch(since=client.members().cursor, types="app-down") as events:
+        process.kill()
+        process.wait()
+        assert events.wait(20) is not None
+    with client.attach("worker"), client.lock("job", timeout=20):
+        assert [past.reason for past in client.held_lock("job").past] == ["freed"]
+    with pytest.raises(muster.NotDone) as caught:
+        client.call("n1", "stop")
+    assert caught.value.reason == "no-consumer"
+    os.killpg(process.pid, 0)  # Raises if the pool has exited.
+
+
+def test_a_killed_embedded_agent_can_be_replaced_although_its_pool_lives(
+    sidecar: Sidecar, programs: Programs, tmp_path: Path
+) -> None:
+    client = sidecar.client()
+    socket, data = tmp_path / "a.sock", tmp_path / "data"
+    reading, writing = os.pipe()
+    process, output = programs.start(sys.executable, "-c", POOL + EMBEDDED, socket, data, sidecar.addr, stdin=reading)
+    os.close(reading)
+    addr = eventually(lambda: client.members().get("a")).addr
+    eventually(lambda: connections(process.pid))
+    os.close(writing)
+    output.wait_for("started")
+    children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
+    assert children and not any(connections(int(child)) for child in children)
+    process.kill()
+    process.wait()
+    with muster.Agent(name="a", cluster="test", bind=addr, socket=tmp_path / "b.sock", data_dir=data) as successor:
+        assert successor.client().member("a").addr == addr
+    os.killpg(process.pid, 0)  # Raises if the pool has exited.
+
+
+def connections(pid: int) -> set[str]:
+    """The established TCP connections that a process has open."""
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    established = {f"socket:[{row[9]}]" for row in rows if row[3] == "01"}
+    return established & {Path(os.path.realpath(entry)).name for entry in Path(f"/proc/{pid}/fd").iterdir()}
+
+
+def in_child(work: Callable[[], None]) -> None:
+    child = os.fork()
+    if child == 0:
+        status = 1
+        try:
+            work()
+            status = 0
+        finally:
+            os._exit(status)
+    assert os.waitpid(child, 0)[1] == 0
+
+
+@pytest.mark.filterwarnings("ignore:.*use of fork:DeprecationWarning")
+def test_a_child_gets_errors_and_does_not_disturb_its_parent(sidecar: Sidecar) -> None:
+    client = sidecar.client()
+    with client.attach("worker") as app, client.lock("job") as lock, client.inbox("stop") as inbox:
+        events = client.watch()
+
+        def misuse() -> None:
+            for use in app.check, lock.__enter__, inbox.wait, events.wait:
+                with pytest.raises(muster.WrongUse, match="fork"):
+                    use()
+            for handle in app, lock, inbox, events, client:
+                handle.close()
+
+        in_child(misuse)
+        app.check()
+        assert lock.is_held and client.held_lock("job").token == lock.token
+        outcomes = client.call_all("n1", "stop")
+        assert next(inbox).answer(b"done") and next(outcomes).answer == b"done"
