@@ -6,19 +6,37 @@ from typing import Dict, Optional, Type
 
 
 class MusterError(Exception):
-    """Anything that Muster could not do. ``status`` is the stable number of ``muster.h``.
+    """The base class of all exceptions. ``status`` is the status code from ``muster.h``.
 
-    >>> issubclass(NoAgent, MusterError)
-    True
+    ``args`` holds the message and then the fields, so that ``type(error)(*error.args)`` is a
+    complete copy. Task queues such as Celery rebuild exceptions in that way.
+
+    >>> error = WrongUse("inherited", 14)
+    >>> str(error), type(error)(*error.args).status
+    ('inherited', 14)
     """
 
     status: int = 0
+
+    def __init__(self, *args: object) -> None:
+        """Takes a message, and a status if that differs from the class's."""
+        super().__init__(*args)
+        if len(args) == 2 and isinstance(args[0], str) and isinstance(args[1], int):
+            self.status = args[1]
+
+    def __str__(self) -> str:
+        message = self.args[0] if self.args else None
+        return message if isinstance(message, str) else super().__str__()
 
 
 class UsageError(MusterError, ValueError):
     """An argument cannot be taken."""
 
     status = 12
+
+
+class Closed(UsageError):
+    """The client or handle was closed, possibly by another thread during a wait."""
 
 
 class NoAgent(MusterError, ConnectionError):
@@ -67,7 +85,7 @@ class Refused(MusterError):
     status = 26
 
     def __init__(self, message: str, problem: str = "", http_status: int = 0) -> None:
-        super().__init__(message)
+        super().__init__(message, problem, http_status)
         self.problem = problem.rsplit(":", 1)[-1]
         self.http_status = http_status
 
@@ -80,7 +98,7 @@ class NotDone(MusterError):
     """
 
     def __init__(self, message: str, reason: str = "", member: str = "") -> None:
-        super().__init__(message)
+        super().__init__(message, reason, member)
         self.reason = reason
         self.member = member
 
@@ -93,7 +111,7 @@ class OutcomeUnknown(MusterError):
     """
 
     def __init__(self, message: str, reason: str = "", member: str = "") -> None:
-        super().__init__(message)
+        super().__init__(message, reason, member)
         self.reason = reason
         self.member = member
 
@@ -165,13 +183,9 @@ def from_status(
     status: int, message: str, problem: Optional[str] = None, http_status: int = 0
 ) -> MusterError:
     """The exception for a status of the library."""
-    error: MusterError
     if status == 26:
-        error = Refused(message, problem or "", http_status)
-    elif status == 2:
-        error = Silent(message)
-    else:
-        error = _BY_STATUS.get(status, MusterError)(message)
-    if status != 2:
-        error.status = status
-    return error
+        return Refused(message, problem or "", http_status)
+    if status == 2:
+        return Silent(message)
+    kind = _BY_STATUS.get(status, MusterError)
+    return kind(message) if status == kind.status else kind(message, status)
