@@ -6,13 +6,17 @@ import contextlib
 import os
 import socket
 import threading
-from typing import Any, Generator, Generic, Iterator, List, Optional, Type, TypeVar
+import weakref
+from typing import Any, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
 
 from . import _lib, _questions, model
-from ._waiting import GRACE, PATIENCE, REST, Bell, Closing, Deadline, ask
-from .errors import Broken, MusterError, NoAgent, Refused, Silent, WrongUse
+from ._waiting import GRACE, PATIENCE, REST, Bell, Closing, Deadline, Waits, ask
+from .errors import Broken, Closed, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
 
-O = TypeVar("O", bound="Offer")
+OfferT = TypeVar("OfferT", bound="Offer")
+
+#: The default limit of calls that one inbox has in progress. Each needs a connection to the agent.
+MAX_CONCURRENT = 64
 
 
 class Lines:
@@ -68,10 +72,21 @@ class Lines:
         document: model.Json = _lib.body_of(line)
         return document
 
+    def connection(self) -> "weakref.ref[Any]":
+        """A weak reference to the open connection, which closes with its last strong reference."""
+        return weakref.ref(self._handle)
+
+    def move_to(self, connections: List[Any]) -> None:
+        """Moves the connection out of this object, which a traceback may keep alive."""
+        connections.append(self._handle)
+        self._handle = None
+
     def end(self) -> None:
-        """Gives up what was asked for, whoever still holds this: a traceback may, or a forked child."""
-        descriptor = self.descriptor
-        if descriptor is not None and descriptor >= 0:
+        """Cancels the request, even if this object is still referenced. Any thread may call it."""
+        # The reference keeps the descriptor open.
+        handle = self._handle
+        descriptor = -1 if handle is None else int(_lib.lib.muster_lines_fd(handle))
+        if descriptor >= 0:
             with contextlib.suppress(OSError), socket.socket(fileno=os.dup(descriptor)) as connection:
                 connection.shutdown(socket.SHUT_RDWR)
 
@@ -118,10 +133,42 @@ def answer_of(call: _questions.Call, called: Optional[model.Called]) -> model.Ca
 
 
 def unheard(call: _questions.Call, error: MusterError) -> MusterError:
-    """What it means for a call that the own agent went away, or is silent: it was sent."""
+    """The exception for a call that was sent, and whose outcome the local agent did not report."""
     reason = "agent-silent" if isinstance(error, Silent) else "agent-gone"
+    if isinstance(error, Closed):
+        reason = "client-closed"
     called = model.Called(call.target, None, model.Outcome.UNKNOWN, reason, None, b"")
     return _questions.unanswered(call.topic, called)
+
+
+class Claim:
+    """A call's share in the connection on which it arrived. The agent reports ``unknown`` to the
+    caller when that connection closes, which it does once neither inbox nor call holds it."""
+
+    def __init__(self) -> None:
+        self.connection: "Optional[weakref.ref[Any]]" = None
+        #: Whether the program itself has asked to keep the call open.
+        self.is_deferred = False
+        self._held: Any = None
+
+    @property
+    def is_open(self) -> bool:
+        """Whether the call is neither over nor abandoned."""
+        return self.connection is not None
+
+    @property
+    def is_held(self) -> bool:
+        return self._held is not None
+
+    def hold(self) -> None:
+        self._held = None if self.connection is None else self.connection()
+
+    def defer(self) -> None:
+        self.is_deferred = True
+        self.hold()
+
+    def release(self) -> None:
+        self._held = self.connection = None
 
 
 class Offer:
@@ -130,6 +177,7 @@ class Offer:
     def __init__(self, client: Any, socket: str, line: model.Json) -> None:
         self.client = client
         self.number, self.sender, self.topic, self.body = _questions.read(socket, offer_of, line)
+        self.claim = Claim()
         self.has_begun = False
         self.is_answered = False
         #: It has its answer, or nobody waits for one any more.
@@ -138,17 +186,33 @@ class Offer:
     def __repr__(self) -> str:
         return f"<call {self.topic!r} of {self.sender!r} with {len(self.body)} bytes>"
 
+    def defer(self: OfferT) -> OfferT:
+        """Keeps the call open after the inbox has moved on or was closed, so that another thread or
+        task can answer it. It stays open until it is answered, abandoned or garbage-collected.
+        Returns the call itself."""
+        if not self.is_over:
+            self.claim.defer()
+        return self
+
+    def abandon(self) -> None:
+        """Gives up a deferred call without an answer. Its caller receives ``unknown``."""
+        self.claim.release()
+
+    def _finish(self) -> None:
+        self.is_over = True
+        self.claim.release()
+
     @contextlib.contextmanager
     def told(self) -> Generator[None, None, None]:
         """An error that only says that nobody waits for the call any more ends it."""
         try:
             yield
         except (NoAgent, Broken):  # Calls end with their agent.
-            self.is_over = True
+            self._finish()
         except Refused as refused:
             if refused.problem != "no-such-call":
                 raise
-            self.is_over = True
+            self._finish()
 
 
 def offer_of(line: model.Json) -> "tuple[int, str, str, bytes]":
@@ -156,20 +220,35 @@ def offer_of(line: model.Json) -> "tuple[int, str, str, bytes]":
     return int(line["id"]), str(line["from"]), str(line["topic"]), model.bytes_of(line, "body")
 
 
-class Offers(Generic[O]):
-    """The calls of a topic, one after another. Nothing in here waits."""
+class Offers(Generic[OfferT]):
+    """The calls of a topic, one after another. Nothing in here waits.
 
-    def __init__(self, client: Any, topic: str, kind: Type[O]) -> None:
+    The agent sends one call at a time on a connection. A call that is still open when the next one
+    is requested takes its connection with it, and a new one is opened.
+    """
+
+    def __init__(self, client: Any, topic: str, kind: Type[OfferT], max_concurrent: int) -> None:
+        if max_concurrent < 1:
+            raise UsageError(f"max_concurrent is {max_concurrent}: it must be at least 1")
+        self._max_concurrent = max_concurrent
+        self._claims: "Set[weakref.ref[Claim]]" = set()
         self._client, self._path, self._kind = client, _questions.inbox(topic), kind
         self.lines = Lines(client, self._path)
-        self._before: List[Lines] = []
+        #: Earlier connections, which stay open until the agent has accepted the current one.
+        self._before: List[Any] = []
         #: Whether the agent has ever agreed to give them.
         self.is_agreed = False
         #: The one that was given last, or is still to be.
-        self.last: Optional[O] = None
-        self._first: Optional[O] = None
+        self.last: Optional[OfferT] = None
+        self._first: Optional[OfferT] = None
         self._is_whole = True
         self._process = os.getpid()
+
+    @property
+    def has_call_in_progress(self) -> bool:
+        """Whether reading on would abandon the previous call."""
+        last = self.last
+        return last is not None and last.has_begun and last.claim.is_open and not last.claim.is_held
 
     def open_now(self) -> bool:
         """Whether the agent has agreed. What came with that is given next."""
@@ -177,8 +256,8 @@ class Offers(Generic[O]):
             self._first = self.next_now()
         return self.is_agreed
 
-    def next_now(self) -> Optional[O]:
-        """The next call, if one is here. The last one is over then, answered or not."""
+    def next_now(self) -> Optional[OfferT]:
+        """The next call, if one is here. The previous one is abandoned, unless it holds its claim."""
         if self._process != os.getpid():
             raise WrongUse(
                 f"this inbox was made by process {self._process}, before a fork: make one here"
@@ -189,15 +268,21 @@ class Offers(Generic[O]):
         if not self._is_whole or (self.last is not None and not self.last.is_over):
             # The agent tells its caller when a consumer is gone. The next one is there before, so that
             # the calls that wait are not turned away.
-            self._before.append(self.lines)
+            if self.last is not None:
+                self._claims.add(weakref.ref(self.last.claim))
+            self.lines.move_to(self._before)
             self.lines, self.last = Lines(self._client, self._path), None
+        self._claims = {ref for ref in self._claims if (claim := ref()) and claim.is_held}
+        if len(self._claims) >= self._max_concurrent:
+            # Without a connection, `wait` returns after a short pause.
+            return None
         # An exception of a signal handler may come anywhere: what was offered then is offered again.
         self._is_whole = False
         self.last = self._take()
         self._is_whole = True
         return self.last
 
-    def _take(self) -> Optional[O]:
+    def _take(self) -> Optional[OfferT]:
         try:
             line = self.lines.next_now()
         except (NoAgent, Broken):
@@ -210,7 +295,11 @@ class Offers(Generic[O]):
         if self.lines.is_agreed:
             self.is_agreed = True
             self._before.clear()
-        return None if line is None else self._kind(self._client, self.lines.socket, line)
+        if line is None:
+            return None
+        offer = self._kind(self._client, self.lines.socket, line)
+        offer.claim.connection = self.lines.connection()
+        return offer
 
 
 class Waking(Closing):
@@ -236,33 +325,38 @@ class Outcomes(Waking):
     """What becomes of a call, member by member, as soon as it is known: an iterator. Closed, or held
     by nobody, it gives the call up: what has not begun does not begin."""
 
-    def __init__(self, client: Any, call: _questions.Call) -> None:
+    def __init__(self, client: Any, call: _questions.Call, waits: Optional[Waits] = None) -> None:
         super().__init__("call", Calling(client, call))
+        self._waits = waits or Waits()
 
     def __iter__(self) -> Iterator[model.Called]:
         return self
 
     def __next__(self) -> model.Called:
+        check = self._waits.checker()
         try:
-            while True:
-                calling: Calling = self._owned.use()
-                called = calling.next_now()
-                if called is not None:
-                    return called
-                if calling.is_over:
-                    raise StopIteration
-                calling.check()
-                self._wait(calling.lines, calling.deadline)
-        except _lib.Closed:
-            raise StopIteration from None
+            with self._waits.reading(self.close, indefinite=False):
+                while True:
+                    calling: Calling = self._owned.use()
+                    called = calling.next_now()
+                    if called is not None:
+                        return called
+                    if calling.is_over:
+                        break
+                    calling.check()
+                    self._wait(calling.lines, calling.deadline)
+        except Closed:
+            # If the client was closed, the caller must not take the outcomes so far for all of them.
+            check()
+        raise StopIteration
 
 
-def call_one(client: Any, asked: _questions.Call) -> model.Called:
+def call_one(client: Any, asked: _questions.Call, waits: Waits) -> model.Called:
     """Calls one member, and waits for its answer."""
-    with Outcomes(client, asked) as outcomes:
+    with Outcomes(client, asked, waits) as outcomes:
         try:
             called = next(outcomes, None)
-        except (Broken, Silent) as error:
+        except (Broken, Closed, Silent) as error:
             raise unheard(asked, error) from error
     return answer_of(asked, called)
 
@@ -287,7 +381,8 @@ class Call(Offer):
             return False
         with self.told():
             ask(self.client, answering, PATIENCE)
-            self.is_answered = self.is_over = True
+            self.is_answered = True
+            self._finish()
         return self.is_answered
 
 
@@ -301,35 +396,48 @@ class Inbox(Waking):
     what may fail, and answer with a ``status`` other than 0. A call with ``redeliver`` comes again
     instead, here or to another consumer.
 
-    When the agent restarts, calls come again as soon as it is back. An inbox is for one thread, and
-    gives one call at a time: to do more at once, have several threads with an inbox each. Any thread may
-    close it.
+    To serve calls concurrently, pass ``call.defer()`` to another thread. The inbox pauses while
+    ``max_concurrent`` calls are open.
+
+    When the agent restarts, calls come again as soon as it is back. Only one thread at a time may read
+    an inbox. Any thread may close it.
     """
 
-    def __init__(self, client: Any, topic: str, timeout: Optional[float]) -> None:
-        offers = Offers(client, topic, Call)
+    def __init__(
+        self,
+        client: Any,
+        topic: str,
+        timeout: Optional[float],
+        max_concurrent: int = MAX_CONCURRENT,
+        waits: Optional[Waits] = None,
+    ) -> None:
+        offers = Offers(client, topic, Call, max_concurrent)
+        self._waits = waits or Waits()
         super().__init__("inbox", offers)
         self._thread, self._is_waiting = threading.get_ident(), False
         deadline = Deadline(timeout)
-        while not offers.open_now():
-            deadline.check(offers.lines.socket)
-            self._wait(offers.lines, deadline)
+        with self._waits.reading(self.close, indefinite=True):
+            while not offers.open_now():
+                deadline.check(offers.lines.socket)
+                self._wait(offers.lines, deadline)
 
     def wait(self, timeout: Optional[float] = None) -> Optional[Call]:
         """The next call; None when none came within so many seconds."""
         offers: Offers[Call] = self._owned.use()
-        here, last = threading.get_ident(), offers.last
-        is_in_hand = last is not None and last.has_begun and not last.is_over
-        if self._thread != here and (self._is_waiting or is_in_hand):
+        here = threading.get_ident()
+        if self._thread != here and (self._is_waiting or offers.has_call_in_progress):
             raise WrongUse(
                 "another thread waits for the calls of this inbox, or has one in hand: give each thread "
                 "an inbox of its own"
             )
         self._thread, self._is_waiting = here, True
         try:
-            return self._next(Deadline(timeout))
+            with self._waits.reading(self.close, indefinite=True):
+                call = self._next(Deadline(timeout))
         finally:
             self._is_waiting = False
+        # The inbox may have been closed just as the call started.
+        return call if call is None or self._owned.is_open else call.defer()
 
     def _next(self, deadline: Deadline) -> Optional[Call]:
         while True:
@@ -350,7 +458,7 @@ class Inbox(Waking):
     def __next__(self) -> Call:
         try:
             call = self.wait()
-        except _lib.Closed:
+        except Closed:
             call = None
         if call is None:
             raise StopIteration

@@ -9,11 +9,11 @@ from types import TracebackType
 from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type, TypeVar, Union
 
 from . import _lib, _questions, model
-from ._calls import Inbox, Outcomes, call_one
+from ._calls import MAX_CONCURRENT, Inbox, Outcomes, call_one
 from ._locks import Lease, Lock
 from ._questions import Question
-from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Bell, Closing, Deadline, ask
-from .errors import MusterError, VersionMismatch, WrongUse
+from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Bell, Closing, Deadline, Waits, ask
+from .errors import Closed, MusterError, VersionMismatch, WrongUse
 
 T = TypeVar("T")
 Path = Union[str, bytes, "os.PathLike[str]"]
@@ -35,6 +35,26 @@ class Client(Closing):
 
     def __init__(self, socket: Optional[Path] = None, *, wait: float = 0.0) -> None:
         self._handle = _lib.open_client(_lib.path_of(socket), wait)
+        self._waits = Waits()
+
+    def close(self) -> None:
+        """Ends all waits on this client. Any thread or signal handler may call it.
+
+        ``lock`` and pending requests raise ``Closed``, ``call`` raises ``OutcomeUnknown``, and loops
+        over ``watch`` and ``inbox`` end. From now on ``lock``, ``watch`` and ``inbox`` do not wait
+        any more. Other requests still work, so that a program can clean up. Locks that are held and
+        apps that are attached are not affected.
+        """
+        self._waits.close()
+
+    def __exit__(
+        self,
+        kind: Optional[Type[BaseException]],
+        error: Optional[BaseException],
+        trace: Optional[TracebackType],
+    ) -> None:
+        """Ends only the waits in progress: the client and its streams may outlive the block."""
+        self._waits.interrupt()
 
     @property
     def socket(self) -> str:
@@ -119,7 +139,7 @@ class Client(Closing):
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
         """What happens after the cursor ``since``, or from now on; of these types, or of all."""
-        return Events(self._handle, since, types)
+        return Events(self._handle, since, types, self._waits)
 
     def call(
         self,
@@ -147,7 +167,7 @@ class Client(Closing):
         n1 did not do 'kill': nobody there takes this topic: start who does, then call again
         """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
-        return call_one(self._handle, call)
+        return call_one(self._handle, call, self._waits)
 
     def call_all(
         self,
@@ -168,9 +188,15 @@ class Client(Closing):
         n1 not-done no-consumer
         """
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver)
-        return Outcomes(self._handle, call)
+        return Outcomes(self._handle, call, self._waits)
 
-    def inbox(self, topic: str, *, timeout: Optional[float] = PATIENCE) -> Inbox:
+    def inbox(
+        self,
+        topic: str,
+        *,
+        timeout: Optional[float] = PATIENCE,
+        max_concurrent: int = MAX_CONCURRENT,
+    ) -> Inbox:
         """Takes the calls of a topic, which this process is to do, from when this returns.
 
         >>> client = Client(SOCKET)
@@ -182,7 +208,7 @@ class Client(Closing):
         ...     [called.answer for called in outcomes]
         [b'HELLO']
         """
-        return Inbox(self._handle, topic, timeout)
+        return Inbox(self._handle, topic, timeout, max_concurrent, self._waits)
 
     def write_ledger(
         self,
@@ -263,7 +289,7 @@ class Client(Closing):
         ...     client.held_lock("scheduler").token == lock.token, lock.lost.wait(0.1)
         (True, False)
         """
-        return Lock(name, Lease(self._handle, name, timeout, value, app))
+        return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits))
 
     def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
         """Those that somebody has, or waits for."""
@@ -295,10 +321,10 @@ class Client(Closing):
     def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> "App":
         """Attaches an app: all members are told that it is up, and at once when it is not. It is up
         as long as what is returned is held."""
-        return App(self._handle, app, timeout)
+        return App(self._handle, app, timeout, self._waits)
 
     def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
-        return ask(self._handle, question, timeout)
+        return ask(self._handle, question, timeout, self._waits.checker())
 
 
 class Events(Closing):
@@ -309,8 +335,13 @@ class Events(Closing):
     """
 
     def __init__(
-        self, client: Any, since: Optional[str], types: "Optional[str | Iterable[str]]"
+        self,
+        client: Any,
+        since: Optional[str],
+        types: "Optional[str | Iterable[str]]",
+        waits: Optional[Waits] = None,
     ) -> None:
+        self._waits = waits or Waits()
         handle = _lib.made(
             "muster_events",
             _lib.lib.muster_client_watch,
@@ -359,7 +390,10 @@ class Events(Closing):
 
     def wait(self, timeout: Optional[float] = None) -> Optional[model.Event]:
         """The next event; None when none came within so many seconds."""
-        deadline = Deadline(timeout)
+        with self._waits.reading(self.close, indefinite=True):
+            return self._next(Deadline(timeout))
+
+    def _next(self, deadline: Deadline) -> Optional[model.Event]:
         while True:
             event = self.next_now()
             if event is not None or deadline.is_over:
@@ -399,7 +433,7 @@ class Events(Closing):
     def __next__(self) -> model.Event:
         try:
             event = self.wait()
-        except _lib.Closed:
+        except Closed:
             event = None
         if event is None:
             raise StopIteration
@@ -413,16 +447,18 @@ class App(Closing):
     ``with``, they are told ``lost``.
     """
 
-    def __init__(self, client: Any, app: str, timeout: Optional[float]) -> None:
-        deadline = Deadline(timeout)
+    def __init__(
+        self, client: Any, app: str, timeout: Optional[float], waits: Optional[Waits] = None
+    ) -> None:
+        deadline, check = Deadline(timeout), (waits or Waits()).checker()
         name, patience = _lib.given(app), _lib.milliseconds(timeout)
         attach, nothing = _lib.lib.muster_client_attach, _lib.ffi.NULL
         handle = _lib.patiently(
-            lambda: _lib.made("muster_attached", attach, client, name, nothing, patience)
+            lambda: _lib.made("muster_attached", attach, client, name, nothing, patience), check
         )
         self._owned = _lib.Owned("app", handle)
         self._client, self._name = client, app
-        self._attachment = ask(client, _questions.attachment(app), deadline.left)
+        self._attachment = ask(client, _questions.attachment(app), deadline.left, check)
 
     def check(self) -> None:
         """Raises when the app is no longer attached, as after a restart of the agent."""

@@ -22,6 +22,9 @@ T = TypeVar("T")
 
 OK, AGAIN, TIMEOUT, INTERRUPTED = range(4)
 
+#: Seconds after which a pending request checks whether its client was closed.
+CHECK_INTERVAL = 0.1
+
 
 def text(pointer: Any) -> str:
     """A text that a getter gave."""
@@ -111,10 +114,6 @@ def made(kind: str, function: Any, *arguments: Any) -> Any:
     return handle
 
 
-class Closed(errors.UsageError):
-    """What was asked is closed."""
-
-
 class Owned:
     """A handle until it is closed. It is freed once no call of any thread uses it any more."""
 
@@ -130,17 +129,18 @@ class Owned:
         """The handle, which lives at least as long as what is returned."""
         handle = self._handle
         if handle is None:
-            raise Closed(f"this {self._what} is closed: make another one")
+            raise errors.Closed(f"this {self._what} is closed: make another one")
         return handle
 
     def close(self) -> None:
         self._handle = None
 
 
-def patiently(call: Callable[[], T]) -> T:
+def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None) -> T:
     """Calls what may wait inside of the library, so that signal handlers run meanwhile, Ctrl-C's too.
-    What an interrupted call makes later is let go of."""
-    if threading.current_thread() is not threading.main_thread():
+    ``check`` is called regularly, and raises to end the wait. The result of an interrupted call is
+    dropped."""
+    if check is None and threading.current_thread() is not threading.main_thread():
         return call()
     made: List[T] = []
     failed: List[BaseException] = []
@@ -155,7 +155,9 @@ def patiently(call: Callable[[], T]) -> T:
             over.set()
 
     threading.Thread(target=run, name="muster-waits", daemon=True).start()
-    over.wait()
+    while not over.wait(CHECK_INTERVAL):
+        if check is not None:
+            check()
     if failed:
         raise failed[0]
     return made[0]

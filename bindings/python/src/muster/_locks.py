@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import threading
 import time
 import weakref
-from typing import Any, Optional
+from typing import Any, Callable, Generator, Optional
 
 from . import _lib, _questions, model
 from ._calls import Lines, wait
-from ._waiting import PATIENCE, Closing, Deadline
+from ._waiting import PATIENCE, Closing, Deadline, Waits
 from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
 
 #: The lock counts as lost when this part of its lease is left: time enough to stop.
@@ -34,8 +35,15 @@ class Lease:
     """How a lock stands, as its lines tell. Nothing in here waits."""
 
     def __init__(
-        self, client: Any, name: str, timeout: Optional[float], value: str, app: Optional[str]
+        self,
+        client: Any,
+        name: str,
+        timeout: Optional[float],
+        value: str,
+        app: Optional[str],
+        waits: Waits,
     ) -> None:
+        self._waits = waits
         self._client, self._wanted = client, (name, value, app)
         self._process = os.getpid()
         #: Until when the lock is waited for, and until when the agent is to have said that it was in vain.
@@ -50,6 +58,22 @@ class Lease:
         self.lines = Lines(self._client, path)
         self.token, self.until, self._end = 0, 0.0, 0.0
         self._reason: Optional[str] = None
+
+    @contextlib.contextmanager
+    def waiting(self) -> Generator[Callable[[], None], None, None]:
+        """The wait for the lock, which closing the client ends. Call the given check before each
+        sleep."""
+        check = self._waits.checker(indefinite=True)
+        try:
+            # Looked up late: `lines` is replaced when the agent restarts.
+            with self._waits.waking(lambda: self.lines.end()):
+                check()
+                yield check
+        except MusterError:
+            check()
+            raise
+        # The client may have been closed, and the connection with it, just as the lock was granted.
+        check()
 
     def has_begun(self) -> bool:
         """Whether the lock is held, by what has come."""
@@ -99,9 +123,14 @@ class Lease:
         return self._end - time.clock_gettime(time.CLOCK_BOOTTIME)
 
     @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the one that requested the lock."""
+        return self._process != os.getpid()
+
+    @property
     def reason(self) -> Optional[str]:
         """Why it is lost; None while it is not."""
-        is_renewed = self.left > 0 and self._process == os.getpid()
+        is_renewed = self.left > 0 and not self.is_inherited
         if self._reason is None and self.token and not is_renewed:
             self._reason = "not-renewed"
         return self._reason
@@ -171,8 +200,10 @@ class Lock(Held, Closing):
         super().__init__(name, lease)
         self.lost: threading.Event = Lost(lease)
         try:
-            while not lease.has_begun():
-                wait(lease.lines, lease.deadline)
+            with lease.waiting() as check:
+                while not lease.has_begun():
+                    check()
+                    wait(lease.lines, lease.deadline)
             reading = weakref.ref(self), lease, self.lost
             threading.Thread(target=follow, args=reading, name="muster-lock", daemon=True).start()
         except BaseException:
@@ -181,6 +212,11 @@ class Lock(Held, Closing):
 
     def __enter__(self) -> "Lock":
         """It is held already, and only once: what is let go or lost is to be asked for anew."""
+        if self._lease.is_inherited:
+            raise WrongUse(
+                f"the lock {self.name!r} was acquired before a fork, and belongs to the process that "
+                "acquired it: call `client.lock` in this process"
+            )
         if self.reason is not None:
             raise WrongUse(
                 f"this process has the lock {self.name!r} no more ({self.reason}): ask for it anew "

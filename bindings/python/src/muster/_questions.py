@@ -408,6 +408,7 @@ _UNKNOWN = {
     "at-work": "it was still at work at the deadline",
     "silent": "the member has not been heard since it was told",
     "agent-gone": "the agent that was to call went away before it knew",
+    "client-closed": "the client was closed before the outcome was known",
     "agent-silent": "the agent that was to call does not answer",
 }
 

@@ -10,14 +10,20 @@ from typing import Any, Callable, Optional, TypeVar
 from . import _lib
 from ._calls import Lines
 from ._questions import Question
-from ._waiting import REST, Deadline
+from ._waiting import REST, Deadline, uninterrupted
 from .errors import Refused
 
 T = TypeVar("T")
 
 
-async def ask(client: Any, question: Question[T], timeout: Optional[float]) -> T:
-    """Asks and waits for the answer."""
+async def ask(
+    client: Any,
+    question: Question[T],
+    timeout: Optional[float],
+    check: Callable[[], None] = uninterrupted,
+) -> T:
+    """Sends a request and waits for the response. ``check`` is called regularly while the response
+    is late, and raises to end the wait."""
     # Not by `asyncio.wait_for`: before Python 3.12 it forgets that the task was cancelled when the
     # answer comes at the same time.
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
@@ -26,25 +32,42 @@ async def ask(client: Any, question: Question[T], timeout: Optional[float]) -> T
         call = question.begin(client)
         if call is not None:
             try:
-                return question.answer(socket, await _await(socket, call, deadline, last))
+                return question.answer(socket, await _await(socket, call, deadline, last, check))
             except Refused as refused:
                 last = refused
                 error = question.refused(socket, refused)
                 if error is not None:
                     raise error from None
         deadline.check(socket, last)
+        check()
         await asyncio.sleep(REST)
 
 
-async def _await(socket: str, call: Any, deadline: Deadline, last: Optional[Refused]) -> Any:
+async def _await(
+    socket: str, call: Any, deadline: Deadline, last: Optional[Refused], check: Callable[[], None]
+) -> Any:
     descriptor = int(_lib.lib.muster_call_fd(call))
     while True:
         # First, so that other tasks get a turn with each question, however fast the answer is.
-        await readable(descriptor, asyncio.get_running_loop().create_future(), deadline.left)
+        ready = asyncio.get_running_loop().create_future()
+        await readable(descriptor, ready, min(deadline.left, _lib.CHECK_INTERVAL))
         _, response = _lib.attempt("muster_response", _lib.lib.muster_call_take, call)
         if response is not None:
             return response
         deadline.check(socket, last)
+        check()
+
+
+def wake(waiting: "Optional[asyncio.Future[None]]") -> None:
+    """Wakes the task that waits for this future, if there is one. Any thread may call it."""
+    if waiting is not None:
+        with contextlib.suppress(RuntimeError):  # The loop is closed.
+            waiting.get_loop().call_soon_threadsafe(_finish, waiting)
+
+
+def _finish(waiting: "asyncio.Future[None]") -> None:
+    if not waiting.done():
+        waiting.set_result(None)
 
 
 async def readable(
@@ -52,13 +75,8 @@ async def readable(
 ) -> None:
     """Returns when a descriptor is readable, somebody says so, or the time is over."""
     loop = asyncio.get_running_loop()
-
-    def on_ready() -> None:
-        if not ready.done():
-            ready.set_result(None)
-
-    loop.add_reader(descriptor, on_ready)
-    timer = None if timeout is None else loop.call_later(timeout, on_ready)
+    loop.add_reader(descriptor, _finish, ready)
+    timer = None if timeout is None else loop.call_later(timeout, _finish, ready)
     try:
         await ready
     finally:

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import select
 import time
 from types import TracebackType
-from typing import Any, Optional, Type, TypeVar
+from typing import Any, Callable, Dict, Generator, Optional, Type, TypeVar
 
 from . import _lib, _questions
 from ._questions import Question
-from .errors import Refused
+from .errors import Closed, Refused
 
 T = TypeVar("T")
 C = TypeVar("C", bound="Closing")
@@ -52,31 +53,105 @@ class Closing:
         self.close()
 
 
-def ask(client: Any, question: Question[T], timeout: Optional[float]) -> T:
-    """Asks and waits for the answer; in Python, so that Ctrl-C and signal handlers are not held up."""
+class Waits:
+    """The waits in progress on one client, which closing the client interrupts.
+
+    It uses no lock, so it is safe in signal handlers and forked children.
+    """
+
+    def __init__(self) -> None:
+        self._is_closed = False
+        self._interruptions = 0
+        self._wakers: Dict[object, Callable[[], None]] = {}
+
+    def interrupt(self) -> None:
+        """Ends the waits that are in progress."""
+        self._interruptions += 1
+        for wake in self._wakers.copy().values():
+            wake()
+
+    def close(self) -> None:
+        """Also refuses indefinite waits from now on."""
+        self._is_closed = True
+        self.interrupt()
+
+    def checker(self, *, indefinite: bool = False) -> Callable[[], None]:
+        """Starts a wait. The returned function raises ``Closed`` if the wait must end."""
+        interruptions = self._interruptions
+
+        def check() -> None:
+            if self._interruptions != interruptions or (indefinite and self._is_closed):
+                raise Closed("the client was closed: create a new client to continue")
+
+        return check
+
+    @contextlib.contextmanager
+    def waking(self, wake: Callable[[], None]) -> Generator[None, None, None]:
+        """Has ``interrupt`` call ``wake`` during the block, from any thread. Check inside the block
+        before sleeping, or an interruption may be missed."""
+        key = object()
+        try:
+            self._wakers[key] = wake
+            yield
+        finally:
+            self._wakers.pop(key, None)
+
+    @contextlib.contextmanager
+    def reading(self, close: Callable[[], None], *, indefinite: bool) -> Generator[None, None, None]:
+        """A wait for the next item of a stream. An interruption closes the stream, which wakes its
+        reader."""
+        check = self.checker(indefinite=indefinite)
+        with self.waking(close):
+            try:
+                check()
+            except Closed:
+                close()
+                raise
+            yield
+
+
+def uninterrupted() -> None:
+    """The check of a request that closing the client does not affect."""
+
+
+def ask(
+    client: Any,
+    question: Question[T],
+    timeout: Optional[float],
+    check: Callable[[], None] = uninterrupted,
+) -> T:
+    """Sends a request and waits for the response; in Python, so that signal handlers can run.
+    ``check`` is called regularly while the response is late, and raises to end the wait."""
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
     while True:
         call = question.begin(client)
         if call is not None:
             try:
-                return question.answer(socket, _await(socket, call, deadline, last))
+                return question.answer(socket, _await(socket, call, deadline, last, check))
             except Refused as refused:
                 last = refused
                 error = question.refused(socket, refused)
                 if error is not None:
                     raise error from None
         deadline.check(socket, last)
+        check()
         time.sleep(REST)
 
 
-def _await(socket: str, call: Any, deadline: "Deadline", last: Optional[Refused]) -> Any:
+def _await(
+    socket: str, call: Any, deadline: Deadline, last: Optional[Refused], check: Callable[[], None]
+) -> Any:
+    interval = Deadline(_lib.CHECK_INTERVAL)
     while True:
         _, response = _lib.attempt("muster_response", _lib.lib.muster_call_take, call)
         if response is not None:
             return response
         deadline.check(socket, last)
-        deadline.wait(int(_lib.lib.muster_call_fd(call)))
+        if interval.is_over:
+            check()
+            interval = Deadline(_lib.CHECK_INTERVAL)
+        Deadline(min(deadline.left, interval.left)).wait(int(_lib.lib.muster_call_fd(call)))
 
 
 class Deadline:

@@ -21,15 +21,16 @@ from typing import (
 )
 
 from . import _lib, _questions, model
-from ._calls import Calling, Lines, Offer, Offers, answer_of, unheard
+from ._calls import MAX_CONCURRENT, Calling, Lines, Offer, Offers, answer_of, unheard
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
+from ._handlers import Handlers
 from ._locks import Held, Lease
 from ._questions import Question
-from ._tasks import ask, in_thread, more, readable
-from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Deadline
-from .errors import Broken, MusterError, Silent, WrongUse
+from ._tasks import ask, in_thread, more, readable, wake
+from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Deadline, Waits
+from .errors import Broken, Closed, MusterError, Silent, WrongUse
 
 T = TypeVar("T")
 
@@ -50,6 +51,12 @@ class Client:
 
     def __init__(self, socket: Optional[Path] = None) -> None:
         self._handle = _lib.open_client(_lib.path_of(socket), 0.0)
+        self._waits = Waits()
+
+    def close(self) -> None:
+        """Ends all waits on this client, as ``muster.Client.close`` does. It is not a coroutine, so
+        any thread or signal handler may call it."""
+        self._waits.close()
 
     @property
     def socket(self) -> str:
@@ -179,10 +186,12 @@ class Client:
         >>> asyncio.run(main())
         ('scheduler', True)
         """
-        lease = Lease(self._handle, name, timeout, value, app)
+        lease = Lease(self._handle, name, timeout, value, app, self._waits)
         with contextlib.closing(lease):
-            while not lease.has_begun():
-                await _more(lease, lease.deadline)
+            with lease.waiting() as check:
+                while not lease.has_begun():
+                    check()
+                    await _more(lease, lease.deadline)
             lock = Lock(name, lease)
             following = asyncio.create_task(_follow(lease, lock.lost))
             try:
@@ -228,7 +237,7 @@ class Client:
         >>> asyncio.run(main())
         ['web']
         """
-        return await in_thread(lambda: App(self._handle, app, timeout))
+        return await in_thread(lambda: App(self._handle, app, timeout, self._waits))
 
     async def request(
         self,
@@ -256,10 +265,10 @@ class Client:
         """Has a program beside one member do something now, and gives its answer. A task that is
         cancelled gives the call up: what has not begun does not begin."""
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
-        async with Outcomes(Calling(self._handle, call)) as outcomes:
+        async with Outcomes(Calling(self._handle, call), self._waits) as outcomes:
             try:
                 called = await outcomes.next()
-            except (Broken, Silent) as error:
+            except (Broken, Closed, Silent) as error:
                 raise unheard(call, error) from error
         return answer_of(call, called)
 
@@ -276,9 +285,9 @@ class Client:
     ) -> "Outcomes":
         """The same for any number of members: what became of it at each, as soon as that is known."""
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver)
-        return Outcomes(Calling(self._handle, call))
+        return Outcomes(Calling(self._handle, call), self._waits)
 
-    def inbox(self, topic: str) -> "Inbox":
+    def inbox(self, topic: str, *, max_concurrent: int = MAX_CONCURRENT) -> "Inbox":
         """Takes the calls of a topic, which this process is to do: from the start of ``async with``,
         or from when the first one is waited for.
 
@@ -293,13 +302,13 @@ class Client:
         >>> asyncio.run(main())
         [b'HELLO']
         """
-        return Inbox(Offers(self._handle, topic, Call))
+        return Inbox(Offers(self._handle, topic, Call, max_concurrent), self._waits)
 
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
         """What happens after the cursor ``since``, or from now on; of these types, or of all."""
-        return Events(BlockingEvents(self._handle, since, types))
+        return Events(BlockingEvents(self._handle, since, types), self._waits)
 
     async def __aenter__(self) -> "Client":
         return self
@@ -310,10 +319,11 @@ class Client:
         error: Optional[BaseException],
         trace: Optional[TracebackType],
     ) -> None:
-        return None
+        """Ends only the waits in progress: the client and its streams may outlive the block."""
+        self._waits.interrupt()
 
     async def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
-        return await ask(self._handle, question, timeout)
+        return await ask(self._handle, question, timeout, self._waits.checker())
 
 
 class App(BlockingApp):
@@ -374,8 +384,9 @@ class Events:
     """The events of an agent: ``async for event in client.watch()``. For one task at a time; any may
     close it."""
 
-    def __init__(self, events: BlockingEvents) -> None:
+    def __init__(self, events: BlockingEvents, waits: Optional[Waits] = None) -> None:
         self._events = events
+        self._waits = waits or Waits()
         self._waiting: "Optional[asyncio.Future[None]]" = None
         self._at_once = 0
 
@@ -383,16 +394,20 @@ class Events:
         """The next event; waits for it."""
         if self._waiting is not None:
             raise WrongUse("another task waits for an event of this stream: it is for one at a time")
+        with self._waits.reading(self.close, indefinite=True):
+            return await self._next()
+
+    async def _next(self) -> model.Event:
         while True:
             event = self._events.next_now()
             if event is not None:
                 self._at_once += 1
                 return event
             self._at_once = 0
-            # Held, so that nobody else gets its descriptor meanwhile.
-            held = self._events.hold()
             self._waiting = asyncio.get_running_loop().create_future()
             try:
+                # Held, so that nobody else gets its descriptor meanwhile.
+                held = self._events.hold()
                 await readable(int(_lib.lib.muster_events_fd(held)), self._waiting)
             finally:
                 self._waiting = None
@@ -410,8 +425,7 @@ class Events:
     def close(self) -> None:
         """Ends the stream, also of a task that waits for an event."""
         self._events.close()
-        if self._waiting is not None and not self._waiting.done():
-            self._waiting.set_result(None)
+        wake(self._waiting)
 
     def __aiter__(self) -> AsyncIterator[model.Event]:
         return self
@@ -422,7 +436,7 @@ class Events:
             await asyncio.sleep(0)
         try:
             return await self.next()
-        except _lib.Closed:
+        except Closed:
             raise StopAsyncIteration from None
 
     async def __aenter__(self) -> "Events":
@@ -448,8 +462,7 @@ class Waking:
     def close(self) -> None:
         """Ends it, also for a task that waits."""
         self._owned.close()
-        if self._waiting is not None and not self._waiting.done():
-            self._waiting.set_result(None)
+        wake(self._waiting)
 
     @contextlib.contextmanager
     def _turn(self) -> Generator[None, None, None]:
@@ -464,6 +477,7 @@ class Waking:
     async def _wait(self, lines: Lines, deadline: Deadline) -> None:
         self._waiting = asyncio.get_running_loop().create_future()
         try:
+            self._owned.use()
             await more(lines, deadline, self._waiting)
         finally:
             self._waiting = None
@@ -482,12 +496,13 @@ class Outcomes(Waking):
     client.call_all(...)``. Closed, or held by nobody, it gives the call up: what has not begun does not
     begin."""
 
-    def __init__(self, calling: Calling) -> None:
+    def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
         super().__init__("call", calling)
+        self._waits = waits or Waits()
 
     async def next(self) -> Optional[model.Called]:
         """What became of it at one more member; None after the last one."""
-        with self._turn():
+        with self._turn(), self._waits.reading(self.close, indefinite=False):
             while True:
                 calling: Calling = self._owned.use()
                 called = calling.next_now()
@@ -500,9 +515,12 @@ class Outcomes(Waking):
         return self
 
     async def __anext__(self) -> model.Called:
+        check = self._waits.checker()
         try:
             called = await self.next()
-        except _lib.Closed:
+        except Closed:
+            # If the client was closed, the caller must not take the outcomes so far for all of them.
+            check()
             called = None
         if called is None:
             raise StopAsyncIteration
@@ -532,20 +550,43 @@ class Call(Offer):
             return False
         with self.told():
             await ask(self.client, answering, PATIENCE)
-            self.is_answered = self.is_over = True
+            self.is_answered = True
+            self._finish()
         return self.is_answered
 
 
 class Inbox(Waking):
-    """The calls of a topic: ``async for call in client.inbox("kill")``. As ``muster.Inbox``, but for one
-    task at a time: to do more at once, have several tasks with an inbox each."""
+    """The calls of a topic: ``async for call in client.inbox("kill")``. As ``muster.Inbox``, for one task
+    at a time.
 
-    def __init__(self, offers: "Offers[Call]") -> None:
+    A call also stays open while tasks that the loop body started are running, so
+    ``create_task(handle(call))`` serves calls concurrently. If they all finish without answering, the
+    caller receives ``unknown``. To pass a call to a task that already exists, use ``call.defer()``.
+    """
+
+    def __init__(self, offers: "Offers[Call]", waits: Optional[Waits] = None) -> None:
         super().__init__("inbox", offers)
+        self._waits = waits or Waits()
+        self._handlers: Optional[Handlers] = None
+
+    def close(self) -> None:
+        """Stops receiving calls, and wakes a task that waits for one. Calls that were passed to
+        other tasks can still be answered."""
+        self._hand_over()
+        super().close()
+
+    def __del__(self) -> None:
+        self._hand_over()
+
+    def _hand_over(self) -> None:
+        handlers, self._handlers = self._handlers, None
+        if handlers is not None:
+            handlers.take_over()
 
     async def next(self) -> Call:
         """The next call; waits for it."""
-        with self._turn():
+        with self._turn(), self._waits.reading(self.close, indefinite=True):
+            self._hand_over()
             while True:
                 offers: Offers[Call] = self._owned.use()
                 call = offers.next_now()
@@ -554,7 +595,10 @@ class Inbox(Waking):
                     continue
                 with contextlib.suppress(Silent):  # It may be back soon, and then offers it again.
                     if await call.begin():
-                        return call
+                        break
+        self._handlers = Handlers(call)
+        # The inbox may have been closed just as the call started.
+        return call if self._owned.is_open else call.defer()
 
     def __aiter__(self) -> AsyncIterator[Call]:
         return self
@@ -562,13 +606,14 @@ class Inbox(Waking):
     async def __anext__(self) -> Call:
         try:
             return await self.next()
-        except _lib.Closed:
+        except Closed:
             raise StopAsyncIteration from None
 
     async def __aenter__(self) -> "Inbox":
         offers: Offers[Call] = self._owned.use()
         deadline = Deadline(PATIENCE)
-        while not offers.open_now():
-            deadline.check(offers.lines.socket)
-            await self._wait(offers.lines, deadline)
+        with self._waits.reading(self.close, indefinite=True):
+            while not offers.open_now():
+                deadline.check(offers.lines.socket)
+                await self._wait(offers.lines, deadline)
         return self
