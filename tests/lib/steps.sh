@@ -7,10 +7,10 @@ readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-conf
 readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3)
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
 readonly DEPLOY_PYTHON=(schemathesis==4.32.5 kubernetes-validate==1.37.0 PyYAML==6.0.4)
-readonly BUILD_PYTHON=(twine==7.0.0 mypy==2.4.1 pyright==1.1.414)
+readonly BUILD_PYTHON=(twine==7.0.0 mypy==2.4.1 pyright==1.1.414 ruff==0.17.8)
 readonly PROMISES_PYTHON=(griffelib==2.4.1)
 # What a user of the wheel has, and what tests it.
-readonly WHEEL_PYTHON=(pytest==9.2.0 "celery[redis]==5.7.0" psycopg==3.3.11)
+readonly WHEEL_PYTHON=(pytest==9.2.0 "celery[redis]==5.7.0" psycopg==3.3.11 gunicorn==27.0.1 uvicorn==0.58.0 starlette==1.11.2 mypy==2.4.1)
 
 # `NAME:LANE:WHAT IT SHOWS`. The steps of a lane run one after the other, the three lanes beside each other: what only
 # computes, what is timed and must not be disturbed, and what waits for other programs most of the time.
@@ -28,7 +28,7 @@ readonly STEPS=(
     "deploy:waits:agents beside prometheus, promtool, haproxy, schemathesis, systemd-analyze and kubernetes-validate"
     "peers:timed:the comparison with other programs and the failover of coordinators, in their short form (needs root)"
     "ffi:waits:C and C++ programs with an installed libmuster, both compilers, AddressSanitizer, valgrind"
-    "python:waits:the wheel in a clean environment, its types, docstrings and examples, those of Rust and shell, beside real sidecars, Redis and PostgreSQL"
+    "python:waits:the wheel in a clean environment, its lints, types, docstrings and examples, those of Rust and shell, beside real sidecars, Redis and PostgreSQL"
     "install:waits:cargo installs it from a repository, and every crate that is to be published can be"
     "container:waits:the image, the compose file, and the packages in a clean Debian, in a Docker of their own (needs root)"
 )
@@ -133,7 +133,8 @@ step_python() {
     MUSTER_ROOT=$PWD MUSTER_RUST_EXAMPLES=$(realpath -m "$TARGET/debug/examples")
     export MUSTER_ROOT MUSTER_RUST_EXAMPLES
     need_build shipped && cargo build --package muster-client --examples --locked --quiet &&
-        need_packages "${BINDINGS_PACKAGES[@]}" && need_python build "${BUILD_PYTHON[@]}" || return
+        need_packages "${BINDINGS_PACKAGES[@]}" && need_python build "${BUILD_PYTHON[@]}" &&
+        "$MUSTER_PYTHON/ruff" check --no-cache || return
     (
         rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
             install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $wheels/anywhere|p" >>"$wheels.sh" &&

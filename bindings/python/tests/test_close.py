@@ -98,10 +98,11 @@ def test_close_ends_a_wait(sidecar: Sidecar, monkeypatch: pytest.MonkeyPatch, na
             # Once this call has been received, the inbox is open.
             eventually(lambda: next(other.call_all("n1", "idle")).reason == "consumer-gone")
         client.close()
+        # Sooner than a keepalive line from the agent, which would also wake the waiter.
         if raised is None:
-            assert len(result.result(20)) == (name == "inbox")
+            assert len(result.result(10)) == (name == "inbox")
         else:
-            assert isinstance(result.exception(20), raised)
+            assert isinstance(result.exception(10), raised)
         eventually(lambda: other.held_lock("held").waiting == 0)
 
 

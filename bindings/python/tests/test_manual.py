@@ -1,6 +1,6 @@
 """The samples of the manual, typed in beside two members.
 
-Those of `install.md` and `quickstart.md` have tests of their own, and so has the recipe for a database in `locks.md`.
+Those of `install.md`, `python.md` and `quickstart.md` have tests of their own, and so has the recipe for a database in `locks.md`.
 What `cluster.md` starts is what the quickstart starts. `containers.md` wants a Docker with images of others, or a Kubernetes.
 """
 
@@ -12,23 +12,15 @@ import re
 import subprocess
 import sys
 from pathlib import Path
-from typing import Any, Callable, Iterator, List, Tuple
+from typing import Callable, Iterator, List, Tuple
 
 import pytest
 
 from support import Programs, Said, Sidecar, eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
-ELSEWHERE = {"cluster", "containers", "install", "quickstart"}
+ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
 READY = "until muster status --quiet 2>/dev/null; do :; done"
-#: What the samples in Python take as given.
-GIVEN = """
-import muster
-client = muster.Client()
-def hand_out(jobs): print("handed out", jobs)
-def stop_job(job): print("stopped", job); return "well stopped"
-def plan(): print("planned")
-"""
 
 
 def samples(page: str, language: str = "sh") -> List[str]:
@@ -59,7 +51,7 @@ class Host:
         return self.programs.start("bash", "-c", text, **self.options)[1]
 
     def python(self, text: str) -> Said:
-        return self.programs.start(sys.executable, "-c", GIVEN + text, **self.options)[1]
+        return self.programs.start(sys.executable, "-c", text, **self.options)[1]
 
     def says(self, text: str) -> str:
         """What is printed by something that ends well."""
@@ -131,20 +123,21 @@ def test_calls(hosts: Tuple[Host, Host]) -> None:
     assert '"answered"' in calls[-1].wait_for("done")
 
 
-def test_calls_in_python(hosts: Tuple[Host, Host]) -> None:
+@pytest.mark.parametrize("form", ["blocking", "concurrent"])
+def test_calls_in_python(hosts: Tuple[Host, Host], form: str) -> None:
     here, there = hosts
-    (sample,) = samples("calls", "python")
-    consumer, caller = sample.split("print(")
-    there.python(consumer)
+    blocking, caller, concurrent = samples("calls", "python")
+    there.python(blocking if form == "blocking" else concurrent)
     again = f"""
+import muster
 while True:
     try:
-        print({caller.rstrip()}
+        exec({caller!r})
         break
     except muster.NotDone as error:
         assert error.reason == "no-consumer", error
 """
-    here.python(again).wait_for("well stopped")
+    here.python(again).wait_for("stopped 4711")
 
 
 def test_events(hosts: Tuple[Host, Host]) -> None:
@@ -198,7 +191,7 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
     first.end()
     waits.wait_for('"state":"held"')
     waits.end()
-    there.python(sample).wait_for("planned")
+    there.python(sample).wait_for("leading with token")
 
 
 def test_the_http_api(hosts: Tuple[Host, Host]) -> None:

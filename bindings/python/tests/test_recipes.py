@@ -1,0 +1,123 @@
+"""The recipes of `docs/python.md` in real servers, and the types of all Python samples."""
+
+from __future__ import annotations
+
+import http.client
+import os
+import re
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from support import Programs, Sidecar, eventually
+
+ROOT = Path(os.environ["MUSTER_ROOT"])
+WORKERS = 3
+
+#: The module that the recipes import. The first run of each worker fails.
+TASKS = """
+import os
+
+runs: list[int] = []
+
+def clean_up(token: int) -> None:
+    runs.append(token)
+    os.write(1, f"run {os.getpid()} {token}\\n".encode())
+    if len(runs) == 1:
+        raise RuntimeError("the first run fails")
+"""
+
+WSGI_APP = """
+def app(environ, start_response):
+    start_response("404 Not Found", [])
+    return []
+"""
+
+
+def samples(page: Path) -> list[str]:
+    return re.findall(r"^```python\n(.*?)^```$", page.read_text(encoding="utf-8"), re.S | re.M)
+
+
+def write_recipe(folder: Path, name: str) -> None:
+    """Writes the sample that starts with the comment `# name` to that file."""
+    (sample,) = (one for one in samples(ROOT / "docs/python.md") if one.startswith(f"# {name}\n"))
+    (folder / name).write_text(sample.replace("INTERVAL = 60.0", "INTERVAL = 0.05"))
+
+
+def http_status(path: Path) -> int:
+    connection = http.client.HTTPConnection("localhost")
+    with socket.socket(socket.AF_UNIX) as connection.sock:
+        connection.sock.settimeout(30)
+        connection.sock.connect(str(path))
+        connection.request("GET", "/")
+        with connection.getresponse() as response:
+            return response.status
+
+
+@pytest.mark.parametrize("server", ["gunicorn", "gunicorn --preload", "uvicorn"])
+def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs, tmp_path: Path, server: str) -> None:
+    client, address = sidecar.client(), tmp_path / "web.sock"
+    (tmp_path / "tasks.py").write_text(TASKS)
+    if server == "uvicorn":
+        write_recipe(tmp_path, "app.py")
+        listen = f"--uds={address}"
+    else:
+        write_recipe(tmp_path, "gunicorn.conf.py")
+        (tmp_path / "app.py").write_text(WSGI_APP)
+        listen = f"--bind=unix:{address}"
+    sidecar.kill()
+    command = [sys.executable, "-m", *server.split(), f"--workers={WORKERS}", listen, "app:app"]
+    environment = {**os.environ, "MUSTER_SOCKET": sidecar.socket, "HOME": str(tmp_path)}
+    process, output = programs.start(*command, cwd=tmp_path, env=environment)
+    output.wait_for("cannot acquire the lock")
+    eventually(address.exists)
+    assert http_status(address) == 404
+    sidecar.start()
+
+    def runs() -> list[tuple[int, int]]:
+        return [(int(pid), int(token)) for pid, token in re.findall(r"run (\d+) (\d+)\n", "".join(output.lines))]
+
+    def leader(after: int) -> tuple[int, int]:
+        """The next worker that runs the task repeatedly while all the others wait, and its token."""
+        found = eventually(lambda: next((run for run in runs() if run[1] > after and runs().count(run) >= 3), None))
+        eventually(lambda: client.held_lock("clean-up").waiting == WORKERS - 1, 60)
+        return found
+
+    pid, token = leader(after=0)
+    for stop in signal.SIGKILL, signal.SIGTERM:
+        os.kill(pid, stop)
+        pid, token = leader(after=token)
+    tokens = [token for _, token in runs()]
+    assert tokens == sorted(tokens) and len(set(runs())) == len(set(tokens))
+    process.terminate()
+    # Less than the 30 seconds after which gunicorn kills its workers.
+    process.wait(20)
+    eventually(lambda: client.locks() == [])
+
+
+def test_the_fixture_provides_an_agent(tmp_path: Path) -> None:
+    for name in "conftest.py", "test_scheduler.py":
+        write_recipe(tmp_path, name)
+    # Twice: each test gets a new agent.
+    (tmp_path / "test_again.py").write_text((tmp_path / "test_scheduler.py").read_text())
+    command = [sys.executable, "-m", "pytest", "-W", "error"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, timeout=120)
+    assert result.returncode == 0 and "2 passed" in result.stdout, result.stdout
+
+
+def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
+    pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("bindings/**/*.md")]
+    for page in pages:
+        name = re.sub(r"\W", "_", str(page.relative_to(ROOT)))
+        for number, sample in enumerate(samples(page), 1):
+            (tmp_path / f"{name}_{number}.py").write_text(sample)
+    assert (tmp_path / "docs_python_md_1.py").exists() and (tmp_path / "bindings_python_README_md_1.py").exists()
+    (tmp_path / "tasks.py").write_text(TASKS)
+    examples = ROOT / "bindings/python/examples"
+    command = [sys.executable, "-m", "mypy", "--strict", ".", *examples.glob("*.py"), examples / "pool/pool.py"]
+    result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
+    assert result.returncode == 0, result.stdout + result.stderr
