@@ -356,12 +356,12 @@ def test_what_is_no_number_no_text_or_no_path(sidecar: Any) -> None:
 
 def test_an_agent_that_serves_as_many_as_it_can_says_so(sidecar: Any) -> None:
     client = sidecar.client()
-    served = [client.watch() for _ in range(256)]
-    for ask in [client.members, lambda timeout: asyncio.run(members(sidecar, timeout))]:
-        with pytest.raises(muster.Refused, match="connections"):
-            ask(timeout=3)
-    for stream in served:
-        stream.close()
+    with contextlib.ExitStack() as idle:
+        for _ in range(256):
+            idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
+        for ask in [client.members, lambda timeout: asyncio.run(members(sidecar, timeout))]:
+            with pytest.raises(muster.Refused, match="connections"):
+                ask(timeout=3)
 
 
 async def members(sidecar: Any, timeout: float) -> Any:
