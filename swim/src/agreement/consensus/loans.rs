@@ -12,6 +12,7 @@
 use std::time::Duration;
 
 use super::Consensus;
+use crate::config::Config;
 use crate::time::Time;
 
 /// A loan lasts for so long at least.
@@ -60,8 +61,12 @@ impl Loans {
         loans
     }
 
-    /// For how long a coordinator lends whose leases last so long.
+    /// For how long a coordinator lends whose leases last so long. An operator who raises the
+    /// `lease` setting wants locks to survive longer outages, however calm the network is now.
     pub(super) fn lasting(&self, lease: Duration) -> Duration {
+        if self.longest > longest_loan(Config::lan().lease) {
+            return self.longest;
+        }
         longest_loan(lease.min(self.longest)).min(self.longest)
     }
 
@@ -107,7 +112,7 @@ impl Consensus {
     pub(crate) fn loans_end(&self, now: Time) -> Option<Time> {
         match self.paxos {
             Some(_) => self.leases.loans.ends(),
-            None => Some(now + longest_loan(Duration::ZERO)),
+            None => Some(now + self.leases.loans.lasting(Duration::ZERO)),
         }
     }
 

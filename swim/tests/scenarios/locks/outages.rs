@@ -8,8 +8,9 @@ use crate::support::*;
 use crate::verdicts::agreed_with;
 
 #[test]
-fn the_lease_setting_does_not_change_a_lock_s_lease_on_a_calm_network() {
-    for lease in [ms(500), Config::lan().lease, secs(10)] {
+fn a_lease_setting_above_the_default_lengthens_the_lease_of_locks() {
+    for (lease, expected) in [(500, 3_000), (2_400, 3_000), (8_000, 13_650)] {
+        let lease = ms(lease);
         let launch = |number| Launch {
             config: Config {
                 lease,
@@ -31,7 +32,7 @@ fn the_lease_setting_does_not_change_a_lock_s_lease_on_a_calm_network() {
         });
         let granted = granted.expect("the lock is free");
         assert!(
-            (ms(2_500)..=secs(3)).contains(&granted),
+            (ms(expected - 500)..=ms(expected)).contains(&granted),
             "{granted:?} with lease = {lease:?}"
         );
     }
