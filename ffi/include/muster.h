@@ -559,6 +559,19 @@ muster_status muster_lines_next(const muster_lines *lines,
 bool muster_lines_is_agreed(const muster_lines *lines);
 
 /*
+ Whether the request holds a lock whose agent is gone, as of the last `muster_lines_next`.
+ That function resumes the lock when the agent is back, or fails when a third of the lease is
+ left.
+ */
+bool muster_lines_is_resuming(const muster_lines *lines);
+
+/*
+ Ends the request, which releases a lock, and makes the descriptor readable. Any thread may
+ call this until the lines are freed.
+ */
+void muster_lines_cancel(const muster_lines *lines);
+
+/*
  Ends the request and frees the lines. NULL is fine.
  */
 void muster_lines_free(muster_lines *lines);

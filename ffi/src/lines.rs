@@ -3,7 +3,7 @@
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, MutexGuard};
 
-use muster_client::{Line, PendingLines, Request};
+use muster_client::{Canceller, Line, PendingLines, Request};
 
 use crate::client::{Client, Response, check};
 use crate::failure::Failure;
@@ -15,6 +15,7 @@ pub struct Lines {
     origin: Origin,
     lines: Mutex<PendingLines>,
     descriptor: RawFd,
+    canceller: Canceller,
 }
 
 impl Lines {
@@ -27,6 +28,7 @@ impl Lines {
         Ok(Lines {
             origin: Origin::here(),
             descriptor: lines.as_fd().as_raw_fd(),
+            canceller: lines.canceller(),
             lines: Mutex::new(lines),
         })
     }
@@ -51,6 +53,14 @@ impl Lines {
     /// Whether the agent has agreed, as far as was looked.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
         Ok(self.lock()?.is_agreed())
+    }
+
+    pub(crate) fn is_resuming(&self) -> Result<bool, Failure> {
+        Ok(self.lock()?.is_resuming())
+    }
+
+    pub(crate) fn cancel(&self) {
+        self.canceller.cancel();
     }
 
     fn lock(&self) -> Result<MutexGuard<'_, PendingLines>, Failure> {

@@ -71,7 +71,7 @@ pub struct Config {
     /// How long a removed member must be reachable until it is a member again, the first time;
     /// 6, 24 and 60 times as long the next times. 100 ms to 10 min.
     pub readmission: Duration,
-    /// Which protocol this member speaks: 4, or 1 as the first release did. What is newer it
+    /// Which protocol this member speaks: 5, or 1 as the first release did. What is newer it
     /// neither says nor understands.
     pub protocol: usize,
     /// The parts of the protocol that can be taken away, to compare with those who lack them.

@@ -94,8 +94,8 @@ pub use ledgers::{
     LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick, LedgerTicket, NewLedger,
 };
 pub use locks::{
-    LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockNews, LockTicket,
-    LostCause, NewLock, PastHolder, Token,
+    InvalidLockSecret, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockNews,
+    LockSecret, LockTicket, LostCause, NewLock, PastHolder, Token,
 };
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, Incarnation, Instance, Name,

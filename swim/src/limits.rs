@@ -17,7 +17,7 @@ use std::time::Duration;
 pub use earlier::*;
 
 /// The newest protocol: each release that says something new has a higher one.
-pub const PROTOCOL: u8 = 4;
+pub const PROTOCOL: u8 = 5;
 
 /// Longest name of a member or a cluster, in bytes of UTF-8.
 pub const NAME_BYTES: usize = 128;

@@ -223,6 +223,21 @@ def test_without_its_agent_it_is_lost_before_the_lease_is_over(
         assert now() < lock.until and lock.reason == reason and not lock.is_held
 
 
+@pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])
+def test_a_lock_survives_a_restart_of_its_agent(cluster: Any, tmp_path: Any, sent: str) -> None:
+    sidecar = cluster("a", f"--data-dir={tmp_path / 'data'}")
+    with sidecar.client().lock("a", value="here") as lock:
+        sidecar.process.send_signal(getattr(signal, sent))
+        sidecar.process.wait()
+        before = lock.until
+        sidecar.start()
+        eventually(lambda: lock.until > before or lock.reason)
+        held = sidecar.client().held_lock("a")
+        assert (lock.reason, held.token, held.value) == (None, lock.token, "here")
+    eventually(lambda: sidecar.client().held_lock("a").token is None)
+    assert sidecar.client().held_lock("a").past[0].reason == "freed"
+
+
 def test_whoever_it_is_taken_from_has_it_until_it_lets_go(sidecar: Any) -> None:
     client = sidecar.client()
     with client.watch(since=client.members().cursor, types="lock-held,lock-free") as events:

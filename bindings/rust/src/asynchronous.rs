@@ -319,6 +319,11 @@ impl AsyncLockLines {
     pub async fn next(&mut self) -> Result<Option<LockLine>, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }
+
+    /// The same request, for the methods of [`LockLines`] that do not block.
+    pub fn get_mut(&mut self) -> &mut LockLines {
+        &mut self.0
+    }
 }
 
 impl AsFd for AsyncLockLines {

@@ -63,7 +63,8 @@ impl ClockCheck {
     }
 }
 
-fn now() -> f64 {
+/// `CLOCK_BOOTTIME`, in seconds.
+pub(crate) fn now() -> f64 {
     let now = clock_gettime(ClockId::Boottime);
     now.tv_sec as f64 + now.tv_nsec as f64 / 1e9
 }

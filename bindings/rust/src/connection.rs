@@ -3,6 +3,7 @@
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::Path;
+use std::sync::{Arc, Weak};
 
 use muster_peer::fork::ProcessLocal;
 use rustix::io::Errno;
@@ -20,7 +21,7 @@ pub(crate) const ANSWER_BYTES: usize = 256 * 1024 * 1024;
 /// A connection, and what of the request is still to be sent. Forked children do not keep it open.
 #[derive(Debug)]
 pub(crate) struct Connection {
-    socket: ProcessLocal<OwnedFd>,
+    socket: Arc<ProcessLocal<OwnedFd>>,
     unsent: Vec<u8>,
 }
 
@@ -44,7 +45,7 @@ impl Connection {
         let socket = ProcessLocal::open(create)?;
         match connect(&socket, &address) {
             Ok(()) => Ok(Some(Connection {
-                socket,
+                socket: Arc::new(socket),
                 unsent: Vec::new(),
             })),
             Err(Errno::AGAIN) => Ok(None),
@@ -66,6 +67,11 @@ impl Connection {
         self.socket.is_inherited()
     }
 
+    /// The socket, for as long as this connection exists.
+    pub(crate) fn socket(&self) -> Weak<ProcessLocal<OwnedFd>> {
+        Arc::downgrade(&self.socket)
+    }
+
     /// Whether it also waits for room to send.
     pub(crate) fn is_sending(&self) -> bool {
         !self.unsent.is_empty()
@@ -77,7 +83,7 @@ impl Connection {
             self.unsent.drain(..sent);
         }
         loop {
-            match recv(&self.socket, &mut *buffer, RecvFlags::empty()) {
+            match recv(&*self.socket, &mut *buffer, RecvFlags::empty()) {
                 Ok((0, _)) => return Ok(Read::End),
                 Ok((count, _)) => return Ok(Read::Bytes(count)),
                 Err(Errno::INTR) => {}
@@ -92,7 +98,7 @@ impl Connection {
         let whole = parts.iter().map(|part| part.len()).sum();
         let mut nothing = SendAncillaryBuffer::default();
         loop {
-            match sendmsg(&self.socket, parts, &mut nothing, SendFlags::NOSIGNAL) {
+            match sendmsg(&*self.socket, parts, &mut nothing, SendFlags::NOSIGNAL) {
                 Ok(count) => return Ok(count),
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return Ok(0),

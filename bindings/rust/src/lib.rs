@@ -46,6 +46,7 @@
 mod asynchronous;
 mod attached;
 mod calls;
+mod cancel;
 mod client;
 mod clock;
 mod connection;
@@ -60,6 +61,7 @@ mod methods;
 mod pending;
 mod places;
 pub mod question;
+mod resume;
 pub mod shapes;
 mod sse;
 mod stream;
@@ -72,6 +74,7 @@ pub use asynchronous::{
 };
 pub use attached::Attached;
 pub use calls::{Call, Inbox, Outcomes};
+pub use cancel::Canceller;
 pub use client::Client;
 pub use error::{Attempt, Error};
 pub use events::{Events, EventsWaker, Waited};

@@ -1,16 +1,20 @@
 //! An answer that comes as lines of JSON, as long as it lasts.
 
+use std::io;
 use std::marker::PhantomData;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
+use crate::cancel::Canceller;
 use crate::clock::{ClockCheck, offset_header};
+use crate::connection::Connection;
 use crate::error::Error;
 use crate::http::Request;
 use crate::pending::{Pending, Progress};
+use crate::resume::{self, Observer, Resumer};
 use crate::waiting::{Awaited, Work};
 
 /// The media type of such an answer.
@@ -19,26 +23,25 @@ const LINES: &str = "application/x-ndjson";
 /// Longest line: a call has 64 KiB, and each byte may be escaped.
 const LINE_BYTES: usize = 512 * 1024;
 
-/// An answer of lines under way, for event loops of one's own:
-/// [`Client::begin_lines`](crate::Client::begin_lines) makes one. Its descriptor is readable when
-/// [`try_next`](PendingLines::try_next) has something to do, and, while
-/// [`is_sending`](PendingLines::is_sending), writable. When it is dropped, the agent hears that
-/// nobody reads on.
+/// A streamed response in progress, for your own event loop; see
+/// [`Client::begin_lines`](crate::Client::begin_lines). Its descriptor is readable when
+/// [`try_next`](PendingLines::try_next) has something to do, and writable while
+/// [`is_sending`](PendingLines::is_sending). Dropping it closes the request.
+///
+/// A lock that is requested this way is resumed when the agent restarts.
 #[derive(Debug)]
 pub struct PendingLines {
-    pending: Pending,
-    socket: PathBuf,
-    /// What is said of one whose answer is none of lines.
-    lacks: &'static str,
-    clock: ClockCheck,
+    reader: LineReader,
+    resumer: Option<Resumer>,
+    canceller: Canceller,
 }
 
-/// What is there.
+/// The next item of a streamed response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Line<T> {
-    /// One more.
+    /// A line.
     Is(T),
-    /// No more will come.
+    /// The response has ended.
     End,
 }
 
@@ -48,30 +51,117 @@ impl PendingLines {
         socket: &Path,
         request: &Request<'_>,
     ) -> Result<Option<PendingLines>, Error> {
+        let canceller = Canceller::new();
+        let is_lock = Resumer::applies_to(request);
+        let headers = if is_lock { resume::HEADER } else { "" };
+        let connected = |connection: &Connection| canceller.follow(connection);
+        let Some(reader) = LineReader::begin(socket, request, headers, connected)? else {
+            return Ok(None);
+        };
+        let resumer = is_lock.then(|| Resumer::new(request, &reader));
+        Ok(Some(PendingLines {
+            resumer: resumer.transpose()?,
+            reader,
+            canceller,
+        }))
+    }
+
+    /// Whether part of the request is still to be sent.
+    pub fn is_sending(&self) -> bool {
+        self.resumer.is_none() && self.reader.is_sending()
+    }
+
+    /// Whether the agent has accepted the request, as of the last
+    /// [`try_next`](PendingLines::try_next).
+    pub fn is_agreed(&self) -> bool {
+        self.is_resuming() || self.reader.is_accepted()
+    }
+
+    /// Whether this request holds a lock whose agent is gone, and waits for it to restart.
+    pub fn is_resuming(&self) -> bool {
+        self.resumer.as_ref().is_some_and(Resumer::is_resuming)
+    }
+
+    /// A handle with which another thread can cancel the request.
+    pub fn canceller(&self) -> Canceller {
+        self.canceller.clone()
+    }
+
+    /// The next line, a JSON document, if one has arrived. Never blocks.
+    pub fn try_next(&mut self) -> Result<Option<Line<Vec<u8>>>, Error> {
+        match &mut self.resumer {
+            Some(resumer) => resumer.try_next(&mut self.reader, &self.canceller),
+            None => self.reader.try_next(),
+        }
+    }
+
+    /// The current connection to the agent.
+    pub(crate) fn connection(&self) -> BorrowedFd<'_> {
+        self.reader.as_fd()
+    }
+
+    pub(crate) fn on_reconnect(&mut self, observer: Observer) {
+        if let Some(resumer) = &mut self.resumer {
+            resumer.observer = Some(observer);
+        }
+    }
+
+    fn awaits(&self) -> Awaited<'_> {
+        match &self.resumer {
+            Some(resumer) => Awaited::from(resumer.as_fd()),
+            None => Awaited::answer_to(Some(&self.reader.pending)),
+        }
+    }
+}
+
+impl AsFd for PendingLines {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.resumer.as_ref().map_or(self.connection(), AsFd::as_fd)
+    }
+}
+
+/// Reads the lines of one response.
+#[derive(Debug)]
+pub(crate) struct LineReader {
+    pending: Pending,
+    /// The reason to report if the response is not a stream of lines.
+    lacks: &'static str,
+    clock: ClockCheck,
+}
+
+impl LineReader {
+    /// See [`Pending::begin_with`].
+    pub(crate) fn begin(
+        socket: &Path,
+        request: &Request<'_>,
+        headers: &str,
+        connected: impl FnOnce(&Connection) -> io::Result<()>,
+    ) -> Result<Option<LineReader>, Error> {
         let clock = ClockCheck::start();
-        let pending = Pending::begin_with(socket, request, &offset_header())?;
-        Ok(pending.map(|pending| PendingLines {
+        let headers = offset_header() + headers;
+        let pending = Pending::begin_with(socket, request, &headers, connected)?;
+        Ok(pending.map(|pending| LineReader {
             pending,
-            socket: socket.to_owned(),
             lacks: "it answers no lines",
             clock,
         }))
     }
 
-    /// Whether the agent has not taken all of the request yet.
-    pub fn is_sending(&self) -> bool {
+    pub(crate) fn socket(&self) -> &Path {
+        self.pending.socket()
+    }
+
+    pub(crate) fn is_sending(&self) -> bool {
         self.pending.is_sending()
     }
 
-    /// Whether the agent has agreed, as far as was looked by [`try_next`](PendingLines::try_next).
-    pub fn is_agreed(&self) -> bool {
+    fn is_accepted(&self) -> bool {
         let head = self.pending.head();
         let is_refused = matches!(self.clock, ClockCheck::Differs(_));
         head.is_some_and(|head| head.status == 200 && head.media_type == LINES) && !is_refused
     }
 
-    /// The next line, if one is here: a JSON document. Never waits.
-    pub fn try_next(&mut self) -> Result<Option<Line<Vec<u8>>>, Error> {
+    pub(crate) fn try_next(&mut self) -> Result<Option<Line<Vec<u8>>>, Error> {
         loop {
             let progress = self.pending.receive()?;
             if !self.check(progress)? {
@@ -91,7 +181,7 @@ impl PendingLines {
             match progress {
                 Progress::Idle => return Ok(None),
                 Progress::More if self.pending.body.len() > LINE_BYTES => {
-                    return Err(Error::not_muster(&self.socket, "its line has no end"));
+                    return Err(Error::not_muster(self.socket(), "its line has no end"));
                 }
                 Progress::More => {}
                 Progress::Done => return Ok(Some(Line::End)),
@@ -106,16 +196,16 @@ impl PendingLines {
         };
         match head.status {
             200 if head.media_type == LINES => self.clock.verify(head).map(|()| true),
-            200 => Err(Error::not_muster(&self.socket, self.lacks)),
+            200 => Err(Error::not_muster(self.socket(), self.lacks)),
             _ if progress == Progress::Done => {
-                Err(Error::refusal(&self.socket, head, &self.pending.body))
+                Err(Error::refusal(self.socket(), head, &self.pending.body))
             }
             _ => Ok(false),
         }
     }
 }
 
-impl AsFd for PendingLines {
+impl AsFd for LineReader {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.pending.as_fd()
     }
@@ -124,13 +214,13 @@ impl AsFd for PendingLines {
 /// Lines that were asked for, each of which says a `T`.
 #[derive(Debug)]
 pub(crate) struct Lines<T> {
-    lines: PendingLines,
+    pub(crate) lines: PendingLines,
     of: PhantomData<fn() -> T>,
 }
 
 impl<T: DeserializeOwned> Lines<T> {
     pub(crate) fn socket(&self) -> &Path {
-        &self.lines.socket
+        self.lines.reader.socket()
     }
 
     /// The next line, if one is here. Never waits.
@@ -161,7 +251,7 @@ impl<T: DeserializeOwned> Work for Lines<T> {
     }
 
     fn awaits(&self) -> Awaited<'_> {
-        Awaited::answer_to(Some(&self.lines.pending))
+        self.lines.awaits()
     }
 
     fn late(&mut self, waited: Duration) -> Error {
@@ -200,16 +290,15 @@ impl<T: DeserializeOwned> Work for Opening<'_, T> {
 
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {
         if self.lines.is_none() {
-            let begun = PendingLines::begin(self.socket, self.request)?;
-            let lacks = self.lacks;
-            self.lines = begun.map(|lines| PendingLines { lacks, ..lines });
+            self.lines = PendingLines::begin(self.socket, self.request)?;
         }
         let Some(lines) = &mut self.lines else {
             return Ok(None);
         };
+        lines.reader.lacks = self.lacks;
         loop {
-            let progress = lines.pending.receive()?;
-            if lines.check(progress)? {
+            let progress = lines.reader.pending.receive()?;
+            if lines.reader.check(progress)? {
                 let lines = self.lines.take();
                 return Ok(lines.map(|lines| Lines {
                     lines,
@@ -223,7 +312,7 @@ impl<T: DeserializeOwned> Work for Opening<'_, T> {
     }
 
     fn awaits(&self) -> Awaited<'_> {
-        Awaited::answer_to(self.lines.as_ref().map(|lines| &lines.pending))
+        Awaited::answer_to(self.lines.as_ref().map(|lines| &lines.reader.pending))
     }
 
     fn late(&mut self, waited: Duration) -> Error {

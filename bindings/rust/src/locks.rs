@@ -1,7 +1,9 @@
 //! Locks: one process leads.
 
 use std::borrow::Cow;
+use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::path::Path;
 use std::time::Duration;
 
@@ -73,8 +75,11 @@ impl<'a> WantedLock<'a> {
     }
 }
 
-/// What becomes of a lock that is wanted, line by line. The lock is renewed only while they are
-/// read; when this is dropped, the next one has it.
+/// The states of a lock request, line by line. The lock is renewed only while they are read, and
+/// released when this is dropped.
+///
+/// If the agent restarts, the lock is resumed, and the lines continue. If it is not back when a
+/// third of the lease is left, the next item is an error.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -91,6 +96,29 @@ impl<'a> WantedLock<'a> {
 pub struct LockLines {
     lines: Lines<LockLine>,
     is_over: bool,
+}
+
+impl LockLines {
+    /// Releases the lock, even if other processes share its connection.
+    pub fn release(&self) {
+        self.lines.lines.canceller().cancel();
+    }
+
+    /// The current connection to the agent. A process with a duplicate of it keeps the lock from
+    /// being released early if this process dies.
+    pub fn connection(&self) -> BorrowedFd<'_> {
+        self.lines.lines.connection()
+    }
+
+    /// Passes each later [connection](LockLines::connection) to `observer` before the lock is
+    /// resumed on it. If `observer` fails, that connection is not used.
+    pub fn on_reconnect<F>(&mut self, observer: F)
+    where
+        F: FnMut(BorrowedFd<'_>) -> io::Result<()>,
+        F: Send + Sync + UnwindSafe + RefUnwindSafe + 'static,
+    {
+        self.lines.lines.on_reconnect(Box::new(observer));
+    }
 }
 
 impl AsFd for LockLines {

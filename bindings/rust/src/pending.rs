@@ -1,9 +1,9 @@
 //! One request and its answer.
 
-use std::fmt;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
+use std::{fmt, io};
 
 use serde::de::DeserializeOwned;
 
@@ -116,21 +116,22 @@ pub(crate) enum Progress {
 impl Pending {
     /// Connects and sends. `None`: the agent's queue of connections is full now.
     pub(crate) fn begin(socket: &Path, request: &Request<'_>) -> Result<Option<Pending>, Error> {
-        Pending::begin_with(socket, request, "")
+        Pending::begin_with(socket, request, "", |_| Ok(()))
     }
 
-    /// The same with further header lines.
+    /// The same with further header lines. `connected` runs before anything is sent.
     pub(crate) fn begin_with(
         socket: &Path,
         request: &Request<'_>,
         headers: &str,
+        connected: impl FnOnce(&Connection) -> io::Result<()>,
     ) -> Result<Option<Pending>, Error> {
         let head = request.head_with(headers).map_err(Error::Invalid)?;
         let opened = Connection::open(socket).map_err(|error| Error::nobody(socket, error))?;
         let Some(mut connection) = opened else {
             return Ok(None);
         };
-        let sent = connection.send(&head, request.body());
+        let sent = connected(&connection).and_then(|()| connection.send(&head, request.body()));
         sent.map_err(|error| Error::broken(socket, error))?;
         Ok(Some(Pending {
             socket: socket.to_owned(),
@@ -161,6 +162,10 @@ impl Pending {
             200..300 => Ok(Some(Response { head, body })),
             _ => Err(Error::refusal(&self.socket, &head, &body)),
         }
+    }
+
+    pub(crate) fn socket(&self) -> &Path {
+        &self.socket
     }
 
     pub(crate) fn head(&self) -> Option<&Head> {

@@ -162,6 +162,9 @@ pub struct Status<S = Counters> {
     /// The history of another cluster of the same name that was met; the two never merge.
     #[serde(default)]
     pub conflict: Option<String>,
+    /// How many more voters may fail before the quorum is lost. Absent before release 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_tolerance: Option<u64>,
     /// Whether saving failed: then this member votes no more.
     #[serde(default)]
     pub memory_failed: bool,

@@ -56,6 +56,19 @@ export! {
         lines.is_agreed()?
     }
 
+    /// Whether the request holds a lock whose agent is gone, as of the last `muster_lines_next`.
+    /// That function resumes the lock when the agent is back, or fails when a third of the lease is
+    /// left.
+    fn muster_lines_is_resuming(lines: Option<&Lines>) -> bool {
+        lines.is_resuming()?
+    }
+
+    /// Ends the request, which releases a lock, and makes the descriptor readable. Any thread may
+    /// call this until the lines are freed.
+    fn muster_lines_cancel(lines: Option<&Lines>) -> () {
+        lines.cancel();
+    }
+
     /// Ends the request and frees the lines. NULL is fine.
     fn muster_lines_free(lines: Option<Box<Lines>>) -> () {
         drop(lines);

@@ -12,6 +12,17 @@ groups:
           description: "Restart the missing voters, or repair the network to them. `muster status` lists them."
           manual: docs/cluster.md#when-a-majority-of-the-voters-is-gone
 
+      - alert: MusterFaultToleranceReduced
+        expr: >-
+          max by (job) (muster_fault_tolerance) < max by (job) (floor((muster_voters - 1) / 2))
+          and max by (job) (muster_quorum{state="held"}) == 1
+        for: 30s
+        labels: { severity: warning }
+        annotations:
+          summary: "A voter of {{ $labels.job }} is down and has no replacement: {{ $value }} more may fail"
+          description: "Restart the voters that are down, or add a member. `muster members` shows their states."
+          manual: docs/cluster.md#voters-who-decides-that-a-member-is-dead
+
       - alert: MusterDead
         expr: max by (job) (increase(muster_events_total{type="member-dead"}[10m])) > 0
         labels: { severity: warning }

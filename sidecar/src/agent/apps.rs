@@ -64,6 +64,8 @@ pub(crate) enum Lost {
     Lock(LockId),
     /// It watches locks no more.
     Watcher,
+    /// Only wakes the loop, because a client changed the node directly.
+    Nothing,
 }
 
 impl Attached {
@@ -169,7 +171,7 @@ impl Lost {
             Lost::Consumer(id) => handle.change(|node| node.dismiss(*id, now)),
             Lost::Lock(id) => handle.change(|node| node.unlock(*id, now)),
             // The desk knows whether others still do.
-            Lost::Watcher => {}
+            Lost::Watcher | Lost::Nothing => {}
         }
     }
 }

@@ -191,7 +191,7 @@ impl Desk {
     /// Nobody holds it any more.
     pub(crate) fn forget(&mut self, lost: &Lost, handle: &Handle, now: Time) {
         match lost {
-            Lost::App { .. } => {}
+            Lost::App { .. } | Lost::Nothing => {}
             Lost::Call(id) => {
                 self.calls.remove(id);
             }

@@ -1,6 +1,6 @@
 //! What the local socket may do with the running node: read it, and ask the loop for a change.
 
-use std::cell::{OnceCell, RefCell};
+use std::cell::{OnceCell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::PathBuf;
@@ -16,7 +16,7 @@ use muster_swim::{
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 
 use super::apps::{AppCommand, Attached, Lost};
-use super::calls::{Attending, CallCommand, Calling};
+use super::calls::{Attending, CallCommand, Calling, Desk};
 use super::keys::KeyCommand;
 use super::ledgers::LedgerCommand;
 use super::locks::{LockCommand, Locking, Watching};
@@ -41,6 +41,7 @@ struct Shared {
     requests: Sender<Request>,
     /// One for each attachment, of which the core takes few at a time.
     lost: (Sender<Lost>, Receiver<Lost>),
+    desk: RefCell<Desk>,
     waiting: RefCell<Waiting>,
     /// The app that this member waits for before it joins.
     waits_for: RefCell<Option<String>>,
@@ -224,6 +225,7 @@ impl Handle {
             clock,
             requests,
             lost: unbounded(),
+            desk: RefCell::default(),
             waiting: RefCell::default(),
             waits_for: RefCell::default(),
             store: OnceCell::new(),
@@ -292,6 +294,22 @@ impl Handle {
     /// The apps that nobody holds any more; whoever drains the node ends them.
     pub(crate) fn lost(&self) -> Receiver<Lost> {
         self.0.lost.1.clone()
+    }
+
+    /// The clients that wait for news of calls, ledgers and locks.
+    pub(crate) fn desk(&self) -> RefMut<'_, Desk> {
+        self.0.desk.borrow_mut()
+    }
+
+    /// Fails as a command would, unless the loop takes commands now.
+    pub(super) fn check_running(&self) -> Result<(), CommandError> {
+        match (self.waits_for(), self.read(Node::lifecycle)) {
+            _ if self.0.requests.is_closed() => Err(CommandError::Stopping),
+            (Some(app), _) => Err(CommandError::WaitsForApp(app)),
+            (None, Lifecycle::Joining | Lifecycle::Member) => Ok(()),
+            (None, Lifecycle::Removed) => Err(CommandError::NameLost),
+            (None, Lifecycle::Leaving | Lifecycle::Left) => Err(CommandError::Stopping),
+        }
     }
 
     pub(super) fn losing(&self) -> Sender<Lost> {

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use muster_swim::{LockChange, LockId, LockNews, LockTicket, Name, NewLock, Node, Time, Token};
+use muster_swim::{
+    LockChange, LockId, LockNews, LockSecret, LockTicket, Name, NewLock, Node, Time, Token,
+};
 use smol::channel::{Receiver, Sender, unbounded};
 
 use super::apps::Lost;
@@ -37,6 +39,14 @@ pub enum LockCommand {
     },
     /// Hear of all changes.
     Watch,
+}
+
+/// How a lock request relates to a restart of the agent.
+pub(crate) enum Resumption {
+    /// The client will resume the lock after a restart.
+    Later,
+    /// The client held the lock before the restart, with a lease `until` then.
+    Now { secret: LockSecret, until: Time },
 }
 
 /// A lock that is wanted, or held. The next one has it when the last clone is dropped.
@@ -88,6 +98,14 @@ pub(super) struct Lockers {
 }
 
 impl Lockers {
+    fn follow(&mut self, id: LockId, handle: &Handle) -> Locking {
+        let (sender, news) = unbounded();
+        self.wanted.insert(id, sender);
+        let (what, lost) = (Lost::Lock(id), handle.losing());
+        let hold = Arc::new(Hold { what, lost });
+        Locking { hold, id, news }
+    }
+
     pub(super) fn forget(&mut self, id: LockId) {
         self.wanted.remove(&id);
     }
@@ -98,6 +116,37 @@ impl Lockers {
         if self.watchers == 0 {
             handle.change(|node| node.watch_locks(false, now));
         }
+    }
+}
+
+impl Handle {
+    /// Requests a lock that stays held while the agent restarts.
+    pub(crate) fn lock_resumably(
+        &self,
+        lock: NewLock,
+        resumption: Resumption,
+    ) -> Result<Locking, CommandError> {
+        self.check_running()?;
+        let now = self.clock().now();
+        let id = match resumption {
+            Resumption::Later => {
+                let mut nonce = [0; 8];
+                match super::draw(&mut nonce) {
+                    Ok(()) => {
+                        let nonce = u64::from_le_bytes(nonce);
+                        self.change(|node| node.lock_resumably(lock, nonce, now))
+                    }
+                    // Without a secret the client knows that it cannot resume.
+                    Err(_) => self.change(|node| node.lock(lock, now)),
+                }
+            }
+            Resumption::Now { secret, until } => {
+                self.change(|node| node.resume_lock(lock, secret, until, now))
+            }
+        };
+        let _ = self.losing().try_send(Lost::Nothing);
+        let id = id.map_err(CommandError::Lock)?;
+        Ok(self.desk().locks.follow(id, self))
     }
 }
 
@@ -113,13 +162,8 @@ impl Desk {
         let lost = handle.losing();
         let asked = match command {
             LockCommand::Want(lock) => {
-                let wanted = handle.change(|node| node.lock(lock, now)).map(|id| {
-                    let (sender, news) = unbounded();
-                    self.locks.wanted.insert(id, sender);
-                    let what = Lost::Lock(id);
-                    let hold = Arc::new(Hold { what, lost });
-                    Outcome::Locking(Locking { hold, id, news })
-                });
+                let id = handle.change(|node| node.lock(lock, now));
+                let wanted = id.map(|id| Outcome::Locking(self.locks.follow(id, handle)));
                 return reply(&answer, wanted.map_err(CommandError::Lock));
             }
             LockCommand::Watch => {

@@ -39,8 +39,6 @@ use zeroize::Zeroizing;
 
 pub use advertise::AdvertiseError;
 pub use apps::{AppCommand, Attached};
-#[cfg(any(test, feature = "fuzz"))]
-pub(crate) use calls::Desk;
 pub use calls::{Attending, CallCommand, Calling};
 pub use events::EventLog;
 pub(crate) use handle::Places;
@@ -52,6 +50,7 @@ pub(crate) use keys::render as render_keys;
 pub use keys::{KeyCommand, KeyFileError};
 pub(crate) use keys::{draw as draw_key, parse as parse_keys, read as read_keys};
 pub use ledgers::LedgerCommand;
+pub(crate) use locks::Resumption;
 pub use locks::{LockCommand, Locking, Watching};
 pub use memory::MemoryError;
 pub(crate) use memory::StoreFigures;

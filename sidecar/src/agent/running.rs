@@ -16,7 +16,6 @@ use smol::channel::{Receiver, Sender, bounded};
 use smol::{LocalExecutor, Task};
 
 use super::apps::Lost;
-use super::calls::Desk;
 use super::handle::{Answer, Command, CommandError, Handle, Outcome, Request, outcome, reply};
 use super::input::{self, INPUTS, Input, Resolver, poll_channel};
 use super::keys::{Errand, Keeper};
@@ -52,7 +51,6 @@ pub(crate) struct Running {
     strangers: StrangerWatch,
     requests: Pin<Box<Receiver<Request>>>,
     lost: Pin<Box<Receiver<Lost>>>,
-    desk: Desk,
     signals: Pin<Box<Receiver<Signal>>>,
     inputs: Pin<Box<Receiver<Input>>>,
     /// The source that is looked at first, so that none starves.
@@ -125,7 +123,6 @@ impl Running {
             reload,
             requests: Box::pin(requests),
             lost: Box::pin(lost),
-            desk: Desk::default(),
             signals: Box::pin(signals),
             inputs: Box::pin(inputs),
             first_source: 0,
@@ -260,7 +257,7 @@ impl Running {
             Input::Datagrams => self.receive(),
             Input::Request(request) => self.on_request(request, now),
             Input::Lost(lost) => {
-                self.desk.forget(&lost, &self.handle, now);
+                self.handle.desk().forget(&lost, &self.handle, now);
                 lost.apply(&self.handle, now);
             }
             Input::Signal(signal) => self.on_signal(signal, now),
@@ -449,7 +446,7 @@ impl Running {
         while let Some(action) = self.handle.change(|node| node.poll_action()) {
             self.execute(action);
         }
-        self.desk.tell_all(&self.handle);
+        self.handle.desk().tell_all(&self.handle);
         self.news.tell(&self.handle);
     }
 

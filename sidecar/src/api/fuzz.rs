@@ -20,7 +20,7 @@ use super::routes::{Context, Shared};
 use super::server::{Bounds, serve};
 use crate::access::{Access, Peer};
 use crate::agent::events::EventLog;
-use crate::agent::{Command, CommandError, Desk, Handle, KeyCommand, Outcome, Request};
+use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};
 use crate::clock::Clock;
 use crate::shapes;
 
@@ -59,7 +59,6 @@ fn caller(byte: u8) -> (Caller, DoorName) {
 struct Member {
     handle: Handle,
     requests: Receiver<Request>,
-    desk: RefCell<Desk>,
 }
 
 /// Serves one connection: its first byte says who asks, the second in which pieces the rest comes.
@@ -116,11 +115,7 @@ impl Member {
         let node = Node::new(Config::local(), identity, memory, 1, clock.now());
         let node = node.expect("settings within their ranges");
         let (handle, requests) = Handle::new(node, log, clock);
-        let member = Member {
-            handle,
-            requests,
-            desk: RefCell::default(),
-        };
+        let member = Member { handle, requests };
         for number in 0..2 * EVENTS {
             let now = member.handle.clock().now();
             let value = number.to_string();
@@ -162,7 +157,7 @@ impl Member {
             let event = shapes::event(&event, self.handle.clock());
             self.handle.log().borrow_mut().publish(event);
         }
-        self.desk.borrow_mut().tell_all(&self.handle);
+        self.handle.desk().tell_all(&self.handle);
         self.handle.look_around();
     }
 
@@ -195,15 +190,15 @@ impl Member {
             asked.changed |= !reads.contains(&command);
             if let Command::Calls(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.desk.borrow_mut();
+                let mut desk = self.handle.desk();
                 desk.apply(command, &answer, &self.handle, now);
             } else if let Command::Ledgers(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.desk.borrow_mut();
+                let mut desk = self.handle.desk();
                 desk.look_up(command, answer, &self.handle, now);
             } else if let Command::Locks(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.desk.borrow_mut();
+                let mut desk = self.handle.desk();
                 desk.lock(command, answer, &self.handle, now);
             } else {
                 let _ = answer.try_send(self.apply(command));
@@ -212,7 +207,7 @@ impl Member {
         }
         while let Ok(lost) = self.handle.lost().try_recv() {
             let now = self.handle.clock().now();
-            self.desk.borrow_mut().forget(&lost, &self.handle, now);
+            self.handle.desk().forget(&lost, &self.handle, now);
             lost.apply(&self.handle, now);
             self.drain();
         }

@@ -4,7 +4,8 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use muster_swim::{LockNews, Time};
+use muster_swim::{LockNews, LockSecret, Time};
+use serde::Serialize;
 use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
@@ -38,6 +39,16 @@ pub(super) struct LockBody {
     keep_alive_interval: Duration,
     over: bool,
     stopping: Stopping,
+    /// The last one that the client was sent.
+    secret: Option<LockSecret>,
+}
+
+#[derive(Serialize)]
+struct WithSecret {
+    #[serde(flatten)]
+    line: shapes::LockLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    secret: Option<String>,
 }
 
 impl LockBody {
@@ -63,6 +74,7 @@ impl LockBody {
             keep_alive_interval,
             over: false,
             stopping,
+            secret: None,
         }
     }
 
@@ -112,6 +124,14 @@ impl LockBody {
         }
         let mut line = shapes::lock_line(news, self.handle.clock())?;
         line.until = line.until.map(|until| self.client_clock.convert(until));
+        let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));
+        let secret =
+            secret.filter(|secret| line.until.is_some() && self.secret.as_ref() != Some(secret));
+        let line = WithSecret {
+            line,
+            secret: secret.as_ref().map(ToString::to_string),
+        };
+        self.secret = secret.or(self.secret.take());
         let mut text = serde_json::to_vec(&line).expect("the shapes have only text as keys");
         text.push(b'\n');
         Some(text)

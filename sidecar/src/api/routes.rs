@@ -26,7 +26,7 @@ use muster_swim::AskError;
 use serde::Serialize;
 
 use super::client_clock::ClientClock;
-use super::door::{Caller, DoorName, Doors, Line, Traffic};
+use super::door::{Caller, DoorName, Doors, Traffic};
 use super::problem::{Kind, Problem};
 use super::query::{decode, parameters};
 use super::slots::Usage;
@@ -320,11 +320,7 @@ impl Context {
             Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,
             Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
             Endpoint::Locks => self.locks().await,
-            Endpoint::Lock if posts => {
-                let line = head.extensions.get::<Line>().cloned();
-                let clock = ClientClock::of(&head.headers)?;
-                self.want_lock(&argument, &query, line, clock).await
-            }
+            Endpoint::Lock if posts => self.want_lock(&argument, &query, &head).await,
             Endpoint::Lock if deletes => self.take_lock(&argument, &query).await,
             Endpoint::Lock => self.held_lock(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,

@@ -26,7 +26,7 @@ use super::routes::Shared;
 use super::server::{Bounds, run};
 use crate::access::Access;
 use crate::agent::events::EventLog;
-use crate::agent::{Command, CommandError, Desk, Handle, Outcome, Request, outcome};
+use crate::agent::{Command, CommandError, Handle, Outcome, Request, outcome};
 use crate::clock::Clock;
 use crate::shapes::{self, Event};
 
@@ -45,7 +45,6 @@ pub(crate) struct World {
     asked: RefCell<VecDeque<Request>>,
     /// Who waits to hear who has which key.
     keying: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
-    desk: RefCell<Desk>,
     _folder: TempDir,
 }
 
@@ -131,7 +130,6 @@ impl World {
             requests,
             asked: RefCell::default(),
             keying: RefCell::default(),
-            desk: RefCell::default(),
             _folder: folder,
         };
         world.drain(0);
@@ -264,7 +262,7 @@ impl World {
             }
             if let Command::Calls(command) = request.command {
                 let now = self.handle.clock().now();
-                let mut desk = self.desk.borrow_mut();
+                let mut desk = self.handle.desk();
                 desk.apply(command, &request.answer, &self.handle, now);
                 drop(desk);
                 self.drain(0);
@@ -273,7 +271,7 @@ impl World {
             }
             if let Command::Locks(command) = request.command {
                 let now = self.handle.clock().now();
-                let mut desk = self.desk.borrow_mut();
+                let mut desk = self.handle.desk();
                 desk.lock(command, request.answer, &self.handle, now);
                 drop(desk);
                 self.drain(0);
@@ -293,7 +291,7 @@ impl World {
         let lost = self.handle.lost();
         while let Ok(lost) = lost.recv().await {
             let now = self.handle.clock().now();
-            self.desk.borrow_mut().forget(&lost, &self.handle, now);
+            self.handle.desk().forget(&lost, &self.handle, now);
             lost.apply(&self.handle, self.handle.clock().now());
             self.drain(0);
             self.settle();
@@ -417,7 +415,7 @@ impl World {
         match number.checked_sub(1) {
             None => {
                 self.handle.change(drain);
-                self.desk.borrow_mut().tell_all(&self.handle);
+                self.handle.desk().tell_all(&self.handle);
                 self.handle.look_around();
             }
             Some(peer) => drain(&mut peers[peer]),

@@ -1,5 +1,6 @@
 //! `muster status`.
 
+use std::fmt;
 use std::time::Duration;
 
 use clap::Args;
@@ -71,6 +72,13 @@ fn card(status: &Status, look: Look) -> Vec<String> {
         fact("waits", look.paint(&printable(awaited), Tone::Warning));
     }
     fact("quorum", quorum(status, look));
+    if let Some(tolerance) = FaultTolerance::of(status) {
+        let text = tolerance.to_string();
+        match tolerance.is_reduced() {
+            true => fact("tolerance", look.paint(&text, Tone::Warning)),
+            false => fact("tolerance", text),
+        }
+    }
     fact("coordinator", coordinator(status));
     fact("view", view(status));
     if let Some(conflict) = &status.conflict {
@@ -127,6 +135,37 @@ fn card(status: &Status, look: Look) -> Vec<String> {
     );
     fact("dropped", dropped(&stats.dropped));
     lines
+}
+
+/// How many more voters may fail, in a cluster that has quorum.
+pub(super) struct FaultTolerance {
+    pub(super) now: u64,
+    /// If all voters worked.
+    pub(super) full: u64,
+}
+
+impl FaultTolerance {
+    pub(super) fn of(status: &Status) -> Option<FaultTolerance> {
+        let now = status.fault_tolerance.filter(|_| status.quorum == "held")?;
+        let full = status.voters.len().saturating_sub(1) as u64 / 2;
+        Some(FaultTolerance { now, full })
+    }
+
+    pub(super) fn is_reduced(&self) -> bool {
+        self.now < self.full
+    }
+}
+
+impl fmt::Display for FaultTolerance {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let more = if self.is_reduced() { "more " } else { "" };
+        let voters = if self.now == 1 { "voter" } else { "voters" };
+        write!(formatter, "{} {more}{voters} may fail", self.now)?;
+        match self.is_reduced() {
+            true => write!(formatter, " ({} when all voters work)", self.full),
+            false => Ok(()),
+        }
+    }
 }
 
 fn quorum(status: &Status, look: Look) -> String {

@@ -298,6 +298,34 @@ os.setsid(); os.closerange(0, 256); os.execve(b"./a) \xff", ["daemon", "600"], {
 "#;
 
 #[test]
+fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
+    let place = Place::new();
+    let data = place.join("data");
+    let start = |place: &Place| Agent::start_with(place, "n1", &["--data-dir", &data]);
+    let agent = start(&place);
+    let mut host = Host { agent, place };
+    let script = format!("{STUBBORN_DAEMON} echo $MUSTER_TOKEN; echo runs; exec sleep 600");
+    let running = host.start("lock", &["sh", "-c", &script]);
+    let token = running.stdout.line("its token", |_| true);
+    for stop in [Signal::TERM, Signal::KILL, Signal::TERM] {
+        signal(host.agent.running.pid(), stop);
+        host.agent.running.wait();
+        host.agent = start(&host.place);
+        let locks = || output(&mut host.agent.ask(&["locks", "--json"])).stdout;
+        let is_held = || String::from_utf8_lossy(&locks()).contains(&token);
+        wait_for(
+            "the same token",
+            || running.stderr.get(),
+            || is_held().then_some(()),
+        );
+    }
+    let processes = [host.read_pid("daemon.pid"), named(running.pid(), "sleep")];
+    assert_eq!(running.stderr.get(), "");
+    signal(running.pid(), Signal::KILL);
+    assert_eq!(host.alive_for_next_holder(&processes), "");
+}
+
+#[test]
 fn no_descendant_outlives_the_lock_whatever_happens_to_the_supervisor() {
     let faults: [(&str, fn(&Host, u32)); 6] = [
         ("revoked", |host, _| host.revoke()),

@@ -182,6 +182,7 @@ impl Replica {
             return;
         }
         self.note_tag(theirs.lineage, from, cx);
+        self.observe_prospect(from, theirs.lineage, cx);
         if theirs.lineage.is_none() {
             return;
         }

@@ -92,7 +92,12 @@ impl Replica {
         if cut.leader.is_some() {
             self.on_decider_heard(cx);
         }
+        let has_resigned = self
+            .term
+            .as_ref()
+            .is_some_and(|term| term.resigned.is_some());
         self.put_out(Output::Applied(Box::new(Applied {
+            is_handover: has_resigned && cut.leader.is_some(),
             cut: Arc::clone(cut),
             signature: *signature,
             bytes: Arc::clone(bytes),

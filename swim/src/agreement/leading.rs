@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::prospects::Prospects;
 use super::seats::Content;
 use super::surroundings::{Context, Surroundings};
 use super::{
@@ -42,6 +43,7 @@ pub(crate) struct Term {
     pub(crate) rulings: VecDeque<Vec<Ruling>>,
     /// When a life became a member, in this term.
     pub(crate) admitted: BTreeMap<Name, Time>,
+    pub(crate) prospects: Prospects,
     /// When members stopped in order, in this term.
     pub(crate) stopped: BTreeMap<Name, Time>,
     /// Since when those that stay are too few to decide without those that leave.
@@ -145,10 +147,12 @@ impl Replica {
             }
             Turn::Gone(name, instance, Verdict::Dead) => {
                 term.admitted.remove(name);
+                term.prospects.forget(name);
                 term.arbitration.on_removed(name, *instance, cx.now);
             }
             Turn::Replaced(name, _) | Turn::Gone(name, _, Verdict::Left | Verdict::Up) => {
                 term.admitted.remove(name);
+                term.prospects.forget(name);
                 term.stopped.insert(name.clone(), cx.now);
                 term.arbitration.on_gone(name, cx.now);
             }

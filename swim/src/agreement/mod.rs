@@ -28,6 +28,7 @@ mod leading;
 mod meeting;
 mod outbox;
 mod output;
+mod prospects;
 mod recovering;
 mod replica;
 mod report;

@@ -56,7 +56,7 @@ pub(crate) enum Output {
     HeirKnows,
     /// Tell the users that this member decides.
     Decides,
-    /// Tell them that another one will, a moment before it is so.
+    /// This member stops deciding, and proposes a successor. That is not agreed yet.
     Resigns { heir: Name },
     /// Tell them that no majority of the voters is known to work.
     QuorumLost,
@@ -76,6 +76,8 @@ pub(crate) struct Applied {
     pub(crate) subjects: Vec<Option<MemberId>>,
     /// What the users saw of them.
     pub(crate) before: Vec<Stand>,
+    /// Whether it names the successor of this member, which resigned.
+    pub(crate) is_handover: bool,
 }
 
 /// What another roster changed.

@@ -1,13 +1,14 @@
-//! Who is to vote next. A seat belongs to a disk: it waits for whoever stopped or died, as long as
-//! no other member can take it (design: Voters).
+//! Chooses the next voters. A voter's slot goes to a spare member if there is one, and otherwise
+//! waits for its owner (design: Voters).
 
 use std::time::Duration;
 
 use super::leading::Term;
+use super::prospects::{Check, PROBE_INTERVAL};
 use super::surroundings::{Context, Surroundings};
 use super::{
-    Candidate, Leader, Output, Presence, Replica, Standing, Verdict, View, Voter, VoterId, Voters,
-    choose_voters, suitable_voters,
+    Candidate, Leader, Output, Presence, Quorum, Replica, Standing, Timer, Verdict, View, Voter,
+    VoterId, Voters, choose_voters, suitable_voters,
 };
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
@@ -17,14 +18,12 @@ use crate::wire::LineageTag;
 /// How long a member must have been one before it is made a voter.
 const STEADY: Duration = Duration::from_millis(500);
 
-/// How long voters that are too many stay, so that a small change of size changes nothing.
+/// How long surplus slots stay if they cost no fault tolerance, so that a restart changes nothing.
 const SURPLUS: Duration = Duration::from_secs(60);
 
-/// How long nobody else gets the seat of a member that stopped in order: a restart takes less.
-const RESTART: Duration = Duration::from_secs(60);
-
-/// How long the clients of a coordinator that ends know of it before it is so: they are told first.
-const RESIGNED: Duration = Duration::from_millis(20);
+/// How long the slot of a voter that stopped gracefully is kept although there is a spare. A quick
+/// restart then changes nothing, and neither does stopping a whole cluster.
+const RESTART: Duration = Duration::from_secs(1);
 
 /// How long the last voters are waited for, that may be stopped together with the others. Nobody
 /// who is being stopped gets the seats of all: then only that one would know what was agreed.
@@ -57,7 +56,10 @@ impl Term {
     /// When time alone may make another choice of voters.
     fn reconsider_at(&self, now: Time) -> Option<Time> {
         let steady = self.admitted.values().map(|at| *at + STEADY);
-        let restarts = self.stopped.values().map(|at| *at + RESTART);
+        // A voter that stopped before this term, such as the last coordinator, counts from its
+        // start.
+        let stopped = self.stopped.values().chain([&self.since]);
+        let restarts = stopped.map(|at| *at + RESTART);
         let surplus = self.surplus_since.map(|since| since + SURPLUS);
         let times = steady.chain(restarts).chain(surplus);
         times.filter(|at| *at > now).min()
@@ -65,18 +67,47 @@ impl Term {
 }
 
 impl Replica {
-    /// How many are to vote. Death alone never leaves fewer than three seats, so whoever is away
-    /// counts as a member.
-    fn voters_target(&self, away: &[Candidate], cx: &Surroundings<'_>) -> usize {
-        let Some(roster) = self.roster() else {
+    /// How many are to vote, of the members that are there and the voters that are away.
+    fn voters_target(&mut self, candidates: &[Candidate], cx: &Surroundings<'_>) -> usize {
+        let is_live = |candidate: &&Candidate| candidate.presence != Presence::Gone;
+        let live = candidates.iter().filter(is_live).count();
+        let target = match cx.config.voters {
+            // Deaths alone never leave fewer than three slots.
+            0 => suitable_voters(live.max(candidates.len().min(3))),
+            fixed => fixed,
+        };
+        let roster = self.roster();
+        let voters = roster.map_or(0, |roster| roster.head.voters.voters.len());
+        let Some(term) = &mut self.term else {
+            return target;
+        };
+        let tolerance = |slots: usize| live.min(slots).checked_sub(slots / 2 + 1);
+        if voters <= target || tolerance(voters) < tolerance(target) {
+            term.surplus_since = None;
+            return target;
+        }
+        let since = *term.surplus_since.get_or_insert(cx.now);
+        if cx.now.since(since) < SURPLUS {
+            voters
+        } else {
+            target
+        }
+    }
+
+    /// How many more voters may fail before the quorum is lost, as far as this member knows.
+    pub(crate) fn fault_tolerance(&self, cx: &Surroundings<'_>) -> usize {
+        let Some(roster) = self.roster().filter(|_| self.quorum(cx) == Quorum::Held) else {
             return 0;
         };
-        let is_member = |away: &&Candidate| roster.standing(away.voter.name.as_str()).is_some();
-        let gone = away.iter().filter(|away| !is_member(away)).count();
-        match cx.config.voters {
-            0 => suitable_voters(roster.standings().len() + gone),
-            fixed => fixed,
-        }
+        let works = |voter: &&Voter| {
+            let held = cx.members.get(voter.name.as_str());
+            held.is_some_and(|held| {
+                held.statement.status == Status::Alive && held.statement.record.voter == voter.id
+            })
+        };
+        let voters = &roster.head.voters.voters;
+        let working = voters.iter().filter(works).count();
+        working.saturating_sub(voters.len() / 2 + 1)
     }
 
     /// The next configuration, if another one is due: other voters, another one to lead them, or
@@ -103,9 +134,11 @@ impl Replica {
         // Those that stay cannot decide without those that leave: only while these are here can
         // their seats be given away.
         let away = if few { Vec::new() } else { away };
-        let target = self.voters_target(&away, cx);
         candidates.extend(away);
-        let next = choose_voters(self.kept_target(target, cx), candidates);
+        let next = choose_voters(self.voters_target(&candidates, cx), candidates);
+        if !long && self.awaits_prospects(&next, &present.voters, cx) {
+            return None;
+        }
         let mut old: Vec<&Voter> = present.voters.iter().collect();
         let mut new: Vec<&Voter> = next.iter().collect();
         old.sort();
@@ -113,10 +146,8 @@ impl Replica {
         let heir = next.last().filter(|last| last.name != cx.me.name);
         let heir = heir.filter(|_| self.gives_up_the_lead(cx));
         let changes = !next.is_empty() && (old != new || heir.is_some());
-        if let Some(heir) = heir
-            && !self.has_resigned(&heir.name, cx)
-        {
-            return None;
+        if let Some(heir) = heir {
+            self.resign(&heir.name, cx);
         }
         if !changes && !long {
             if let Some(term) = &mut self.term {
@@ -149,26 +180,61 @@ impl Replica {
         })
     }
 
-    /// Whether the clients of this node had time to hear that another one decides. From the first
-    /// call on this node says of itself that it does not.
-    fn has_resigned(&mut self, heir: &Name, cx: &mut Context<'_>) -> bool {
-        let choice = self.choice(cx);
-        let is_first = |term: &Term| term.resigned.is_none();
-        if self.term.as_ref().is_some_and(is_first) {
-            self.put_out(Output::Resigns { heir: heir.clone() });
-        }
-        let Some(term) = &mut self.term else {
-            return true;
+    /// Whether a new voter has yet to show that it belongs to this history. Probes those.
+    fn awaits_prospects(
+        &mut self,
+        next: &[Voter],
+        present: &[Voter],
+        cx: &Surroundings<'_>,
+    ) -> bool {
+        let (choice, ours) = (self.choice(cx), self.tag());
+        // A handover must not wait.
+        let Some(term) = self.term.as_mut().filter(|_| !choice.leaving) else {
+            return false;
         };
-        let until = *term.resigned.get_or_insert(cx.now) + RESIGNED;
-        if until <= cx.now {
-            return true;
+        let is_pending = |voter: &&Voter| {
+            !present.contains(voter)
+                && voter.name != cx.me.name
+                && term.prospects.check(&voter.name, ours, cx.now) == Check::Pending
+        };
+        let pending = next.iter().filter(is_pending);
+        let mut pending: Vec<Name> = pending.map(|voter| voter.name.clone()).collect();
+        if pending.is_empty() {
+            return false;
         }
         term.content = Content {
             with: Some(choice),
-            until: Some(until),
+            until: Some(cx.now + PROBE_INTERVAL),
         };
-        false
+        pending.retain(|name| term.prospects.consider(name, cx.now));
+        for name in pending {
+            self.put_out(Output::Probe { name });
+        }
+        true
+    }
+
+    /// A member sent a datagram that names its history.
+    pub(super) fn observe_prospect(
+        &mut self,
+        from: &str,
+        history: LineageTag,
+        cx: &mut Context<'_>,
+    ) {
+        if let Some(term) = &mut self.term
+            && term.prospects.observe(from, history)
+        {
+            term.content = Content::default();
+            self.set_timer(Timer::Govern, cx.now, cx);
+        }
+    }
+
+    /// From now on this node reports that it does not decide.
+    fn resign(&mut self, successor: &Name, cx: &Surroundings<'_>) {
+        if let Some(term) = self.term.as_mut().filter(|term| term.resigned.is_none()) {
+            term.resigned = Some(cx.now);
+            let heir = successor.clone();
+            self.put_out(Output::Resigns { heir });
+        }
     }
 
     /// Whether it is too early to have so few decide alone.
@@ -204,25 +270,6 @@ impl Replica {
     /// Whether another one is to decide in this node's place: it is about to end.
     fn gives_up_the_lead(&self, cx: &Surroundings<'_>) -> bool {
         cx.lifecycle == Lifecycle::Leaving || cx.me.voter == VoterId::NEVER
-    }
-
-    /// As many as are to vote; more for a while when there are more.
-    fn kept_target(&mut self, target: usize, cx: &mut Context<'_>) -> usize {
-        let roster = self.roster();
-        let voters = roster.map_or(0, |roster| roster.head.voters.voters.len());
-        let Some(term) = &mut self.term else {
-            return target;
-        };
-        if voters <= target {
-            term.surplus_since = None;
-            return target;
-        }
-        let since = *term.surplus_since.get_or_insert(cx.now);
-        if cx.now.since(since) < SURPLUS {
-            voters
-        } else {
-            target
-        }
     }
 
     /// Members that are there and may vote.
@@ -265,11 +312,17 @@ impl Replica {
         if voter.id == VoterId::NEVER || cx.left_by_itself(&standing.name) {
             return None;
         }
+        let votes = voters.contains(&voter);
+        let check = term.filter(|_| !votes);
+        let check = check.map(|term| term.prospects.check(&standing.name, self.tag(), cx.now));
+        if matches!(check, Some(Check::Foreign | Check::Unanswered)) {
+            return None;
+        }
         let admitted = term.and_then(|term| term.admitted.get(&standing.name));
         let formed = self.partners.contains(&standing.name);
         let long = formed || admitted.is_none_or(|at| cx.now.since(*at) >= STEADY);
         Some(Candidate {
-            votes: voters.contains(&voter),
+            votes,
             zone: held.record.tags.value("zone").map(str::to_owned),
             since: standing.since,
             steady: same_life && held.status == Status::Alive && long,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use super::leading::{LOOK, Term};
+use super::prospects::Prospects;
 use super::seats::Content;
 use super::surroundings::{Context, Surroundings};
 use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
@@ -186,6 +187,7 @@ impl Replica {
             window: None,
             rulings: VecDeque::new(),
             admitted: BTreeMap::new(),
+            prospects: Prospects::default(),
             stopped: BTreeMap::new(),
             few_since: None,
             surplus_since: None,

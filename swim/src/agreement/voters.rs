@@ -7,7 +7,7 @@ use super::cut::{View, Voter};
 pub(crate) enum Presence {
     /// It is.
     Here,
-    /// It stopped a moment ago: its seat is kept.
+    /// It stopped a moment ago, and may be restarting: its slot is kept.
     Expected,
     /// It is not: its seat goes to another member, and waits for it as long as there is none.
     Gone,
@@ -34,7 +34,7 @@ pub(crate) struct Candidate {
 pub(crate) fn suitable(members: usize) -> usize {
     match members {
         0..=2 => 1,
-        3..=9 => 3,
+        3..=4 => 3,
         _ => 5,
     }
 }

@@ -98,6 +98,7 @@ impl Locks {
             Request::Publish { name, .. } | Request::Take { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
+            | Request::Resume { .. }
             | Request::Renew { .. }
             | Request::Free { .. }
             | Request::Offer { .. }

@@ -101,6 +101,17 @@ impl Locks {
                     stands: stands.collect(),
                 }
             }
+            Request::Resume { from, wants } => {
+                let is_allowed = cx.leading.as_ref().is_some_and(|of| of.allows_resume);
+                let stand = |want: Want| match want.token.filter(|_| is_allowed) {
+                    Some(token) => self.on_claim(&from, token, want, cx),
+                    None => Stand::Lost(LostCause::Leaving),
+                };
+                Response::Stand {
+                    lease_ms,
+                    stands: wants.into_iter().map(stand).collect(),
+                }
+            }
             Request::Renew { from, tokens } => Response::Renewed {
                 lease_ms,
                 lost: self.on_renew(&from, tokens, cx),
@@ -202,6 +213,16 @@ impl Locks {
         let lock = table.locks.get(&name);
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let is_same = holder.is_some_and(|holder| holder.token == token);
+        // The token is public, and a claim of the member's previous process may arrive late.
+        let is_holder = |holder: &Holder| {
+            let asker = &holder.by.asker;
+            holder.by.request == want.request
+                && asker.name == from.name
+                && asker.session <= from.session
+        };
+        if is_same && !holder.is_some_and(is_holder) {
+            return Stand::Lost(LostCause::Unknown);
+        }
         // Of two that say so the later one is right: the other one's word was on its way for long.
         let is_later = holder.is_none_or(|holder| holder.token < token);
         if holder.is_some_and(|holder| is_same && holder.is_taken) {
@@ -212,7 +233,8 @@ impl Locks {
         }
         let before = holder.filter(|_| is_same).map(|holder| holder.expires);
         let ends = before.map_or(ends, |before| before.max(ends));
-        let held = Duration::from_millis(want.held_ms);
+        let known = holder.filter(|_| is_same).map(|holder| holder.held(cx.now));
+        let held = Duration::from_millis(want.held_ms).max(known.unwrap_or_default());
         let lock = table.locks.entry(name.clone()).or_default();
         lock.is_known = true;
         lock.holder = Some(Holder {

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want};
+use super::resume::RESUMABLE;
 use super::scene::Scene;
 use super::wanted::{Freed, Hold, Sent, Stage, Told, WAITS, Wanted};
 use super::{
@@ -30,10 +31,10 @@ const LAST_WORD: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Local {
-    wanted: BTreeMap<LockId, Wanted>,
+    pub(super) wanted: BTreeMap<LockId, Wanted>,
     /// Who was told of them, and in which history.
     told: Option<(Name, Instance, Epoch)>,
-    family: Option<u64>,
+    pub(super) family: Option<u64>,
     /// Programs that want them no more, until the coordinator knows it.
     freed: BTreeMap<LockId, Freed>,
     /// Whether a question about all that wait is under way.
@@ -44,38 +45,42 @@ impl Local {
     pub(super) fn is_idle(&self) -> bool {
         self.wanted.is_empty() && self.freed.is_empty()
     }
+
+    /// Whether only locks are left that stay held while this member restarts.
+    pub(super) fn is_ready_to_stop(&self) -> bool {
+        self.wanted.values().all(Wanted::is_kept) && self.freed.is_empty()
+    }
 }
 
 impl Locks {
-    /// A program wants a lock. What becomes of it comes as news.
-    pub(crate) fn want(&mut self, new: NewLock, cx: &Scene<'_>) -> Result<LockId, LockError> {
-        if new.value.len() > limits::LOCK_VALUE_BYTES {
-            return Err(LockError::TooLong(new.value.len()));
-        }
+    /// Whether one more lock may be requested here.
+    pub(super) fn check_room(&self, cx: &Scene<'_>) -> Result<(), LockError> {
         if !cx.lifecycle.stays() {
             return Err(LockError::Stopped);
         }
         if self.local.wanted.len() >= limits::LOCKS_WANTED {
             return Err(LockError::Busy);
         }
-        let id = LockId(self.next());
-        let wanted = Wanted {
-            name: new.name,
-            app: new.app,
-            value: new.value,
-            place: None,
-            stage: Stage::Waits {
-                holder: None,
-                ahead: None,
-            },
-            is_said: false,
-            is_known: false,
-            told: Told::Nothing,
-            // Who does not wait hears the first answer, whatever that is.
-            is_late: new.timeout == Some(Duration::ZERO),
-        };
+        Ok(())
+    }
+
+    /// A program wants a lock. What becomes of it comes as news. With a random `nonce` it is
+    /// resumable.
+    pub(crate) fn want(
+        &mut self,
+        new: NewLock,
+        nonce: Option<u64>,
+        cx: &Scene<'_>,
+    ) -> Result<LockId, LockError> {
+        if new.value.len() > limits::LOCK_VALUE_BYTES {
+            return Err(LockError::TooLong(new.value.len()));
+        }
+        self.check_room(cx)?;
+        let (id, timeout) = (LockId(self.next()), new.timeout);
+        let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
+        let wanted = Wanted::new(new, request, nonce.is_some());
         self.local.wanted.insert(id, wanted);
-        if let Some(timeout) = new.timeout {
+        if let Some(timeout) = timeout {
             let patience = if timeout.is_zero() { PATIENCE } else { timeout };
             self.timers.set(Timer::Timeout(id), cx.now + patience);
         }
@@ -103,6 +108,7 @@ impl Locks {
         {
             let freed = Freed {
                 name: wanted.name,
+                request: wanted.request,
                 at: cx.now,
                 is_asked: false,
             };
@@ -146,6 +152,7 @@ impl Locks {
         if before.is_some_and(|before| cx.family != Some(before)) {
             self.forget_holds(cx);
         }
+        self.refuse_foreign(cx);
         if self.local.told != cx.leader {
             // Nothing that is under way to the last one is of use any more.
             self.local.told = cx.leader.clone();
@@ -175,7 +182,10 @@ impl Locks {
         let unknown = self.local.wanted.iter();
         let unknown =
             unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
+        // Those that resume have little time, and go ahead in a request of their own.
+        let resumes = unknown.clone().any(|(_, held)| held.resumes_in().is_some());
         let mut unknown: Vec<(u64, LockId)> = unknown
+            .filter(|(_, held)| held.resumes_in().is_some() == resumes)
             .map(|(id, held)| (held.place.unwrap_or(u64::MAX), *id))
             .collect();
         unknown.sort_unstable();
@@ -192,7 +202,11 @@ impl Locks {
         let from = self.asker(cx);
         self.local.is_asking = true;
         let sent = Sent::Wants(ids, cx.now);
-        self.tell(sent, &Request::Want { from, wants }, cx);
+        let request = match resumes {
+            true => Request::Resume { from, wants },
+            false => Request::Want { from, wants },
+        };
+        self.tell(sent, &request, cx);
     }
 
     /// This member has given way to another cluster, where others may have the same locks.
@@ -215,7 +229,7 @@ impl Locks {
         };
         Want {
             name: wanted.name.clone(),
-            request: id.0,
+            request: wanted.request,
             place: wanted.place,
             token: wanted.token(),
             app: wanted.app.clone(),
@@ -231,7 +245,7 @@ impl Locks {
             return;
         };
         freed.is_asked = cx.leader.is_some();
-        let (name, request) = (freed.name.clone(), id.0);
+        let (name, request) = (freed.name.clone(), freed.request);
         let from = self.asker(cx);
         let free = Request::Free {
             from,
@@ -450,7 +464,7 @@ impl Locks {
         let until = asked + (lease - lease / CLOCKS);
         let since = match &wanted.stage {
             Stage::Lost => return,
-            Stage::Held(hold) if hold.until >= until => return,
+            Stage::Held(hold) if hold.until >= until && hold.resumes_in.is_none() => return,
             Stage::Held(hold) => hold.since,
             Stage::Waits { .. } | Stage::Offered(_) => cx.now,
         };
@@ -459,6 +473,7 @@ impl Locks {
             since,
             until,
             is_read: false,
+            resumes_in: None,
         });
         self.timers.cancel(&Timer::Timeout(id));
         let last_word = asked + (lease - lease / LAST_WORD);
@@ -500,12 +515,12 @@ impl Locks {
     pub(super) fn on_offer(
         &mut self,
         name: &Name,
-        id: LockId,
+        request: u64,
         token: Token,
         cx: &Scene<'_>,
     ) -> Response {
-        let wanted = self.local.wanted.get_mut(&id);
-        let Some(wanted) = wanted.filter(|wanted| wanted.name == *name) else {
+        let mut wanted = self.local.wanted.values_mut();
+        let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
             return Response::Refused(Refusal::Gone);
         };
         if let Stage::Waits { .. } = wanted.stage {
@@ -566,11 +581,13 @@ impl Locks {
         self.news.push_back(LockNews::Refused { lock: id, error });
     }
 
-    /// This member leaves.
-    pub(super) fn stop_local(&mut self, cx: &Scene<'_>) {
+    /// This member leaves. If it `may_return`, resumable locks stay held.
+    pub(super) fn stop_local(&mut self, may_return: bool, cx: &Scene<'_>) {
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
-            match self.local.wanted[&id].stage {
+            let wanted = &self.local.wanted[&id];
+            match wanted.stage {
+                Stage::Held(_) if may_return && wanted.is_kept() => {}
                 Stage::Held(_) => self.lose(id, Some(LostCause::Leaving), cx),
                 Stage::Lost => {}
                 Stage::Waits { .. } | Stage::Offered(_) => {

@@ -63,6 +63,13 @@ pub(super) enum Request {
     },
     /// "What has changed since then?" Answered when something has.
     Watch { since: Option<(Epoch, u64)> },
+    /// "An earlier process of this member held these, and their programs still do." Since protocol
+    /// 5: an earlier coordinator would not compare the request numbers.
+    Resume {
+        from: Asker,
+        #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
+        wants: Vec<Want>,
+    },
 }
 
 impl Request {
@@ -70,6 +77,7 @@ impl Request {
     pub(super) fn asker(&self) -> Option<&Asker> {
         match self {
             Request::Want { from, .. }
+            | Request::Resume { from, .. }
             | Request::Renew { from, .. }
             | Request::Free { from, .. } => Some(from),
             Request::Offer { .. }

@@ -13,6 +13,7 @@ mod granting;
 mod listing;
 mod local;
 mod message;
+mod resume;
 mod scene;
 mod table;
 mod wanted;
@@ -35,6 +36,7 @@ use crate::timers::Timers;
 use asking::Question;
 use local::Local;
 use message::{Request, Response};
+pub use resume::{InvalidLockSecret, LockSecret};
 pub(crate) use scene::{Leading, Scene};
 use table::{Inherited, Table};
 #[cfg(test)]
@@ -426,14 +428,14 @@ impl Locks {
 
     /// This member says goodbye. What its programs hold they have until their leases end: they may
     /// not have read yet that it is over.
-    pub(crate) fn handle_leaving(&mut self, cx: &Scene<'_>) {
-        self.stop_local(cx);
+    pub(crate) fn handle_leaving(&mut self, may_return: bool, cx: &Scene<'_>) {
+        self.stop_local(may_return, cx);
     }
 
     /// Whether a program has not closed the request for a lock that it lost, or the coordinator has
     /// not heard of that.
     pub(crate) fn lets_go(&self) -> bool {
-        !self.local.is_idle()
+        !self.local.is_ready_to_stop()
     }
 
     /// Another member asks; answered at once, or later.
@@ -448,7 +450,7 @@ impl Locks {
                 name,
                 request,
                 token,
-            }) => self.on_offer(&name, LockId(request), token, cx),
+            }) => self.on_offer(&name, request, token, cx),
             Some(Request::HandOver { epoch, held }) => {
                 self.inherited = Some(Inherited { epoch, held });
                 Response::Done

@@ -22,6 +22,8 @@ pub(crate) struct Leading {
     pub(crate) lends: Lends,
     /// A voter that knows no locks.
     pub(crate) old_voter: Option<Name>,
+    /// Whether no voter is known to be too old for resumed locks.
+    pub(crate) allows_resume: bool,
     /// Whether some voters were not asked yet what they know.
     pub(crate) has_new_voters: bool,
 }

@@ -92,7 +92,13 @@ fn request_after(request: &Request) -> Option<Request> {
         Request::HandOver { .. } => Request::Watch {
             since: Some((Epoch(1_767_225_601), 9)),
         },
-        Request::Watch { .. } => return None,
+        Request::Watch { .. } => {
+            let Request::Want { from, wants } = wants(1) else {
+                unreachable!("that is what it returns");
+            };
+            Request::Resume { from, wants }
+        }
+        Request::Resume { .. } => return None,
     })
 }
 

@@ -1,8 +1,9 @@
 //! What a member knows of the locks that programs beside it want, or have.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
-use super::{LockId, Token};
+use super::{LockId, NewLock, Token};
 use crate::members::Name;
 use crate::time::Time;
 
@@ -10,6 +11,10 @@ use crate::time::Time;
 #[derive(Debug)]
 pub(super) struct Wanted {
     pub(super) name: Name,
+    /// Its number at the coordinator, which is random if it is resumable.
+    pub(super) request: u64,
+    /// Whether its program resumes it after a restart of this member.
+    pub(super) is_resumable: bool,
     pub(super) app: Option<Name>,
     pub(super) value: String,
     pub(super) place: Option<u64>,
@@ -55,9 +60,40 @@ pub(super) struct Hold {
     pub(super) until: Time,
     /// Whether the program has read that.
     pub(super) is_read: bool,
+    /// Until a coordinator has accepted that it is resumed: the family in which it was granted.
+    pub(super) resumes_in: Option<u64>,
 }
 
 impl Wanted {
+    pub(super) fn new(new: NewLock, request: u64, is_resumable: bool) -> Wanted {
+        Wanted {
+            name: new.name,
+            request,
+            is_resumable,
+            app: new.app,
+            value: new.value,
+            place: None,
+            stage: WAITS,
+            is_said: false,
+            is_known: false,
+            told: Told::Nothing,
+            // A program that does not wait gets the first answer, whatever it is.
+            is_late: new.timeout == Some(Duration::ZERO),
+        }
+    }
+
+    /// Whether it stays held while this member restarts.
+    pub(super) fn is_kept(&self) -> bool {
+        self.is_resumable && matches!(self.stage, Stage::Held(_))
+    }
+
+    pub(super) fn resumes_in(&self) -> Option<u64> {
+        match &self.stage {
+            Stage::Held(hold) => hold.resumes_in,
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => None,
+        }
+    }
+
     pub(super) fn token(&self) -> Option<Token> {
         match &self.stage {
             Stage::Waits { .. } | Stage::Lost => None,
@@ -79,6 +115,7 @@ impl Wanted {
 #[derive(Debug)]
 pub(super) struct Freed {
     pub(super) name: Name,
+    pub(super) request: u64,
     pub(super) at: Time,
     pub(super) is_asked: bool,
 }

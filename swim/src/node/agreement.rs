@@ -15,7 +15,7 @@ use crate::agreement::{
 #[cfg(feature = "sim")]
 use crate::agreement::{Verdict, VoterId, VoterLog, Voters};
 use crate::detector;
-use crate::event::{Event, EventKind};
+use crate::event::EventKind;
 #[cfg(feature = "sim")]
 use crate::members::Instance;
 use crate::members::Name;
@@ -198,18 +198,7 @@ impl Node {
                 self.tell(self.me(), EventKind::CoordinatorChanged, now);
                 self.tell_locks();
             }
-            Output::Resigns { heir } => {
-                self.locks_do(|locks, cx| locks.resign(&heir, cx));
-                if let Some(member) = self.info_of(heir.as_str()) {
-                    self.events.push_back(Event {
-                        time: now,
-                        member,
-                        kind: EventKind::CoordinatorChanged,
-                        view: self.replica.view(),
-                        epoch: self.replica.epoch().next(),
-                    });
-                }
-            }
+            Output::Resigns { heir } => self.locks_do(|locks, cx| locks.resign(&heir, cx)),
             Output::LivedLater { voter, life } => self.tell_later_life(&voter, life),
             Output::QuorumLost => {
                 self.tell(self.me(), EventKind::QuorumLost, now);
@@ -539,10 +528,17 @@ impl Node {
     /// assert_eq!((agreed.quorum, agreed.role), (Quorum::Held, Role::Voter));
     /// assert_eq!(agreed.coordinator, Some(Name::new("anna")?));
     /// assert!(node.decides(now));
+    /// assert_eq!(node.fault_tolerance(now), 0, "it is the only voter");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn agreement(&self, now: Time) -> Agreement {
         self.replica.agreement(&self.around(now))
+    }
+
+    /// How many more voters may fail before the quorum is lost. A voter that is suspected, stopped
+    /// or without a working disk counts as failed. See the example of [`Node::agreement`].
+    pub fn fault_tolerance(&self, now: Time) -> usize {
+        self.replica.fault_tolerance(&self.around(now))
     }
 
     /// What is known so far in an open case about a member; only the coordinator has it. See the

@@ -9,7 +9,6 @@ use super::outputs::{Outgoing, Stop};
 use super::{Lifecycle, Node, Timer};
 use crate::event::AppDownCause;
 use crate::ledgers::Ledgers;
-use crate::locks::Locks;
 use crate::members::{Name, NameHash, Statement, Status};
 use crate::time::Time;
 use crate::wire::Message;
@@ -99,7 +98,7 @@ impl Node {
             Some(since) => since,
             None => {
                 self.ledgers_do(Ledgers::begin_leaving);
-                self.locks_do(Locks::handle_leaving);
+                self.stop_locks();
                 now
             }
         };
@@ -113,6 +112,11 @@ impl Node {
         self.go(now);
     }
 
+    fn stop_locks(&mut self) {
+        let may_return = self.parting.retires_until.is_none();
+        self.locks_do(|locks, cx| locks.handle_leaving(may_return, cx));
+    }
+
     fn go(&mut self, now: Time) {
         if self.parting.retires_until.is_none() {
             let seat = self.replica.seat_to_take_back(&self.around(now));
@@ -121,7 +125,7 @@ impl Node {
                 self.publish_urgently(now);
             }
         }
-        self.locks_do(Locks::handle_leaving);
+        self.stop_locks();
         self.calls_do(|calls, cx| calls.handle_leaving(cx));
         self.lifecycle = Lifecycle::Leaving;
         // Whoever else has our name: it may have it now.

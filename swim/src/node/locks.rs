@@ -6,14 +6,17 @@ use super::{Node, Timer};
 use crate::agreement::Surroundings;
 use crate::calls::{Calls, Service};
 use crate::locks::{
-    Leading, LockAnswer, LockError, LockId, LockNews, LockOutput, LockTicket, Locks, NewLock,
-    Scene, Token,
+    Leading, LockAnswer, LockError, LockId, LockNews, LockOutput, LockSecret, LockTicket, Locks,
+    NewLock, Scene, Token,
 };
 use crate::members::Name;
 use crate::time::Time;
 
 /// The first protocol whose members know locks.
 const SINCE: u8 = 4;
+
+/// The first one whose coordinators check the secret of a resumed lock.
+const RESUME_SINCE: u8 = 5;
 
 impl Node {
     /// A program beside this node wants a lock, to be the only one that has it. What becomes of it
@@ -57,7 +60,41 @@ impl Node {
     /// ```
     pub fn lock(&mut self, lock: NewLock, now: Time) -> Result<LockId, LockError> {
         self.enter(now);
-        self.locks_do(|locks, cx| locks.want(lock, cx))
+        self.locks_do(|locks, cx| locks.want(lock, None, cx))
+    }
+
+    /// Like [`Node::lock`], for a program that will [resume](Node::resume_lock) the lock if this
+    /// node restarts. [`Node::leave`] does not release it. `nonce` must be unpredictable.
+    pub fn lock_resumably(
+        &mut self,
+        lock: NewLock,
+        nonce: u64,
+        now: Time,
+    ) -> Result<LockId, LockError> {
+        self.enter(now);
+        self.locks_do(|locks, cx| locks.want(lock, Some(nonce), cx))
+    }
+
+    /// The secret of a [resumable](Node::lock_resumably) lock while it is held. It changes when the
+    /// published value does.
+    pub fn lock_secret(&self, lock: LockId) -> Option<LockSecret> {
+        self.locks.secret(lock, &self.me.name)
+    }
+
+    /// Continues a lock that was held through an earlier node of the same name, whose lease lasts
+    /// `until` then. The first news is [`LockNews::Held`] with the same token, or
+    /// [`LockNews::Lost`].
+    ///
+    /// The program must not have released the lock, nor have read that it is lost.
+    pub fn resume_lock(
+        &mut self,
+        lock: NewLock,
+        secret: LockSecret,
+        until: Time,
+        now: Time,
+    ) -> Result<LockId, LockError> {
+        self.enter(now);
+        self.locks_do(|locks, cx| locks.resume(lock, secret, until, cx))
     }
 
     /// The program has read the last that it was told of its lock; see the example of
@@ -250,6 +287,8 @@ impl Node {
         let lends = self.replica.lends(&around);
         let leading = lends.map(|lends| {
             let speakers = self.speakers();
+            let mut protocols = speakers.iter().filter_map(|speaker| speaker.protocol);
+            let allows_resume = protocols.all(|protocol| protocol >= RESUME_SINCE);
             let old = |speaks: &u8| *speaks < SINCE;
             let mut old = speakers
                 .into_iter()
@@ -258,6 +297,7 @@ impl Node {
                 epoch: self.replica.epoch(),
                 lends,
                 old_voter: old.next().map(|speaker| speaker.name),
+                allows_resume,
                 has_new_voters: self.has_new_voters(),
             }
         });

@@ -229,6 +229,8 @@ pub struct Node {
 
     // What follows from it
     transmits: VecDeque<Outgoing>,
+    /// Whether they wait for [`Timer::Handover`].
+    holds_datagrams: bool,
     actions: VecDeque<Action>,
     events: VecDeque<Event>,
     stats: Stats,
@@ -345,6 +347,7 @@ impl Node {
             #[cfg(feature = "sim")]
             prober: held::Prober::default(),
             transmits: VecDeque::new(),
+            holds_datagrams: false,
             actions: VecDeque::new(),
             events: VecDeque::new(),
             stats: Stats::default(),
@@ -410,6 +413,7 @@ impl Node {
             Timer::Seed(seed) => self.on_seed_timeout(&seed, now),
             Timer::Reconnect => self.on_reconnect(now),
             Timer::Leave => self.on_leave_timeout(now),
+            Timer::Handover => self.holds_datagrams = false,
             Timer::Namesake => self.on_namesake_timeout(now),
             Timer::Forget(name) => self.on_forget_timeout(&name, now),
             Timer::Keys => self.on_keys_timeout(now),
@@ -424,7 +428,9 @@ impl Node {
         self.now = now;
         self.agree(|replica, cx| replica.notice_lapse(cx));
         debug_assert!(
-            self.transmits.is_empty() && self.actions.is_empty() && self.events.is_empty(),
+            (self.transmits.is_empty() || self.holds_datagrams)
+                && self.actions.is_empty()
+                && self.events.is_empty(),
             "the draining rule: poll_transmit, poll_action and poll_event until None after each call"
         );
         if let Some(due) = self.poll_timeout() {

@@ -154,6 +154,9 @@ impl Node {
     /// example of [`Node::handle_datagram`].
     #[must_use]
     pub fn poll_transmit(&mut self, buffer: &mut Vec<u8>) -> Option<SocketAddr> {
+        if self.holds_datagrams {
+            return None;
+        }
         loop {
             let outgoing = pop(&mut self.transmits)?;
             let header = Header {
@@ -301,6 +304,7 @@ impl Node {
     /// Ends all that it does with others.
     pub(super) fn fall_silent(&mut self) {
         self.timers.clear();
+        self.holds_datagrams = false;
         self.fail_questions();
         self.agree(|replica, _| replica.end());
         self.unlink_all(self.now);

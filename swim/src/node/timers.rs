@@ -30,6 +30,8 @@ pub(crate) enum Timer {
     Reconnect,
     /// The next goodbye, or the end of waiting.
     Leave,
+    /// The clients have had time to hear of the successor.
+    Handover,
     /// The namesake has had its time to answer.
     Namesake,
     /// A lost or departed member is forgotten.
@@ -60,6 +62,7 @@ impl Timer {
             Timer::Seed(_) => "seed",
             Timer::Reconnect => "reconnect",
             Timer::Leave => "leave",
+            Timer::Handover => "handover",
             Timer::Namesake => "namesake",
             Timer::Forget(_) => "forget",
             Timer::Keys => "keys",

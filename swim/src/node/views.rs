@@ -1,8 +1,9 @@
 //! What a new view means for this node's members and its users.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::Node;
+use super::{Node, Timer};
 use crate::agreement::{
     Adopted, Applied, Change, Cut, Leader, Replica, Signature, Turn, Verdict, state_under,
 };
@@ -11,6 +12,10 @@ use crate::limits;
 use crate::members::{Instance, MemberId, Name, Status};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Message, Outlook};
+
+/// A coordinator is the first to know that its successor was agreed. It keeps that from the other
+/// members for this long, so that its own clients hear of it before the successor acts.
+const HANDOVER_NOTICE: Duration = Duration::from_millis(20);
 
 /// What is known of this node's own membership.
 #[derive(Debug, Default)]
@@ -57,7 +62,12 @@ impl Node {
             turns,
             subjects,
             before,
+            is_handover,
         } = applied;
+        if is_handover {
+            self.holds_datagrams = true;
+            self.set_timer(Timer::Handover, now + HANDOVER_NOTICE);
+        }
         let apps = self.app_stands(&before);
         let told = self.events.len();
         self.events.reserve(before.len());

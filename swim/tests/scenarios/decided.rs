@@ -257,7 +257,7 @@ fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
             let some = all_but(&pids, &[bad])[0];
             let names = cluster.node(some).agreement(cluster.clock(some)).voters;
             cluster.is_unanimous()
-                && names.len() == 3
+                && names.len() == 5
                 && !names.contains(&cluster.launched(bad).name)
         });
         let agreement = cluster.node(bad).agreement(cluster.clock(bad));
@@ -319,6 +319,7 @@ fn voters_are_spread_over_zones() {
             // Most, and the first of them, are in one zone.
             let zone = ["a", "a", "a", "a", "a", "a", "a", "b", "c"][at];
             launch.tags = Tags::new([("zone", zone)]).expect("it fits");
+            launch.config.voters = 3;
             launch
         });
         must(
@@ -379,6 +380,15 @@ fn two_clusters_that_meet_stay_two_and_say_so() {
         cluster.run_for(secs(60));
         for (at, pid) in pids.iter().enumerate() {
             assert_eq!(lineage(&cluster, *pid), if at < 3 { one } else { two });
+        }
+        assert_eq!(
+            voting(&cluster, &pids),
+            pids,
+            "each cluster keeps its voters"
+        );
+        for (at, pid) in pids.iter().enumerate() {
+            let voters = cluster.node(*pid).agreement(cluster.clock(*pid)).voters;
+            assert_eq!(voters.len(), 3, "seed {seed}, member {at}: {voters:?}");
         }
         // Nor do they take each other's cuts, which bear the same numbers.
         cluster.crash(pids[5]);

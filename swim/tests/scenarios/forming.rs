@@ -288,9 +288,9 @@ fn of_three_the_one_that_was_away_for_long_takes_the_place_of_the_next_that_dies
 }
 
 #[test]
-fn a_seat_goes_to_another_member_when_its_owner_dies_and_not_when_it_restarts() {
+fn a_slot_goes_to_a_spare_when_its_owner_dies_and_not_when_it_restarts_quickly() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = agreed(seed, 5);
+        let (mut cluster, pids) = agreed(seed, 4);
         let is_voter = |cluster: &Cluster, pid: Pid, at: Pid| {
             voters(cluster, at).contains(&cluster.launched(pid).name)
         };
@@ -300,7 +300,7 @@ fn a_seat_goes_to_another_member_when_its_owner_dies_and_not_when_it_restarts() 
         let mut last = votes[0];
         for pid in votes {
             cluster.leave(pid);
-            cluster.run_for(secs(3));
+            cluster.run_for(ms(300));
             last = cluster.restart(pid);
             cluster.run_for(secs(3));
             assert!(is_voter(&cluster, last, others[0]), "seed {seed}");

@@ -13,6 +13,7 @@ mod copies;
 pub(crate) mod judge;
 mod outages;
 pub(crate) mod programs;
+mod resume;
 
 fn leads() -> Name {
     Name::new("leads").expect("a name")
@@ -262,8 +263,8 @@ fn clocks_that_jump_change_nothing_and_who_slept_has_lost_its_lock() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("it may");
-    let second = cluster.lock(pids[2], new(None)).expect("it may");
     let token = until_held(&mut cluster, pids[1], first, 100).expect("it was first");
+    let second = cluster.lock(pids[2], new(None)).expect("it may");
     for pid in &pids {
         cluster.jump_wall_clock(*pid, ClockJump::Back(secs(3600)));
         assert_eq!(read_for(&mut cluster, &pids, 2000), []);

@@ -34,5 +34,6 @@ mod sealed;
 mod support;
 mod swarm;
 mod takeover;
+mod tolerance;
 mod verdicts;
 mod world;

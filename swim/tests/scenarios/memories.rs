@@ -5,7 +5,7 @@ use muster_swim::{Quorum, State};
 
 use crate::decided::{all_but, voting};
 use crate::support::*;
-use crate::verdicts::{agreed, agreed_with, quorum, view};
+use crate::verdicts::{agreed_with, agreed_with_three_voters, quorum, view};
 
 #[test]
 fn those_that_never_voted_begin_no_other_history_without_the_voters() {
@@ -13,6 +13,7 @@ fn those_that_never_voted_begin_no_other_history_without_the_voters() {
         let (mut cluster, pids) = agreed_with(seed, 8, |at| {
             let mut launch = Launch::numbered(at);
             launch.config.expect = 3;
+            launch.config.voters = 3;
             launch.seed("10.0.0.0:7946").seed("10.0.0.3:7946")
         });
         let lineage = cluster.node(pids[0]).mark().expect("it knows").lineage;
@@ -79,7 +80,7 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
 #[test]
 fn who_was_away_while_all_voters_were_replaced_comes_back() {
     for seed in seeds(0..4) {
-        let (mut cluster, pids) = agreed(seed, 9);
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 9);
         let away = all_but(&pids, &voting(&cluster, &pids))[0];
         cluster.partition(&[away]);
         let before = view(&cluster, away);

@@ -6,8 +6,7 @@ use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Config, State};
 
 use crate::support::*;
-use crate::verdicts::agreed;
-use crate::verdicts::{coordinator, voters};
+use crate::verdicts::{agreed_with_three_voters, coordinator, voters};
 
 #[test]
 fn halves_that_were_apart_for_seconds_find_each_other() {
@@ -343,7 +342,7 @@ fn voters_that_all_moved_find_each_other_once_their_name_leads_there() {
 fn who_does_not_vote_finds_the_voters_when_they_are_started_again() {
     let mut took = Vec::new();
     for seed in seeds(0..20) {
-        let (mut cluster, pids) = agreed(seed, 6);
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 6);
         let who = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         let votes = |pid: &Pid| who.voters.contains(&cluster.launched(*pid).name);
         let voting: Vec<Pid> = pids.iter().copied().filter(votes).collect();

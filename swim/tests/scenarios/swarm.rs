@@ -19,6 +19,7 @@ use muster_swim::{Config, Keyring, Lineage, Name, RecoverError, Time, View};
 
 use crate::locks::programs::Programs;
 use crate::support::*;
+use crate::tolerance::has_all_voters;
 use blows::{Blow, draw_blows};
 use kept::KEPT;
 
@@ -233,6 +234,8 @@ impl Swarm {
         self.converge(secs(300), "all agree when the faults end");
         if self.config.parts.verdicts {
             self.decide();
+            let what = "as many members vote as the rule allows";
+            must(&mut self.cluster, secs(5), what, has_all_voters);
         }
         self.cluster.run_for(secs(120));
         // Some forget the dead a little sooner than others.

@@ -33,6 +33,14 @@ pub(crate) fn agreed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     agreed_with(seed, count, Launch::numbered)
 }
 
+pub(crate) fn agreed_with_three_voters(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
+    agreed_with(seed, count, |at| {
+        let mut launch = Launch::numbered(at);
+        launch.config.voters = 3;
+        launch
+    })
+}
+
 pub(crate) fn agreed_with(
     seed: u64,
     count: usize,
@@ -90,7 +98,7 @@ fn a_member_with_seeds_forms_no_cluster_of_its_own() {
 #[test]
 fn members_that_join_are_admitted_in_few_views_and_voters_are_added() {
     for seed in seeds(0..6) {
-        for (count, votes) in [(2, 1), (3, 3), (9, 3), (10, 5), (40, 5)] {
+        for (count, votes) in [(2, 1), (3, 3), (4, 3), (5, 5), (40, 5)] {
             let mut cluster = Cluster::new(seed, options());
             let pids = cluster.grow(count, Launch::numbered);
             let took = must(
@@ -218,7 +226,7 @@ fn all_processes_at_once_come_back_from_their_disks() {
 #[test]
 fn voters_that_restart_find_each_other_where_they_were_without_a_seed() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = agreed(seed, 5);
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
         let known = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         let votes = |pid: &&Pid| known.voters.contains(&cluster.launched(**pid).name);
         let voting: Vec<Pid> = pids.iter().filter(votes).copied().collect();
@@ -453,7 +461,7 @@ fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
 #[test]
 fn a_lost_majority_is_rebuilt_by_hand() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = agreed(seed, 5);
+        let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
         let name = |cluster: &Cluster, pid: Pid| cluster.launched(pid).name.clone();
         let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         let votes = |pid: &Pid| agreement.voters.contains(&name(&cluster, *pid));
@@ -499,7 +507,7 @@ fn a_lost_majority_is_rebuilt_by_hand() {
 
 /// The parts of a cluster that is cut in two, each with what it knows; the first has no quorum.
 fn cut_in_two(seed: u64) -> (Cluster, Vec<Pid>, Vec<Pid>) {
-    let (mut cluster, pids) = agreed(seed, 5);
+    let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
     let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
     let votes = |pid: &Pid| agreement.voters.contains(&cluster.launched(*pid).name);
     let (mut few, mut most): (Vec<Pid>, Vec<Pid>) = pids.iter().partition(|pid| !votes(pid));

@@ -113,6 +113,26 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
 }
 
 #[test]
+fn the_leader_keeps_its_lock_while_its_own_agent_restarts() {
+    let mut race = Race::new();
+    race.wait_led(1, "one leads");
+    let (led, leader) = (race.leaders.led(), race.leader());
+    race.cluster.host(leader).terminate();
+    let host = race.cluster.host_mut(leader);
+    host.wait_exit(SOON).expect("it leaves");
+    race.cluster.start(leader);
+    race.cluster.wait_all_see_all();
+    race.cluster.host_mut(leader).kill();
+    race.cluster.start(leader);
+    race.cluster.hold(LEASE, "the leader stays", |_| {
+        let now = race.leaders.led();
+        (now == led).then_some(()).ok_or_else(|| format!("{now:?}"))
+    });
+    race.candidates[leader - 1].signal(Signal::KILL);
+    race.next(&led, "another one leads when the first is killed");
+}
+
+#[test]
 fn who_leads_goes_on_while_all_others_are_restarted() {
     let mut race = Race::new();
     race.wait_led(1, "one leads");

@@ -62,3 +62,21 @@ tests:
           - { labels: '{alertname="MusterLate", instance="db7"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db9"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db10"}', value: 1 }
+
+  - name: a voter that is down raises an alert only while nobody replaces it
+    interval: 15s
+    input_series:
+      - { series: 'muster_voters{job="three", instance="a"}', values: "3x8" }
+      - { series: 'muster_fault_tolerance{job="three", instance="a"}', values: "1 0x7" }
+      - { series: 'muster_quorum{job="three", instance="a", state="held"}', values: "1x8" }
+      - { series: 'muster_voters{job="spare", instance="b"}', values: "5x8" }
+      - { series: 'muster_fault_tolerance{job="spare", instance="b"}', values: "2x2 1 2x4" }
+      - { series: 'muster_quorum{job="spare", instance="b", state="held"}', values: "1x8" }
+      - { series: 'muster_voters{job="single", instance="c"}', values: "1x8" }
+      - { series: 'muster_fault_tolerance{job="single", instance="c"}', values: "0x8" }
+      - { series: 'muster_quorum{job="single", instance="c", state="held"}', values: "1x8" }
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="MusterFaultToleranceReduced", job="three"}', value: 1 }

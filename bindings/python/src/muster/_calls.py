@@ -41,6 +41,11 @@ class Lines:
         """Whether the agent has agreed."""
         return self._handle is not None and bool(_lib.lib.muster_lines_is_agreed(self._handle))
 
+    @property
+    def is_resuming(self) -> bool:
+        """Whether the request holds a lock, and waits for the agent to restart."""
+        return self._handle is not None and bool(_lib.lib.muster_lines_is_resuming(self._handle))
+
     def send(self) -> bool:
         """Asks, if that has not happened. False: the agent has no room for one more connection now."""
         if self._handle is None:
@@ -83,12 +88,9 @@ class Lines:
 
     def end(self) -> None:
         """Cancels the request, even if this object is still referenced. Any thread may call it."""
-        # The reference keeps the descriptor open.
         handle = self._handle
-        descriptor = -1 if handle is None else int(_lib.lib.muster_lines_fd(handle))
-        if descriptor >= 0:
-            with contextlib.suppress(OSError), socket.socket(fileno=os.dup(descriptor)) as connection:
-                connection.shutdown(socket.SHUT_RDWR)
+        if handle is not None:
+            _lib.lib.muster_lines_cancel(handle)
 
 
 def wait(lines: Lines, deadline: Deadline, *others: int) -> None:

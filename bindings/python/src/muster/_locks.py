@@ -58,6 +58,7 @@ class Lease:
         self.lines = Lines(self._client, path)
         self.token, self.until, self._end = 0, 0.0, 0.0
         self._reason: Optional[str] = None
+        self._is_resuming = False
 
     @contextlib.contextmanager
     def waiting(self) -> Generator[Callable[[], None], None, None]:
@@ -102,6 +103,7 @@ class Lease:
     def read(self) -> bool:
         """Takes in the next line. False: none is here."""
         line = self.lines.next_now()
+        self._is_resuming = line is None and self.lines.is_resuming
         if line is not None:
             _questions.read(self.lines.socket, self._take, line)
         return line is not None
@@ -132,7 +134,7 @@ class Lease:
         """Why it is lost; None while it is not."""
         is_renewed = self.left > 0 and not self.is_inherited
         if self._reason is None and self.token and not is_renewed:
-            self._reason = "not-renewed"
+            self._reason = "agent-gone" if self._is_resuming else "not-renewed"
         return self._reason
 
     def lose(self, reason: str) -> None:
@@ -190,7 +192,8 @@ class Lost(threading.Event):
 class Lock(Held, Closing):
     """A lock that this process has until it is closed, nobody holds this any more, or the process ends.
 
-    ``lost`` is set at once when the agent says so or is gone, and when a third of the lease is left.
+    ``lost`` is set when the agent reports the loss, or when a third of the lease is left. The lock
+    survives a restart of the agent that is over by then.
     End then what needs the lock: the next one has it when this is closed, or when the lease is over.
     A thread renews it: code that holds the interpreter for two seconds loses it. A forked child does
     not have it.

@@ -6,3 +6,4 @@ mod apps;
 mod events;
 mod lines;
 mod peer;
+mod resume;

@@ -34,13 +34,19 @@ impl Running {
                     return reply(&answer, command.apply(&self.handle, now));
                 }
                 Command::Calls(command) => {
-                    return self.desk.apply(command, &answer, &self.handle, now);
+                    return self
+                        .handle
+                        .desk()
+                        .apply(command, &answer, &self.handle, now);
                 }
                 Command::Ledgers(command) => {
-                    return self.desk.look_up(command, answer, &self.handle, now);
+                    return self
+                        .handle
+                        .desk()
+                        .look_up(command, answer, &self.handle, now);
                 }
                 Command::Locks(command) => {
-                    return self.desk.lock(command, answer, &self.handle, now);
+                    return self.handle.desk().lock(command, answer, &self.handle, now);
                 }
                 Command::SetTag { key, value } => self
                     .handle

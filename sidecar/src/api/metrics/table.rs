@@ -111,6 +111,11 @@ static TABLE: &[Metric] = &[
         |s| count(s.agreement.voters.len())
     ),
     metric!(
+        Gauge "muster_fault_tolerance"
+        "How many more voters may fail before the quorum is lost",
+        |s| count(s.fault_tolerance)
+    ),
+    metric!(
         Gauge "muster_conflict"
         "1 after another cluster of the same name was met, which is kept apart",
         |s| whole(flag(s.agreement.conflict.is_some()))

@@ -3,18 +3,22 @@
 use std::time::Duration;
 
 use hyper::body::{Body, Bytes};
-use hyper::{Response, StatusCode};
+use hyper::http::request::Parts;
+use hyper::{HeaderMap, Response, StatusCode};
 use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, Token, limits};
 
 use super::calls::{lines, name, number};
 use super::{Context, Result, empty, json, unknown_parameter};
-use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
+use crate::agent::{Command, CommandError, LockCommand, Outcome, Resumption, Watching};
 use crate::api::client_clock::ClientClock;
 use crate::api::door::Line;
 use crate::api::locking::LockBody;
 use crate::api::problem::Problem;
 use crate::api::stream::Answer;
 use crate::shapes;
+
+/// Longer than any lease.
+const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 
 impl Context {
     /// The answer has a line whenever the lock stands otherwise, and lasts as long as it is wanted.
@@ -23,9 +27,11 @@ impl Context {
         &self,
         of: &str,
         query: &[(String, String)],
-        line: Option<Line>,
-        clock: ClientClock,
+        head: &Parts,
     ) -> Result<Response<Answer>> {
+        let line = head.extensions.get::<Line>().cloned();
+        let clock = ClientClock::of(&head.headers)?;
+        let (mut secret, mut until) = (None, None);
         let mut lock = NewLock {
             name: name("name of a lock", of)?,
             app: None,
@@ -37,12 +43,29 @@ impl Context {
                 "timeout" => lock.timeout = Some(timeout(value)?),
                 "value" => lock.value.clone_from(value),
                 "app" => lock.app = Some(name("app", value)?),
-                _ => return Err(unknown_parameter(key, "timeout, value, app")),
+                "resume" => secret = Some(value.as_str()),
+                "until" => until = Some(value.as_str()),
+                _ => return Err(unknown_parameter(key, "timeout, value, app, resume, until")),
             }
         }
-        let command = Command::Locks(LockCommand::Want(lock));
-        let Outcome::Locking(locking) = self.command(command).await? else {
-            unreachable!("a lock that is wanted is held")
+        let resumption = match (secret, until) {
+            (Some(secret), Some(until)) => Some(self.resumption(secret, until, clock)?),
+            (None, None) => will_resume(&head.headers)?.then_some(Resumption::Later),
+            (Some(_), None) | (None, Some(_)) => {
+                let detail = "to resume a lock, give both `resume` and `until`: the last `secret` \
+                              and `until` of its `held` lines";
+                return Err(Problem::invalid(detail));
+            }
+        };
+        let locking = match resumption {
+            Some(resumption) => self.handle.lock_resumably(lock, resumption)?,
+            None => match self
+                .command(Command::Locks(LockCommand::Want(lock)))
+                .await?
+            {
+                Outcome::Locking(locking) => locking,
+                _ => unreachable!("a lock that is wanted is held"),
+            },
         };
         let first = match locking.news().recv().await {
             Ok(LockNews::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),
@@ -60,6 +83,22 @@ impl Context {
         let mut response = lines(Answer::Lock(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
+    }
+
+    fn resumption(&self, secret: &str, until: &str, clock: ClientClock) -> Result<Resumption> {
+        let secret = secret.parse();
+        let secret = secret.map_err(|error| Problem::invalid(format!("`resume`: {error}")))?;
+        let seconds = until.parse().ok().filter(|until: &f64| until.is_finite());
+        let Some(seconds) = seconds else {
+            return Err(Problem::invalid(format!(
+                "`until` must be the number from the last `held` line, not {until:?}"
+            )));
+        };
+        // In this order, a pause between the two readings cannot lengthen the lease.
+        let now = self.handle.clock().now();
+        let left = (seconds - clock.now()).clamp(0.0, LONGEST_LEASE_SECONDS);
+        let until = now + Duration::from_secs_f64(left);
+        Ok(Resumption::Now { secret, until })
     }
 
     /// Who has which.
@@ -145,6 +184,17 @@ impl Context {
             unreachable!("a list is answered with one")
         };
         Ok(locks)
+    }
+}
+
+/// The header is no query parameter so that agents before 0.3 ignore it.
+fn will_resume(headers: &HeaderMap) -> Result<bool> {
+    match headers.get("muster-resume") {
+        None => Ok(false),
+        Some(value) if value == "new" => Ok(true),
+        Some(value) => Err(Problem::invalid(format!(
+            "Muster-Resume must be `new` for a lock, not {value:?}"
+        ))),
     }
 }
 

@@ -170,6 +170,7 @@ fn status(
         voters: agreement.voters.iter().map(ToString::to_string).collect(),
         lineage: agreement.lineage.map(shapes::lineage_word),
         conflict: agreement.conflict.map(shapes::lineage_word),
+        fault_tolerance: Some(node.fault_tolerance(clock.now()) as u64),
         memory_failed: agreement.memory_failed,
         members,
         health: node.health(),

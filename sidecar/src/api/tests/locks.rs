@@ -11,9 +11,13 @@ struct Program(Connection);
 
 impl Program {
     async fn wants(world: &World, lock: &str) -> Program {
+        Program::wants_with(world, lock, "").await
+    }
+
+    async fn wants_with(world: &World, lock: &str, headers: &str) -> Program {
         let mut connection = Connection::open(&world.path).await;
         let path = format!("/v1/locks/{lock}");
-        connection.ask("POST", &path, "", b"").await;
+        connection.ask("POST", &path, headers, b"").await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
         check_answer("POST", &path, &head);
@@ -73,6 +77,30 @@ fn the_next_one_has_the_lock_once_the_request_is_closed() {
         );
         let lock: Value = get(&world.path, "/v1/locks/a%20b").await.json();
         assert_eq!(lock["past"][0]["reason"], "freed");
+    });
+}
+
+#[test]
+fn only_a_client_that_will_resume_is_sent_a_secret() {
+    let world = World::deciding(10);
+    world.run(async |_| {
+        let mut plain = Program::wants(&world, "plain").await;
+        assert_eq!(plain.hears().await.get("secret"), None);
+        let mut program = Program::wants_with(&world, "job", "Muster-Resume: new\r\n").await;
+        let held = program.hears().await;
+        let secret = held["secret"].as_str().expect("it has a secret");
+        let (token, until) = (&held["token"], &held["until"]);
+        for (query, status) in [
+            (format!("resume={secret}&until={until}"), 409),
+            (format!("resume={secret}&until=1e300"), 409),
+            (format!("resume={secret}&until=NaN"), 400),
+            (format!("resume={secret}"), 400),
+            (format!("resume={token}&until={until}"), 400),
+        ] {
+            let path = format!("/v1/locks/job?{query}");
+            let answer = ask(&world.path, "POST", &path, "", b"").await;
+            assert_eq!(answer.status, status, "{query}");
+        }
     });
 }
 

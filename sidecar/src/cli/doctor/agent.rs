@@ -7,6 +7,7 @@ use muster_swim::{SeedError, limits};
 
 use super::finding::Finding;
 use crate::cli::output::ago;
+use crate::cli::status::FaultTolerance;
 use crate::cli::words;
 use crate::shapes::{Dropped, Member, Status};
 
@@ -99,6 +100,19 @@ pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
              answers",
         ),
     }
+}
+
+/// How many more voters may fail.
+pub(super) fn voters(status: &Status) -> Option<Finding> {
+    let tolerance = FaultTolerance::of(status)?;
+    let found = format!("{}; {tolerance}", status.voters.join(", "));
+    let advice = "restart the voters that are down, or add a member, which replaces one within \
+                  seconds; `muster members` shows their states";
+    Some(match (tolerance.is_reduced(), tolerance.full) {
+        (true, _) => Finding::warn("voters", found, advice),
+        (false, 0) => Finding::ok("voters", found + "; to tolerate a failure, three must vote"),
+        (false, _) => Finding::ok("voters", found),
+    })
 }
 
 /// Who is missing.

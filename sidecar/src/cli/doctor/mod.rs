@@ -124,6 +124,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         agent::answers(status, &agent.socket.display().to_string()),
         agent::cluster(status, agent.unready.as_deref()),
     ];
+    findings.extend(agent::voters(status));
     // Who waits for others does not know yet who is missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));

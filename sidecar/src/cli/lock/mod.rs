@@ -3,7 +3,6 @@
 mod acquire;
 
 use std::ffi::{OsStr, OsString};
-use std::os::fd::AsFd;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -11,7 +10,6 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
 use muster_client::AsyncLockLines;
-use rustix::net::{Shutdown, shutdown};
 use rustix::process::Signal;
 use smol::Timer;
 use smol::future::{or, pending};
@@ -38,7 +36,8 @@ your storage reject older tokens: nothing else protects against a host that was 
 
 If the lock cannot be renewed, the command and all its descendants get TERM when a third of the
 lease is left, and KILL before it ends. That also holds if this process is killed or stopped.
-Processes that are left when the command exits are terminated before the lock is released.
+Processes that are left when the command exits are terminated before the lock is released. The lock
+survives a restart of the agent that takes less than 1.5 s.
 
 Examples:
   muster lock broker -- ./broker --port 5672
@@ -93,7 +92,7 @@ pub(super) fn run(socket: Option<&Path>, args: &LockArgs) -> Result<(), Failure>
             let mut lock = acquired.map_err(not_started)?;
             let status = hold(&mut lock, args, &program, &mut signals).await;
             // Closing would not do: a daemon may have inherited the descriptor.
-            let _ = shutdown(&lock.lines, Shutdown::Both);
+            lock.lines.get_mut().release();
             if let Some(status) = status? {
                 return Failure::unless_zero(status);
             }
@@ -125,13 +124,16 @@ async fn hold(
     ];
     let role = Role::Locked {
         lease: Lease::of(&lock.held),
-        connection: lock.lines.as_fd(),
+        connection: lock.lines.get_mut().connection(),
         keep_daemons: args.keep_daemons,
     };
     let Some(command) = Supervised::start(program, &variables, role).await? else {
         return Ok(None);
     };
     let started = Instant::now();
+    lock.lines
+        .get_mut()
+        .on_reconnect(command.connection_keeper());
     let name = printable(&args.name);
     let mut is_lost = false;
     let renewals = async {

@@ -6,6 +6,7 @@ use std::io::{self, IoSlice, IoSliceMut};
 use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
+use std::sync::Arc;
 
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{
@@ -48,6 +49,8 @@ pub(super) enum Policy {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     Renew(Lease),
+    /// The lock is now held through the connection that this message carries.
+    Reconnected,
     Abort,
     /// The wrapper received this signal.
     Signal {
@@ -144,14 +147,14 @@ impl Receiver {
 
 /// The wrapper's end.
 pub(super) struct AsyncChannel {
-    socket: Async<UnixStream>,
+    socket: Async<Arc<UnixStream>>,
     receiver: RefCell<Receiver>,
 }
 
 impl AsyncChannel {
     pub(super) fn new(socket: UnixStream) -> io::Result<AsyncChannel> {
         Ok(AsyncChannel {
-            socket: Async::new(socket)?,
+            socket: Async::new(Arc::new(socket))?,
             receiver: RefCell::default(),
         })
     }
@@ -160,6 +163,10 @@ impl AsyncChannel {
     /// notices either case by other means.
     pub(super) fn send(&self, order: &Order) {
         let _ = send(&self.socket, order, &[]);
+    }
+
+    pub(super) fn socket(&self) -> Arc<UnixStream> {
+        Arc::clone(self.socket.get_ref())
     }
 
     /// The next report; `None` once the guard is gone.

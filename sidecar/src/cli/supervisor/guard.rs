@@ -73,6 +73,7 @@ pub(super) fn run() -> io::Result<()> {
         policy: start.policy,
         lease: start.lease,
         orders: Some(orders),
+        resource,
         signals,
         timer,
         end: None,
@@ -88,7 +89,7 @@ pub(super) fn run() -> io::Result<()> {
     };
     guard.detach();
     guard.supervise();
-    guard.finish(resource);
+    guard.finish();
     Ok(())
 }
 
@@ -135,6 +136,8 @@ struct Guard {
     lease: Option<Lease>,
     /// `None` once the wrapper is gone.
     orders: Option<Receiver>,
+    /// The descriptor that the policy names.
+    resource: Option<OwnedFd>,
     signals: SignalLog,
     timer: OwnedFd,
     /// How the command ended, once it has.
@@ -245,6 +248,10 @@ impl Guard {
         while let Some(orders) = &mut self.orders {
             match orders.receive(io::stdin()) {
                 Received::Message(Order::Renew(lease)) => self.lease = Some(lease),
+                Received::Message(Order::Reconnected) if !orders.descriptors.is_empty() => {
+                    self.resource = Some(orders.descriptors.remove(0));
+                }
+                Received::Message(Order::Reconnected) => self.abort(),
                 Received::Message(Order::Abort) => self.abort(),
                 Received::Message(Order::Signal {
                     signal,
@@ -371,7 +378,7 @@ impl Guard {
         wait_readable(&watched);
     }
 
-    fn finish(mut self, resource: Option<OwnedFd>) {
+    fn finish(mut self) {
         if let Some(end) = self.end {
             report(&Report::Finished {
                 end,
@@ -379,7 +386,7 @@ impl Guard {
                 terminated: std::mem::take(&mut self.terminated).into_values().collect(),
             });
         }
-        match (self.policy, resource) {
+        match (self.policy, self.resource.take()) {
             // The wrapper releases the lock if it is still there.
             (Policy::Locked { .. }, Some(connection)) if self.orders.is_none() => {
                 let _ = shutdown(connection, Shutdown::Both);

@@ -202,6 +202,16 @@ impl Supervised {
         self.channel.send(&Order::Renew(lease));
     }
 
+    /// A function that hands a new connection of the lock to the guard, to keep it open.
+    pub(super) fn connection_keeper(&self) -> impl Fn(BorrowedFd<'_>) -> io::Result<()> + use<> {
+        let socket = self.channel.socket();
+        move |connection| match channel::send(&socket, &Order::Reconnected, &[connection]) {
+            // The command has exited, and `--min-hold` keeps the lock.
+            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
+            sent => sent,
+        }
+    }
+
     /// Terminates the command and its descendants: TERM now and KILL before the lease ends, or KILL
     /// now if there is no lease.
     pub(super) fn abort(&self) {

@@ -50,7 +50,7 @@ fn chosen(target: usize, text: &str) -> String {
 
 #[test]
 fn as_many_vote_as_suit_the_size() {
-    let sizes = [(0, 1), (1, 1), (2, 1), (3, 3), (9, 3), (10, 5), (65_536, 5)];
+    let sizes = [(0, 1), (1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (65_536, 5)];
     for (members, voters) in sizes {
         assert_eq!(suitable_voters(members), voters, "{members} members");
     }

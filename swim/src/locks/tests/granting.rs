@@ -98,6 +98,7 @@ impl Coordinator {
                     micros: 0,
                 },
                 old_voter: None,
+                allows_resume: true,
                 has_new_voters: false,
             }),
         };

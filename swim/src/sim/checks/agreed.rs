@@ -163,6 +163,19 @@ impl Ledger {
                     });
                 }
             }
+            EventKind::CoordinatorChanged => {
+                let named = (member.name.clone(), member.instance);
+                let known = self.offices.entry((lineage, event.epoch));
+                let known = known.or_insert_with(|| named.clone());
+                if *known != named {
+                    found.push(Violation {
+                        property: Property::OneDecider,
+                        at: now,
+                        process: at.to_string(),
+                        text: format!("names a second coordinator after {known:?}: {event:?}"),
+                    });
+                }
+            }
             EventKind::Reachable
             | EventKind::Suspect { .. }
             | EventKind::Unreachable { .. }
@@ -171,7 +184,6 @@ impl Ledger {
             | EventKind::AppUp { .. }
             | EventKind::AppDown { .. }
             | EventKind::AppHealth { .. }
-            | EventKind::CoordinatorChanged
             | EventKind::QuorumLost
             | EventKind::QuorumRegained { .. }
             | EventKind::SelfRemoved { .. }

@@ -2,7 +2,9 @@
 
 use super::Cluster;
 use crate::agreement::Lineage;
-use crate::locks::{LockAnswer, LockError, LockId, LockNews, LockTicket, NewLock, Token};
+use crate::locks::{
+    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, NewLock, Token,
+};
 use crate::members::Name;
 use crate::sim::Pid;
 use crate::time::Time;
@@ -11,6 +13,30 @@ impl Cluster {
     /// A program beside a node wants a lock.
     pub fn lock(&mut self, pid: Pid, lock: NewLock) -> Result<LockId, LockError> {
         self.command(pid, |node, now| node.lock(lock, now))
+    }
+
+    /// The same, and it will resume the lock after a restart.
+    pub fn lock_resumably(
+        &mut self,
+        pid: Pid,
+        lock: NewLock,
+        nonce: u64,
+    ) -> Result<LockId, LockError> {
+        self.command(pid, |node, now| node.lock_resumably(lock, nonce, now))
+    }
+
+    /// It resumes a lock whose lease lasts `until` then, on the clock of the world.
+    pub fn resume_lock(
+        &mut self,
+        pid: Pid,
+        lock: NewLock,
+        secret: &LockSecret,
+        until: Time,
+    ) -> Result<LockId, LockError> {
+        let left = until.since(self.now());
+        self.command(pid, |node, now| {
+            node.resume_lock(lock, secret.clone(), now + left, now)
+        })
     }
 
     /// It has read what it was told.

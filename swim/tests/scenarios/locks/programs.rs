@@ -1,18 +1,21 @@
 //! Programs that take and release locks all the time, and write down what they believe.
 //!
 //! Each is the worst that a program may be: it acts on a lock until the last moment that it was
-//! told, also when the member beside it is gone.
+//! told, also when the member beside it is gone. Most resume their lock when that restarts.
 
 use std::collections::BTreeMap;
 
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
-use muster_swim::{LockId, LockNews, Name, NewLock, Time};
+use muster_swim::{LockId, LockNews, LockSecret, Name, NewLock, Time};
 
 use super::judge::{Histories, Note};
 use crate::support::ms;
 
 pub(crate) struct Programs {
     dice: Dice,
+    /// Of their own, so that the other draws stay what they were.
+    nonces: Dice,
+    resumed: usize,
     most: usize,
     /// Whether some are stopped now and then.
     some_stop: bool,
@@ -27,6 +30,10 @@ struct Program {
     /// When it wants the lock no more, if nothing happens.
     ends: Time,
     has_it: bool,
+    /// With what it would resume the lock, and the end of the lease.
+    resumes: Option<(LockSecret, Time)>,
+    /// Whether it waits for the answer to that.
+    is_resuming: bool,
     /// Whether it is stopped, and reads nothing.
     is_stopped: bool,
     /// What it was told and did not read.
@@ -40,12 +47,19 @@ impl Programs {
     pub(crate) fn new(seed: u64, most: usize, some_stop: bool) -> Programs {
         Programs {
             dice: Dice::of_topic(seed, "locks"),
+            nonces: Dice::of_topic(seed, "resume"),
+            resumed: 0,
             most,
             some_stop,
             running: BTreeMap::new(),
             last: 0,
             histories: Histories::default(),
         }
+    }
+
+    /// How often a lock was resumed.
+    pub(crate) fn resumed(&self) -> usize {
+        self.resumed
     }
 
     fn runs(cluster: &Cluster, pid: Pid) -> bool {
@@ -103,7 +117,12 @@ impl Programs {
             value: String::new(),
             timeout,
         };
-        let Ok(id) = cluster.lock(pid, new) else {
+        let nonce = self.nonces.number(1 << 32..1 << 62) as u64;
+        let requested = match self.nonces.chance(0.75) {
+            true => cluster.lock_resumably(pid, new, nonce),
+            false => cluster.lock(pid, new),
+        };
+        let Ok(id) = requested else {
             return;
         };
         self.last += 1;
@@ -113,6 +132,8 @@ impl Programs {
             lock,
             ends: cluster.now() + ms(self.dice.number(10..30_000) as u64),
             has_it: false,
+            resumes: None,
+            is_resuming: false,
             is_stopped: false,
             unread: Vec::new(),
         };
@@ -140,10 +161,14 @@ impl Programs {
                         if up {
                             cluster.note_lock_read(pid, id);
                         }
-                        let until = cluster.world_time(pid, until).as_nanos();
+                        let until = cluster.world_time(pid, until);
+                        let known = program.resumes.take().map(|(secret, _)| secret);
+                        let secret = cluster.node(pid).lock_secret(id).or(known);
+                        program.resumes = secret.map(|secret| (secret, until));
+                        self.resumed += usize::from(std::mem::take(&mut program.is_resuming));
                         Note::Held {
                             token: token.0,
-                            until,
+                            until: until.as_nanos(),
                         }
                     }
                     LockNews::Lost { .. } | LockNews::Refused { .. } => {
@@ -159,7 +184,15 @@ impl Programs {
         }
         // Beside a member that is gone it acts on, as long as it was told.
         let gone = !cluster.up().contains(&pid);
-        if is_over && !up && !gone {
+        let can_resume = program
+            .resumes
+            .as_ref()
+            .is_some_and(|(_, until)| now < *until);
+        if gone && !is_over && can_resume {
+            if !program.is_stopped {
+                self.resume((pid, id), cluster);
+            }
+        } else if is_over && !up && !gone {
             // Its member hears of nothing now.
             program.ends = now;
         } else if is_over || gone {
@@ -171,6 +204,28 @@ impl Programs {
             }
             self.histories
                 .note(now.as_nanos(), program.number, &program.called, note);
+        }
+    }
+
+    /// Resumes the lock if another process runs in the place of the one that is gone.
+    fn resume(&mut self, (gone, id): (Pid, LockId), cluster: &mut Cluster) {
+        let place = |pid| (&cluster.launched(pid).name, cluster.launched(pid).addr);
+        let is_next = |pid: &Pid| Self::runs(cluster, *pid) && place(*pid) == place(gone);
+        let next = cluster.processes().find(is_next);
+        let program = &self.running[&(gone, id)];
+        let (Some(pid), Some((secret, until))) = (next, &program.resumes) else {
+            return;
+        };
+        let new = NewLock {
+            name: program.lock.clone(),
+            app: None,
+            value: String::new(),
+            timeout: None,
+        };
+        if let Ok(resumed) = cluster.resume_lock(pid, new, secret, *until) {
+            let mut program = self.running.remove(&(gone, id)).expect("it runs");
+            program.is_resuming = true;
+            self.running.insert((pid, resumed), program);
         }
     }
 

@@ -1,0 +1,75 @@
+//! Cancels a long-lived request from another thread.
+
+use std::io;
+use std::os::fd::OwnedFd;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use muster_peer::fork::{Generation, ProcessLocal};
+use rustix::net::{Shutdown, shutdown};
+
+use crate::connection::Connection;
+
+/// Cancels the request of a [`PendingLines`](crate::PendingLines), from any thread.
+///
+/// ```no_run
+/// use muster_client::{Client, Request};
+///
+/// let request = Request::new("POST", "/v1/locks/broker");
+/// if let Some(lines) = Client::find(None)?.begin_lines(&request)? {
+///     let canceller = lines.canceller();
+///     std::thread::spawn(move || canceller.cancel());
+/// }
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Clone, Debug)]
+pub struct Canceller {
+    state: Arc<Mutex<State>>,
+    generation: Generation,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    is_cancelled: bool,
+    socket: Weak<ProcessLocal<OwnedFd>>,
+}
+
+impl Canceller {
+    pub(crate) fn new() -> Canceller {
+        Canceller {
+            state: Arc::default(),
+            generation: Generation::current(),
+        }
+    }
+
+    /// Closes the connection, which releases a lock and wakes a thread that waits for a line. Does
+    /// nothing in a forked child. See the example of [`Canceller`].
+    pub fn cancel(&self) {
+        if self.generation.is_inherited() {
+            return;
+        }
+        let mut state = self.state();
+        state.is_cancelled = true;
+        if let Some(socket) = state.socket.upgrade() {
+            let _ = shutdown(&*socket, Shutdown::Both);
+        }
+    }
+
+    /// Makes `connection` the one to close. Fails if the request is already cancelled.
+    pub(crate) fn follow(&self, connection: &Connection) -> io::Result<()> {
+        let mut state = self.state();
+        if state.is_cancelled {
+            return Err(io::Error::other("the request was cancelled"));
+        }
+        state.socket = connection.socket();
+        Ok(())
+    }
+
+    /// Whether the request was cancelled, or belongs to the parent of this process.
+    pub(crate) fn is_cancelled(&self) -> bool {
+        self.generation.is_inherited() || self.state().is_cancelled
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

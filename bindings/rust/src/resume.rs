@@ -1,0 +1,252 @@
+//! Keeps a lock while the agent restarts (design: Locks).
+//!
+//! The connection is replaced when that happens. So the descriptor that a program waits for is an
+//! epoll instance, which watches the current connection, and a timer while there is none.
+
+use std::fmt;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::time::Duration;
+
+use muster_peer::fork::ProcessLocal;
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+use serde::Deserialize;
+
+use crate::cancel::Canceller;
+use crate::clock;
+use crate::connection::Connection;
+use crate::error::Error;
+use crate::http::Request;
+use crate::lines::{Line, LineReader};
+use crate::uri::query;
+
+/// Announces that a lock will be resumed.
+pub(crate) const HEADER: &str = "muster-resume: new\r\n";
+
+/// How often the socket is tried while the agent is away.
+const RETRY: Duration = Duration::from_millis(10);
+
+/// Receives each new connection before it is used.
+pub(crate) type Observer =
+    Box<dyn FnMut(BorrowedFd<'_>) -> io::Result<()> + Send + Sync + UnwindSafe + RefUnwindSafe>;
+
+/// The state that outlasts the connections of one lock request.
+pub(crate) struct Resumer {
+    target: String,
+    epoll: ProcessLocal<OwnedFd>,
+    /// What the epoll instance watches the current connection for; `None` once that has ended.
+    watched: Option<EventFlags>,
+    secret: Option<String>,
+    until: f64,
+    /// When a third of the lease is left. The holder must then begin to stop its work.
+    give_up_at: f64,
+    /// Ticks from the end of a connection until the first line of the next one.
+    outage: Option<ProcessLocal<OwnedFd>>,
+    failure: Option<String>,
+    pub(crate) observer: Option<Observer>,
+}
+
+/// The fields of a line that matter here.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Renewal {
+    state: String,
+    until: f64,
+    lease_ms: f64,
+    secret: Option<String>,
+}
+
+impl Resumer {
+    /// Whether `request` asks for a lock, and leaves resuming it to this library.
+    pub(crate) fn applies_to(request: &Request<'_>) -> bool {
+        let target = request.target();
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let name = path.strip_prefix("/v1/locks/");
+        request.method() == "POST"
+            && name.is_some_and(|name| !name.contains('/'))
+            && !query.split('&').any(|pair| pair.starts_with("resume="))
+    }
+
+    pub(crate) fn new(request: &Request<'_>, reader: &LineReader) -> Result<Resumer, Error> {
+        let epoll = ProcessLocal::open(|| epoll::create(epoll::CreateFlags::CLOEXEC));
+        let mut resumer = Resumer {
+            target: request.target().to_owned(),
+            epoll: epoll.map_err(system)?,
+            watched: None,
+            secret: None,
+            until: 0.0,
+            give_up_at: 0.0,
+            outage: None,
+            failure: None,
+            observer: None,
+        };
+        resumer.watch(reader)?;
+        Ok(resumer)
+    }
+
+    pub(crate) fn is_resuming(&self) -> bool {
+        self.outage.is_some()
+    }
+
+    /// The next line of `reader`, which is replaced when the agent has restarted. After a failure
+    /// it stays open: the lock must not be released while its holder still stops its work.
+    pub(crate) fn try_next(
+        &mut self,
+        reader: &mut LineReader,
+        canceller: &Canceller,
+    ) -> Result<Option<Line<Vec<u8>>>, Error> {
+        if self.epoll.is_inherited() {
+            return Err(Error::inherited());
+        }
+        if let Some(failure) = &self.failure {
+            return Err(Error::broken(reader.socket(), failure));
+        }
+        let mut is_due = self.outage.as_ref().is_some_and(has_ticked);
+        if self.watched.is_some() {
+            match reader.try_next() {
+                Ok(Some(Line::Is(line))) => {
+                    self.note(&line);
+                    return Ok(Some(Line::Is(line)));
+                }
+                Ok(None) => self.watch(reader)?,
+                ended if self.secret.is_none() || canceller.is_cancelled() => return ended,
+                Err(error) if !is_restart(&error) && self.is_resuming() => {
+                    return self.fail(reader, format!("the lock was not resumed ({error})"));
+                }
+                Err(error) if !is_restart(&error) => return Err(error),
+                Ok(Some(Line::End)) | Err(_) => {
+                    is_due |= !self.is_resuming();
+                    self.begin_outage(reader)?;
+                }
+            }
+        }
+        if !self.is_resuming() {
+            return Ok(None);
+        }
+        if canceller.is_cancelled() {
+            return self.fail(reader, "the request was cancelled".into());
+        }
+        if clock::now() >= self.give_up_at {
+            return self.fail(
+                reader,
+                "the agent was not back in time to renew the lock".into(),
+            );
+        }
+        if is_due && self.watched.is_none() {
+            self.reconnect(reader, canceller)?;
+        }
+        Ok(None)
+    }
+
+    fn note(&mut self, line: &[u8]) {
+        let line: Renewal = serde_json::from_slice(line).unwrap_or_default();
+        self.outage = None;
+        if line.state == "held" {
+            self.until = line.until;
+            self.give_up_at = line.until - line.lease_ms / 3000.0;
+            self.secret = line.secret.or(self.secret.take());
+        } else {
+            self.secret = None;
+        }
+    }
+
+    fn fail<T>(&mut self, reader: &LineReader, why: String) -> Result<T, Error> {
+        Err(Error::broken(reader.socket(), self.failure.insert(why)))
+    }
+
+    fn watch(&mut self, reader: &LineReader) -> Result<(), Error> {
+        let mut flags = EventFlags::IN;
+        flags.set(EventFlags::OUT, reader.is_sending());
+        let data = EventData::new_u64(0);
+        match self.watched.replace(flags) {
+            None => epoll::add(&self.epoll, reader, data, flags).map_err(system),
+            Some(before) if before == flags => Ok(()),
+            Some(_) => epoll::modify(&self.epoll, reader, data, flags).map_err(system),
+        }
+    }
+
+    fn begin_outage(&mut self, ended: &LineReader) -> Result<(), Error> {
+        if self.outage.is_none() {
+            self.outage = Some(self.start_timer().map_err(system)?);
+        }
+        self.watched = None;
+        epoll::delete(&self.epoll, ended).map_err(system)
+    }
+
+    fn start_timer(&self) -> io::Result<ProcessLocal<OwnedFd>> {
+        let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
+        let timer = ProcessLocal::open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
+        let period = Timespec::try_from(RETRY).map_err(io::Error::other)?;
+        let ticks = Itimerspec {
+            it_interval: period,
+            it_value: period,
+        };
+        timerfd_settime(&timer, TimerfdTimerFlags::empty(), &ticks)?;
+        epoll::add(&self.epoll, &timer, EventData::new_u64(0), EventFlags::IN)?;
+        Ok(timer)
+    }
+
+    /// One attempt. If it fails, the next one follows at the next tick.
+    fn reconnect(&mut self, reader: &mut LineReader, canceller: &Canceller) -> Result<(), Error> {
+        let secret = self.secret.as_deref().unwrap_or_default();
+        let resume = query(&[("resume", secret), ("until", &self.until.to_string())]);
+        let separator = if self.target.contains('?') { '&' } else { '?' };
+        let request = Request::new("POST", format!("{}{separator}{resume}", self.target));
+        let connected = |connection: &Connection| {
+            canceller.follow(connection)?;
+            let observer = self.observer.as_mut();
+            observer.map_or(Ok(()), |observe| observe(connection.as_fd()))
+        };
+        if let Ok(Some(next)) = LineReader::begin(reader.socket(), &request, "", connected) {
+            *reader = next;
+            self.watch(reader)?;
+        }
+        Ok(())
+    }
+}
+
+impl AsFd for Resumer {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.epoll.as_fd()
+    }
+}
+
+impl fmt::Debug for Resumer {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut shown = formatter.debug_struct("Resumer");
+        shown.field("until", &self.until);
+        shown.field("is_resuming", &self.is_resuming());
+        shown.finish_non_exhaustive()
+    }
+}
+
+fn has_ticked(timer: &ProcessLocal<OwnedFd>) -> bool {
+    rustix::io::read(timer, &mut [0; 8]).is_ok()
+}
+
+/// Whether an agent causes this error while it stops or starts.
+fn is_restart(error: &Error) -> bool {
+    let Error::Refused(problem) = error else {
+        return matches!(error, Error::Broken { .. });
+    };
+    let kind = problem.kind.trim_start_matches("urn:muster:problem:");
+    [
+        "stopping",
+        "not-ready",
+        "waits-for-app",
+        "too-many-connections",
+    ]
+    .contains(&kind)
+}
+
+fn system(error: impl Into<io::Error>) -> Error {
+    Error::System {
+        what: "watch the connection of a lock",
+        error: error.into(),
+    }
+}

@@ -1,0 +1,214 @@
+//! Locks survive a restart of their holder's agent.
+
+use muster_swim::sim::{Cluster, Condition, Launch, Pid};
+use muster_swim::{LockError, LockId, LockNews, LockSecret, LostCause, Time, Token};
+
+use super::programs::Programs;
+use super::{hear, new, read_for, until_held};
+use crate::support::*;
+use crate::verdicts::{agreed, agreed_with, coordinator};
+
+/// What the holder of a resumable lock knows.
+struct Holder {
+    id: LockId,
+    token: Token,
+    secret: LockSecret,
+    until: Time,
+}
+
+fn acquire(cluster: &mut Cluster, pid: Pid) -> Holder {
+    let id = cluster
+        .lock_resumably(pid, new(None), 0x5ec2e7)
+        .expect("it may");
+    until_held(cluster, pid, id, 5000).expect("it is free");
+    let Some(LockNews::Held { token, until, .. }) = hear(cluster, pid, id, 300) else {
+        panic!("it is renewed");
+    };
+    let secret = cluster.node(pid).lock_secret(id).expect("it is held");
+    let until = cluster.world_time(pid, until);
+    Holder {
+        id,
+        token,
+        secret,
+        until,
+    }
+}
+
+fn stop(cluster: &mut Cluster, pid: Pid, gracefully: bool) {
+    if gracefully {
+        cluster.leave(pid);
+        let has_stopped = |cluster: &Cluster| *cluster.condition(pid) != Condition::Running;
+        must(
+            cluster,
+            ms(500),
+            "it stops without waiting for the holder",
+            has_stopped,
+        );
+    } else {
+        cluster.crash(pid);
+    }
+}
+
+fn resume(cluster: &mut Cluster, pid: Pid, holder: &Holder) -> Option<LockNews> {
+    let id = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
+    hear(cluster, pid, id.expect("it is in time"), 3000)
+}
+
+fn follower(cluster: &Cluster, pids: &[Pid]) -> Pid {
+    let mut pids = pids.iter().copied();
+    pids.rfind(|pid| coordinator(cluster) != Some(*pid))
+        .expect("there are several")
+}
+
+#[test]
+fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
+    for seed in seeds(0..24) {
+        let (mut cluster, pids) = agreed(seed, [3, 5, 6][seed as usize % 3]);
+        let (gracefully, at_coordinator) = (seed / 3 % 2 == 0, seed / 6 % 2 == 0);
+        let leader = coordinator(&cluster).expect("one decides");
+        let at = if at_coordinator {
+            leader
+        } else {
+            follower(&cluster, &pids)
+        };
+        let other = *pids
+            .iter()
+            .find(|pid| **pid != at)
+            .expect("there are several");
+        let holder = acquire(&mut cluster, at);
+        let waiter = cluster.lock(other, new(None)).expect("it may");
+        let stopped = cluster.now();
+        stop(&mut cluster, at, gracefully);
+        cluster.run_for(ms(if seed < 12 { 100 } else { 900 }));
+        let again = cluster.restart(at);
+        let Some(LockNews::Held { lock, token, .. }) = resume(&mut cluster, again, &holder) else {
+            panic!("seed {seed}: the lock is lost");
+        };
+        assert_eq!(token, holder.token);
+        let took = cluster.now() - stopped;
+        assert!(took < ms(1500), "seed {seed}: {took:?}");
+        assert_eq!(read_for(&mut cluster, &[again], 8000), [], "seed {seed}");
+        assert_eq!(
+            until_held(&mut cluster, other, waiter, 1),
+            None,
+            "seed {seed}"
+        );
+        cluster.unlock(again, lock);
+        assert!(
+            until_held(&mut cluster, other, waiter, 50).is_some(),
+            "seed {seed}"
+        );
+    }
+}
+
+#[test]
+fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let at = follower(&cluster, &pids);
+    let holder = acquire(&mut cluster, at);
+    let stale = Err(LockError::Stale(super::leads()));
+    for (pid, what) in [(at, "it is in use"), (pids[0], "it is another member's")] {
+        let resumed = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
+        assert_eq!(resumed, stale, "{what}");
+    }
+
+    cluster.crash(at);
+    let again = cluster.restart(at);
+    let now = cluster.now();
+    assert_eq!(
+        cluster.resume_lock(again, new(None), &holder.secret, now),
+        stale
+    );
+    // The random number comes first.
+    let mut guessed = holder.secret.to_string();
+    let other = if guessed[2..].starts_with('A') {
+        "B"
+    } else {
+        "A"
+    };
+    guessed.replace_range(2..3, other);
+    let secret = guessed.parse().expect("it is well-formed");
+    let news = resume(&mut cluster, again, &Holder { secret, ..holder });
+    assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
+
+    let Some(LockNews::Held { lock, .. }) = resume(&mut cluster, again, &holder) else {
+        panic!("the guess changed nothing");
+    };
+    cluster.unlock(again, lock);
+    cluster.run_for(ms(10));
+    let news = resume(&mut cluster, again, &holder);
+    assert!(
+        matches!(news, Some(LockNews::Lost { .. })),
+        "it was released: {news:?}"
+    );
+}
+
+#[test]
+fn a_member_that_leaves_for_good_keeps_no_lock() {
+    let (mut cluster, pids) = agreed(1, 3);
+    let at = follower(&cluster, &pids);
+    let holder = acquire(&mut cluster, at);
+    cluster.retire(at);
+    let (lock, cause) = (holder.id, LostCause::Leaving);
+    assert_eq!(
+        hear(&mut cluster, at, lock, 100),
+        Some(LockNews::Lost { lock, cause })
+    );
+}
+
+#[test]
+fn with_a_voter_of_release_0_2_the_lock_is_lost() {
+    let (mut cluster, pids) = agreed_with(1, 3, |at| {
+        let mut launch = Launch::numbered(at);
+        launch.config.protocol -= usize::from(at == 1);
+        launch
+    });
+    let holder = acquire(&mut cluster, pids[2]);
+    stop(&mut cluster, pids[2], true);
+    let again = cluster.restart(pids[2]);
+    let news = resume(&mut cluster, again, &holder);
+    assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
+}
+
+/// The judge watches while an agent restarts at every point of a renewal, before, during and after
+/// a change of coordinator.
+#[test]
+fn one_program_has_each_lock_wherever_a_restart_falls() {
+    let mut resumed = 0;
+    for seed in seeds(0..100) {
+        let (mut cluster, pids) = agreed(seed, 5);
+        let mut programs = Programs::new(seed, 12, false);
+        let mut pass = |cluster: &mut Cluster, millis: u64| {
+            for _ in 0..millis / 5 {
+                cluster.run_for(ms(5));
+                let all: Vec<Pid> = cluster.processes().collect();
+                programs.step(cluster, &all);
+            }
+        };
+        pass(&mut cluster, 1000 + seed * 5);
+        let leader = coordinator(&cluster).expect("one decides");
+        match seed % 4 {
+            0 => cluster.crash(leader),
+            1 => cluster.leave(leader),
+            2 => cluster.partition(&[leader]),
+            _ => {}
+        }
+        for (turn, pid) in pids.into_iter().enumerate() {
+            pass(&mut cluster, if turn == 0 { seed / 4 * 40 } else { 2600 });
+            if *cluster.condition(pid) == Condition::Running && seed / 4 % 2 == 0 {
+                cluster.leave(pid);
+                pass(&mut cluster, 100);
+            }
+            if *cluster.condition(pid) == Condition::Running {
+                cluster.crash(pid);
+            }
+            pass(&mut cluster, seed * 15);
+            cluster.restart(pid);
+        }
+        pass(&mut cluster, 4000);
+        resumed += programs.resumed();
+        let histories = programs.end(&mut cluster);
+        assert_eq!(histories.faults(), [] as [String; 0], "seed {seed}");
+    }
+    assert!(resumed >= 20, "only {resumed} locks were resumed");
+}

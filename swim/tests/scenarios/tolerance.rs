@@ -1,0 +1,119 @@
+//! The cluster keeps as many working voters as its members allow.
+
+use muster_swim::sim::{Cluster, Keeping, Pid};
+use muster_swim::{EventKind, Name};
+
+use crate::support::*;
+use crate::verdicts::{agreed, coordinator, voters};
+
+fn tolerance(cluster: &Cluster) -> Option<usize> {
+    let pid = coordinator(cluster)?;
+    Some(cluster.node(pid).fault_tolerance(cluster.clock(pid)))
+}
+
+fn running_voters(cluster: &Cluster, leader: Pid) -> Vec<Pid> {
+    let names: Vec<Name> = cluster.node(leader).agreement(cluster.clock(leader)).voters;
+    let votes = |pid: &Pid| names.contains(&cluster.launched(*pid).name);
+    cluster.up().into_iter().filter(votes).collect()
+}
+
+/// Whether as many running members vote as the rule allows, and no slot waits beside a spare.
+pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
+    let Some(leader) = coordinator(cluster) else {
+        return false;
+    };
+    let can_vote = |pid: &Pid| {
+        let launch = cluster.launched(*pid);
+        launch.keeping != Keeping::Nothing
+            && !launch.stranger
+            && !cluster.node(*pid).memory_failed()
+    };
+    let able = cluster.up().into_iter().filter(can_vote).count();
+    let most = match cluster.node(leader).config().voters {
+        0 => 5,
+        fixed => fixed,
+    };
+    let largest_odd = (able.min(most).max(1) - 1) / 2 * 2 + 1;
+    let slots = voters(cluster, leader);
+    slots >= largest_odd && running_voters(cluster, leader).len() == slots.min(able)
+}
+
+#[test]
+fn a_spare_votes_within_seconds_however_a_voter_goes() {
+    let ways: [fn(&mut Cluster, Pid); 3] = [Cluster::leave, Cluster::crash, Cluster::retire];
+    for seed in seeds(0..12) {
+        let (size, expected) = [(4, 1), (6, 2)][seed as usize % 2];
+        let (mut cluster, _) = agreed(seed, size);
+        let leader = coordinator(&cluster).expect("one decides");
+        let mut voters = running_voters(&cluster, leader).into_iter();
+        let gone = voters.find(|pid| (*pid == leader) == (seed / 2 % 2 == 0));
+        let gone = gone.expect("there are several");
+        ways[seed as usize / 4](&mut cluster, gone);
+        must(&mut cluster, secs(3), "the spare votes", |cluster| {
+            let is_whole = has_all_voters(cluster) && tolerance(cluster) == Some(expected);
+            is_whole && !cluster.up().contains(&gone)
+        });
+    }
+}
+
+#[test]
+fn a_shrinking_cluster_tolerates_as_many_failures_as_its_size_allows() {
+    for seed in seeds(0..6) {
+        let (mut cluster, pids) = agreed(seed, 5);
+        assert_eq!(tolerance(&cluster), Some(2));
+        let steps = [(5, 1), (3, 1), (3, 0), (1, 0)];
+        for (turn, expected) in steps.into_iter().enumerate() {
+            cluster.leave(pids[(turn + seed as usize) % 5]);
+            cluster.run_for(secs(3));
+            let leader = coordinator(&cluster).expect("one decides");
+            let found = (voters(&cluster, leader), tolerance(&cluster).unwrap());
+            assert_eq!(found, expected, "seed {seed}, step {turn}");
+        }
+    }
+}
+
+#[test]
+fn five_members_survive_two_failures_at_once_and_then_a_third() {
+    for seed in seeds(0..5) {
+        let (mut cluster, mut pids) = agreed(seed, 5);
+        pids.rotate_left(seed as usize);
+        cluster.partition(&pids[..2]);
+        cluster.run_for(secs(6));
+        cluster.crash(pids[2]);
+        cluster.run_for(secs(3));
+        assert!(coordinator(&cluster).is_some_and(|pid| pids[3..].contains(&pid)));
+    }
+}
+
+#[test]
+fn a_quick_restart_changes_no_voters() {
+    let (mut cluster, _) = agreed(1, 4);
+    let leader = coordinator(&cluster).expect("one decides");
+    let names = |cluster: &Cluster| cluster.node(leader).agreement(cluster.clock(leader)).voters;
+    let before = names(&cluster);
+    let voter = running_voters(&cluster, leader)
+        .into_iter()
+        .find(|pid| *pid != leader);
+    let voter = voter.expect("there are three");
+    cluster.leave(voter);
+    cluster.run_for(ms(300));
+    cluster.restart(voter);
+    cluster.run_for(secs(5));
+    assert_eq!(names(&cluster), before);
+}
+
+#[test]
+fn a_stopping_coordinator_names_no_successor_that_was_not_agreed() {
+    let (mut cluster, _) = agreed(1, 3);
+    let leader = coordinator(&cluster).expect("one decides");
+    let since = cluster.now();
+    cluster.partition(&[leader]);
+    cluster.leave(leader);
+    cluster.run_for(secs(10));
+    let events = cluster
+        .events(leader)
+        .iter()
+        .filter(|event| event.time >= since);
+    let mut changes = events.filter(|event| event.kind == EventKind::CoordinatorChanged);
+    assert_eq!(changes.next(), None);
+}
