@@ -892,9 +892,7 @@ void muster_attached_free(muster_attached *attached);
 
  After `fork` only the parent has the member. A process that was forked from one that ever
  started an agent can have none: it gets `MUSTER_STATUS_WRONG_PROCESS`. Exec first, as
- `posix_spawn` does. A child does not keep the member's port, its connections to other
- members or its data directory in use. Until it calls exec or exits, it does keep the local
- socket and the `http` address open, so a new agent cannot use those.
+ `posix_spawn` does. A child does not keep the member's sockets or data directory in use.
  */
 muster_status muster_agent_start(const char *settings,
                                  int64_t timeout_ms,

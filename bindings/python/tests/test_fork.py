@@ -73,13 +73,16 @@ def test_a_killed_embedded_agent_can_be_replaced_although_its_pool_lives(
     os.close(reading)
     addr = eventually(lambda: client.members().get("a")).addr
     eventually(lambda: connections(process.pid))
+    events = muster.Client(socket, wait=20).watch()
+    eventually(lambda: events.wait(0.01) is None and events.is_connected)
     os.close(writing)
     output.wait_for("started")
     children = Path(f"/proc/{process.pid}/task/{process.pid}/children").read_text().split()
     assert children and not any(connections(int(child)) for child in children)
     process.kill()
     process.wait()
-    with muster.Agent(name="a", cluster="test", bind=addr, socket=tmp_path / "b.sock", data_dir=data) as successor:
+    eventually(lambda: events.wait(0.01) is None and not events.is_connected)
+    with muster.Agent(name="a", cluster="test", bind=addr, socket=socket, data_dir=data) as successor:
         assert successor.client().member("a").addr == addr
     os.killpg(process.pid, 0)  # Raises if the pool has exited.
 

@@ -4,14 +4,12 @@ use std::cell::Cell;
 use std::io;
 use std::net::{SocketAddr, TcpStream};
 use std::os::unix::net::UnixStream;
-use std::sync::Arc;
 
 use hyper::StatusCode;
 use hyper::http::request::Parts;
-use smol::Async;
 use smol::io::{AsyncRead, AsyncWrite};
-use smol::net::unix::UnixStream as SharedStream;
 
+use super::connection::Connection;
 use super::http::{self, HttpListener};
 use super::problem::{Kind, Problem};
 use super::socket::Listener;
@@ -37,12 +35,12 @@ pub(super) trait Door {
 
 /// A connection, for those whose answer depends on whether it is read.
 #[derive(Clone, Debug)]
-pub(super) struct Line(Arc<Async<UnixStream>>);
+pub(super) struct Line(Connection<UnixStream>);
 
 impl Line {
     /// Whether all that was written has been read.
     pub(super) fn is_read(&self) -> bool {
-        muster_peer::unread(&*self.0).is_ok_and(|bytes| bytes == 0)
+        muster_peer::unread(&self.0).is_ok_and(|bytes| bytes == 0)
     }
 }
 
@@ -81,38 +79,38 @@ pub(super) struct Doors {
 }
 
 impl Door for Listener {
-    type Stream = SharedStream;
+    type Stream = Connection<UnixStream>;
     const NAME: DoorName = DoorName::Socket;
 
-    async fn accept(&self) -> io::Result<SharedStream> {
-        Ok(self.inner.accept().await?.0.into())
+    async fn accept(&self) -> io::Result<Connection<UnixStream>> {
+        Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await
     }
 
-    fn caller(stream: &SharedStream) -> io::Result<Caller> {
+    fn caller(stream: &Connection<UnixStream>) -> io::Result<Caller> {
         Peer::of(stream).map(Caller::Local)
     }
 
-    fn line(stream: &SharedStream) -> Option<Line> {
-        Some(Line(stream.clone().into()))
+    fn line(stream: &Connection<UnixStream>) -> Option<Line> {
+        Some(Line(stream.clone()))
     }
 }
 
 impl Door for HttpListener {
-    type Stream = Async<TcpStream>;
+    type Stream = Connection<TcpStream>;
     const NAME: DoorName = DoorName::Http;
 
-    async fn accept(&self) -> io::Result<Async<TcpStream>> {
-        let (stream, _) = self.inner.accept().await?;
+    async fn accept(&self) -> io::Result<Connection<TcpStream>> {
+        let stream = Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await?;
         // An answer goes out in one piece; it is not to wait for the other end's acknowledgement.
-        stream.get_ref().set_nodelay(true)?;
+        stream.socket().set_nodelay(true)?;
         Ok(stream)
     }
 
-    fn caller(stream: &Async<TcpStream>) -> io::Result<Caller> {
-        stream.get_ref().peer_addr().map(Caller::Remote)
+    fn caller(stream: &Connection<TcpStream>) -> io::Result<Caller> {
+        stream.socket().peer_addr().map(Caller::Remote)
     }
 
-    fn line(_: &Async<TcpStream>) -> Option<Line> {
+    fn line(_: &Connection<TcpStream>) -> Option<Line> {
         None
     }
 }

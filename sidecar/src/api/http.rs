@@ -14,6 +14,7 @@ use hyper::Version;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
+use muster_peer::fork::ProcessLocal;
 use smol::Async;
 
 use super::problem::{Kind, Problem};
@@ -21,7 +22,7 @@ use super::problem::{Kind, Problem};
 /// The bound TCP address.
 #[derive(Debug)]
 pub struct HttpListener {
-    pub(super) inner: Async<TcpListener>,
+    pub(super) inner: Async<ProcessLocal<TcpListener>>,
     addr: SocketAddr,
     pub(super) hosts: Vec<String>,
 }
@@ -43,7 +44,8 @@ impl HttpListener {
 
 /// Listens on `addr`, to be asked by IP address, by `localhost` and by the names `hosts`.
 pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, HttpError> {
-    let bound = Async::<TcpListener>::bind(addr).and_then(|inner| {
+    let listener = ProcessLocal::open(|| TcpListener::bind(addr));
+    let bound = listener.and_then(Async::new).and_then(|inner| {
         let addr = inner.get_ref().local_addr()?;
         Ok(HttpListener {
             inner,

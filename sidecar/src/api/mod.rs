@@ -7,6 +7,7 @@
 mod attached;
 mod calling;
 mod client_clock;
+mod connection;
 mod door;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;

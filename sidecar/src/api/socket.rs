@@ -10,6 +10,7 @@ use std::path::{self, Path, PathBuf};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use muster_peer::fork::ProcessLocal;
 use rustix::fs::{FlockOperation, Mode, flock};
 use rustix::io::Errno;
 use rustix::net;
@@ -30,7 +31,7 @@ const LOCK_WAIT: Duration = Duration::from_secs(2);
 pub struct Listener {
     // Dropped first: while we still listen nobody takes the file for stale and replaces it.
     _file: SocketFile,
-    pub(super) inner: Async<UnixListener>,
+    pub(super) inner: Async<ProcessLocal<UnixListener>>,
 }
 
 /// Why there is no socket. Unless said otherwise nothing was changed.
@@ -121,7 +122,8 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     let _lock = lock_folder(path)?;
     clear(path)?;
     let system = |step| move |error: io::Error| system(path, step, error);
-    let socket = unbound().map_err(system("make a socket"))?;
+    let socket = ProcessLocal::open(|| unbound().map(UnixListener::from));
+    let socket = socket.map_err(system("make a socket"))?;
     // Nobody gets more than the mode allows, not even between the next calls.
     rustix::fs::fchmod(&socket, Mode::RUSR | Mode::WUSR)
         .map_err(|error| system("set its mode")(error.into()))?;
@@ -131,12 +133,12 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     let file = SocketFile::new(path).map_err(system("find it again"))?;
     open_to(path, access)?;
     net::listen(&socket, BACKLOG).map_err(|error| system("listen")(error.into()))?;
-    let inner = Async::new(UnixListener::from(socket)).map_err(system("watch it"))?;
+    let inner = Async::new(socket).map_err(system("watch it"))?;
     Ok(Listener { _file: file, inner })
 }
 
 /// Opens and locks the folder of `path`, so that one starter at a time looks at its sockets.
-fn lock_folder(path: &Path) -> Result<File, SocketError> {
+fn lock_folder(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
     let folder = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         Some(_) | None => Path::new("."),
@@ -145,7 +147,7 @@ fn lock_folder(path: &Path) -> Result<File, SocketError> {
         folder: folder.to_owned(),
         error,
     };
-    let file = File::open(folder).map_err(failed)?;
+    let file = ProcessLocal::open(|| File::open(folder)).map_err(failed)?;
     let deadline = Instant::now() + LOCK_WAIT;
     loop {
         match flock(&file, FlockOperation::NonBlockingLockExclusive) {

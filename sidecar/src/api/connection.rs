@@ -1,0 +1,106 @@
+//! An accepted connection that the forked children of an embedding program do not inherit.
+
+use std::io::{self, Read, Write};
+use std::os::fd::{AsFd, BorrowedFd};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use muster_peer::fork::ProcessLocal;
+use smol::Async;
+use smol::io::{AsyncRead, AsyncWrite};
+
+/// A non-blocking connection. Clones share the socket.
+#[derive(Debug)]
+pub(super) struct Connection<S: AsFd>(Arc<Async<ProcessLocal<S>>>);
+
+impl<S: AsFd> Connection<S> {
+    /// Waits until `accept` returns a connection of the listener.
+    pub(super) async fn accept<L: AsFd>(
+        listener: &Async<ProcessLocal<L>>,
+        accept: impl Fn(&L) -> io::Result<S>,
+    ) -> io::Result<Connection<S>> {
+        let accepting = listener.read_with(|listener| ProcessLocal::open(|| accept(listener)));
+        Ok(Connection(Arc::new(Async::new(accepting.await?)?)))
+    }
+
+    pub(super) fn socket(&self) -> &S {
+        self.0.get_ref()
+    }
+
+    fn poll_write_with(
+        &self,
+        context: &mut Context<'_>,
+        write: impl Fn(&S) -> io::Result<usize>,
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            match write(self.socket()) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => return Poll::Ready(result),
+            }
+            ready!(self.0.poll_writable(context))?;
+        }
+    }
+}
+
+impl<S: AsFd> Clone for Connection<S> {
+    fn clone(&self) -> Connection<S> {
+        Connection(Arc::clone(&self.0))
+    }
+}
+
+impl<S: AsFd> AsFd for Connection<S> {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+impl<S: AsFd> AsyncRead for Connection<S>
+where
+    for<'a> &'a S: Read,
+{
+    fn poll_read(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        loop {
+            match self.socket().read(buffer) {
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
+                result => return Poll::Ready(result),
+            }
+            ready!(self.0.poll_readable(context))?;
+        }
+    }
+}
+
+impl<S: AsFd> AsyncWrite for Connection<S>
+where
+    for<'a> &'a S: Write,
+{
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_with(context, |mut socket| socket.write(bytes))
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        parts: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_with(context, |mut socket| socket.write_vectored(parts))
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_close(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // The peer may have closed the connection already.
+        let _ = rustix::net::shutdown(&*self, rustix::net::Shutdown::Write);
+        Poll::Ready(Ok(()))
+    }
+}
