@@ -306,12 +306,12 @@ fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
     let mut host = Host { agent, place };
     let script = format!("{STUBBORN_DAEMON} echo $MUSTER_TOKEN; echo runs; exec sleep 600");
     let running = host.start("lock", &["sh", "-c", &script]);
-    let token = running.stdout.line("its token", |_| true);
+    let token = running.stdout.line("its token", |line| line != "runs");
     for stop in [Signal::TERM, Signal::KILL, Signal::TERM] {
         signal(host.agent.running.pid(), stop);
         host.agent.running.wait();
         host.agent = start(&host.place);
-        let locks = || output(&mut host.agent.ask(&["locks", "--json"])).stdout;
+        let locks = || output(&mut host.agent.ask(&["locks", "--output", "json"])).stdout;
         let is_held = || String::from_utf8_lossy(&locks()).contains(&token);
         wait_for(
             "the same token",

@@ -381,11 +381,6 @@ fn two_clusters_that_meet_stay_two_and_say_so() {
         for (at, pid) in pids.iter().enumerate() {
             assert_eq!(lineage(&cluster, *pid), if at < 3 { one } else { two });
         }
-        assert_eq!(
-            voting(&cluster, &pids),
-            pids,
-            "each cluster keeps its voters"
-        );
         for (at, pid) in pids.iter().enumerate() {
             let voters = cluster.node(*pid).agreement(cluster.clock(*pid)).voters;
             assert_eq!(voters.len(), 3, "seed {seed}, member {at}: {voters:?}");

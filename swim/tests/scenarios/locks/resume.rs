@@ -121,12 +121,12 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
     );
     // The random number comes first.
     let mut guessed = holder.secret.to_string();
-    let other = if guessed[2..].starts_with('A') {
+    let other = if guessed[3..].starts_with('A') {
         "B"
     } else {
         "A"
     };
-    guessed.replace_range(2..3, other);
+    guessed.replace_range(3..4, other);
     let secret = guessed.parse().expect("it is well-formed");
     let news = resume(&mut cluster, again, &Holder { secret, ..holder });
     assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
