@@ -1,4 +1,4 @@
-//! Questions to the coordinator on behalf of local clients (design: Local clients).
+//! Requests to the coordinator on behalf of local clients (design: Local clients).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -13,7 +13,7 @@ use crate::rates::Share;
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag, Question, Reply};
 
-/// What became of a question.
+/// The result of a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// The coordinator has committed this view, and this node now knows it or a later one.
@@ -23,7 +23,7 @@ pub(crate) enum Outcome {
     Failed(AskError),
 }
 
-/// Questions that were not answered yet.
+/// Requests that have no result yet.
 #[derive(Debug, Default)]
 pub(crate) struct Asking {
     last: u64,
@@ -34,17 +34,17 @@ pub(crate) struct Asking {
 struct Open {
     question: Question,
     seq: u32,
-    /// Of which history it was asked. What was said there tells nothing of another one.
+    /// The history in which it was sent. A reply from one history means nothing in another.
     tag: LineageTag,
     since: Time,
-    /// What the coordinator said; until this node knows that view the answer waits.
+    /// The coordinator's reply, held back until this node has the view that it names.
     answer: Option<Outcome>,
 }
 
-/// How long a question waits before it is asked again.
+/// The interval at which an unanswered request is resent.
 const AGAIN: Duration = Duration::from_millis(200);
 
-/// After so long it fails.
+/// How long a request may take before it fails.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Replica {
@@ -68,7 +68,7 @@ impl Replica {
             self.answer(ticket, Outcome::Failed(AskError::NoCoordinator));
             return ticket;
         }
-        // Others have the key, too: none of them is to answer for the coordinator.
+        // The id is unguessable, so that no other member can reply in the coordinator's place.
         let seq = cx.seal.draw();
         let open = Open {
             question,
@@ -83,7 +83,7 @@ impl Replica {
         ticket
     }
 
-    /// Asks the coordinator, which may be this node.
+    /// Sends a request to the coordinator, or handles it locally if that is this node.
     fn put_question(&mut self, ticket: Ticket, cx: &mut Context<'_>) {
         let tag = self.tag();
         let Some(open) = self.asking.open.get_mut(&ticket) else {
@@ -128,7 +128,7 @@ impl Replica {
         }
     }
 
-    /// A question arrived at the coordinator.
+    /// Handles a request from another member.
     pub(crate) fn on_ask(
         &mut self,
         seq: u32,
@@ -146,7 +146,7 @@ impl Replica {
         }
     }
 
-    /// What the coordinator answers; `None`: that comes when it is decided.
+    /// The coordinator's reply, or `None` if it has to commit something first.
     fn reply_to(
         &mut self,
         question: &Question,
@@ -173,7 +173,7 @@ impl Replica {
         let Some((&ticket, open)) = open.find(|(_, open)| is_it(open)) else {
             return;
         };
-        // Only itself does a coordinator not remove by force.
+        // A forced removal is refused only if it targets the coordinator itself.
         let (subject, is_decider) = match &open.question {
             Question::Current => (String::new(), false),
             Question::Remove { name, force } => {
@@ -192,7 +192,7 @@ impl Replica {
             Reply::NoSuchMember => Some(AskError::NoSuchMember(subject)),
             Reply::StillAlive if is_decider => Some(AskError::IsCoordinator(subject)),
             Reply::StillAlive => Some(AskError::StillAlive(subject)),
-            // Another one may be in the lead soon: it is asked again.
+            // A new coordinator may take over soon, so the request stays open and is resent.
             Reply::NotCoordinator => None,
         };
         if let Some(error) = failed {
@@ -202,7 +202,7 @@ impl Replica {
         self.answer_waiting();
     }
 
-    /// Answers what only waited for a view that is now known.
+    /// Completes the requests that were waiting for a view that this node now has.
     pub(crate) fn answer_waiting(&mut self) {
         let (view, tag) = (self.view(), self.tag());
         let waits = |answer: &Outcome| match answer {
@@ -219,7 +219,7 @@ impl Replica {
             .collect();
         for (ticket, answer) in ready {
             self.asking.open.remove(&ticket);
-            // What was asked for is what this node now shows, which may be later.
+            // Report this node's own view, which may be later than the one in the reply.
             let answer = match answer {
                 Outcome::Current(wanted) => Outcome::Current(view.max(wanted)),
                 Outcome::Removed(_) | Outcome::Failed(_) => answer,
@@ -228,7 +228,7 @@ impl Replica {
         }
     }
 
-    /// Fails every question: this node ends.
+    /// Fails all open requests, because this node is stopping.
     pub(crate) fn fail_questions(&mut self) {
         for ticket in std::mem::take(&mut self.asking.open).into_keys() {
             self.answer(ticket, Outcome::Failed(AskError::Stopped));

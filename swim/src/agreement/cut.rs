@@ -1,4 +1,4 @@
-//! What is decided: a cut, and the numbers by which decisions are known.
+//! Cuts, the unit of agreement, and the numbers that identify views, terms and histories.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,7 +13,8 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::rng::Rng;
 
-/// The number of a committed cut: dense, never reused, never going back. 0 is before the first.
+/// The number of a committed cut. Views are consecutive, except that a recovery skips ahead, and a
+/// number is never reused. View 0 is the state before the first cut.
 ///
 /// ```
 /// use muster_swim::View;
@@ -27,7 +28,7 @@ use crate::rng::Rng;
 pub struct View(pub u64);
 
 impl View {
-    /// The one after it.
+    /// The following view.
     #[must_use]
     pub fn next(self) -> View {
         View(self.0.saturating_add(1))
@@ -40,12 +41,13 @@ impl fmt::Display for View {
     }
 }
 
-/// The number of a coordinator's term: a fencing token. It is committed itself, when a coordinator
-/// takes the lead, so it is dense and no two coordinators ever have the same. 0 is before the
-/// first. The first one is the time in seconds since 1970: fences hold also when a cluster lost all
-/// its disks and began anew.
+/// The number of a coordinator's term, usable as a fencing token.
 ///
-/// Who guards something by it refuses all that comes with an older one:
+/// A new coordinator commits its epoch before it decides anything, so no two coordinators share
+/// one. 0 means that there has been no coordinator yet. The first epoch is the Unix time in
+/// seconds, so fencing still works after a cluster loses all its disks and is created again.
+///
+/// A resource that is fenced by epochs rejects requests with an older one:
 ///
 /// ```
 /// use muster_swim::Epoch;
@@ -59,16 +61,16 @@ impl fmt::Display for View {
 )]
 pub struct Epoch(pub u64);
 
-/// What an instance counts in a second.
+/// Instance numbers count microseconds.
 const INSTANCES_PER_S: u64 = 1_000_000;
 
 impl Epoch {
-    /// The first one of a cluster that a member in this life began.
+    /// The first epoch of a cluster that this instance formed.
     pub(crate) fn first(founder: Instance) -> Epoch {
         Epoch(founder.0 / INSTANCES_PER_S).next()
     }
 
-    /// The one after it.
+    /// The following epoch.
     #[must_use]
     pub fn next(self) -> Epoch {
         Epoch(self.0.saturating_add(1))
@@ -81,13 +83,13 @@ impl fmt::Display for Epoch {
     }
 }
 
-/// Which history of views: two clusters that formed apart have different families, and an operator
-/// who rebuilds a lost quorum begins a new generation of the same family.
+/// Identifies a history of views. Clusters that formed separately have different families.
+/// Recovering a lost quorum starts a new generation of the same family.
 ///
 /// ```
 /// use muster_swim::Lineage;
 ///
-/// /// Whether an operator rebuilt a lost quorum between two looks.
+/// /// Whether an operator recovered a lost quorum between two observations.
 /// fn was_rebuilt(before: Lineage, now: Lineage) -> bool {
 ///     now.family == before.family && now.generation > before.generation
 /// }
@@ -97,22 +99,22 @@ impl fmt::Display for Epoch {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Lineage {
-    /// Drawn when the cluster formed.
+    /// Chosen when the cluster formed, from the time and a random number.
     pub family: u64,
-    /// In the upper half how often a lost quorum was rebuilt; in the lower half by whom, as a place
-    /// among the members: two that do so apart begin two generations.
+    /// The upper 16 bits count recoveries. The lower 16 bits are the index of the member that ran
+    /// the last one, so that two independent recoveries produce different generations.
     pub generation: u32,
 }
 
-/// Random bits of a family.
+/// The number of random bits in a family.
 const FAMILY_BITS: u32 = 22;
 
-/// Bits of an instance that its family does not have: so it knows the millisecond.
+/// The low bits of the founder's instance that a family omits, which leaves about milliseconds.
 const INSTANCE_BITS: u32 = 10;
 
 impl Lineage {
-    /// Of a cluster that this life founds. The older is the smaller; two that form in one
-    /// millisecond differ in the rest.
+    /// The lineage of a cluster that this instance forms. An older founder gives a smaller family,
+    /// and the random bits separate founders that started in the same millisecond.
     pub(crate) fn new(founder: Instance, rng: &mut Rng) -> Lineage {
         let unique = rng.below(1 << FAMILY_BITS) as u64;
         Lineage {
@@ -121,12 +123,12 @@ impl Lineage {
         }
     }
 
-    /// The life that founded it, or one that began less than a millisecond before.
+    /// The founder's instance, rounded down by at most about a millisecond.
     pub(crate) fn formed(self) -> Instance {
         Instance((self.family >> FAMILY_BITS) << INSTANCE_BITS)
     }
 
-    /// The generation that a member begins who rebuilds the quorum.
+    /// The lineage after a recovery by the member at index `place`.
     pub(crate) fn recovered(self, place: u16) -> Lineage {
         let count = (self.generation >> 16).saturating_add(1);
         Lineage {
@@ -136,13 +138,14 @@ impl Lineage {
     }
 }
 
-/// The memory of a voter: its data directory, or its process when it has none. A voter that lost
-/// its memory is another voter. A hash of the public key that belongs to the memory; 0 never votes.
+/// Identifies a voter's storage: its data directory, or its process if it has none. A member that
+/// loses its storage becomes a different voter. The id is a hash of the public half of the
+/// [`VoterKey`](crate::VoterKey). A member with id 0 never votes.
 ///
 /// ```
 /// use muster_swim::{Memory, VoterId, VoterKey};
 ///
-/// // In a program these bytes are random.
+/// // A real program uses random bytes.
 /// let (old, new) = (VoterKey::from_seed(&[1; 32]), VoterKey::from_seed(&[2; 32]));
 /// assert_ne!(old.id(), new.id());
 /// assert_eq!(Memory::never_votes().id(), VoterId::NEVER);
@@ -153,11 +156,11 @@ impl Lineage {
 pub struct VoterId(pub u64);
 
 impl VoterId {
-    /// Of a member that does not vote, ever.
+    /// The id of a member that never votes.
     pub const NEVER: VoterId = VoterId(0);
 }
 
-/// What was agreed about one life of a member. Final for that life.
+/// The agreed decision about one instance of a member. `Dead` and `Left` are final.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -189,16 +192,16 @@ impl VoterId {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Verdict {
-    /// It is a member.
+    /// The instance is in the view.
     Up,
-    /// It is gone.
+    /// The instance failed, or was replaced or removed.
     Dead,
-    /// It said goodbye.
+    /// The instance left gracefully.
     Left,
 }
 
 impl Verdict {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Verdict::Up => "up",
@@ -214,37 +217,37 @@ impl fmt::Display for Verdict {
     }
 }
 
-/// One thing that a cut says.
+/// One membership change in a cut.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Change {
-    /// This life is a member; an older one of the same name is none any more.
+    /// Adds an instance to the view, replacing any older instance of the same name.
     Up {
         name: Name,
         instance: Instance,
-        /// How often the name was removed since it was last calm: readmission takes the longer.
+        /// How often the name was removed recently. More removals lengthen the readmission wait.
         removals: u8,
     },
-    /// This life is gone.
+    /// Removes a failed instance.
     Dead {
         name: Name,
         instance: Instance,
         removals: u8,
         evidence: Arc<Evidence>,
     },
-    /// This life said goodbye.
+    /// Removes an instance that left gracefully.
     Left { name: Name, instance: Instance },
-    /// Some reach it and some do not.
+    /// Marks an instance that only some members can reach.
     Degraded {
         name: Name,
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// It is degraded no more.
+    /// Clears the degraded mark.
     Restored { name: Name, instance: Instance },
 }
 
 impl Change {
-    /// The member it is about.
+    /// The member that the change is about.
     pub(crate) fn subject(&self) -> (&Name, Instance) {
         match self {
             Change::Up { name, instance, .. }
@@ -256,52 +259,52 @@ impl Change {
     }
 }
 
-/// A coordinator takes leader.
+/// A coordinator and the epoch of its term.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Leader {
     pub(crate) epoch: Epoch,
     pub(crate) coordinator: Name,
-    /// Of which life: a coordinator that was restarted takes leader anew.
+    /// The coordinator's instance. A restarted coordinator must start a new term.
     pub(crate) instance: Instance,
 }
 
-/// A member that votes, by its name and its memory.
+/// A voter, identified by its name and its storage.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub(crate) struct Voter {
     pub(crate) name: Name,
     pub(crate) id: VoterId,
 }
 
-/// Who votes, as one configuration of the consensus: a log of its own.
+/// One configuration of voters. Each configuration has its own consensus log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Voters {
-    /// Counts configurations from 1; never reused within a lineage.
+    /// Numbered from 1, and never reused within a lineage.
     pub(crate) configuration: u32,
-    /// 1, 3, 5 or 7, or fewer while no more are there. In the order of their numbers from 1.
+    /// Normally 1, 3, 5 or 7 voters. Their order here gives their consensus numbers, from 1.
     #[serde(deserialize_with = "voters")]
     pub(crate) voters: Vec<Voter>,
 }
 
-/// What is decided at once: committed, it is the next view.
+/// A batch of changes that is committed atomically, and produces the next view.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cut {
-    /// Who takes leader.
+    /// The leader of the new term, if it changes.
     pub(crate) leader: Option<Leader>,
-    /// Who votes from the next view on: the last cut of its configuration.
+    /// The voters from the next view on. If set, this is the last cut of its configuration.
     pub(crate) voters: Option<Voters>,
-    /// What happened to members.
+    /// The changes to membership.
     #[serde(deserialize_with = "at_most::<{ limits::CUT_CHANGES }, _, _>")]
     pub(crate) changes: Vec<Change>,
 }
 
 impl Cut {
-    /// Its encoding: what is hashed, counted and sent.
+    /// The bytes that are hashed, signed and sent.
     pub(crate) fn encoded(&self) -> Arc<[u8]> {
         let bytes = postcard::to_allocvec(self);
         bytes.expect("cuts serialize into memory").into()
     }
 
-    /// The evidence for what it says of a member.
+    /// The evidence for this cut's change to a member, if it has any.
     pub(crate) fn evidence_of(&self, name: &Name) -> Option<Arc<Evidence>> {
         self.changes.iter().find_map(|change| match change {
             Change::Dead {
@@ -323,12 +326,14 @@ impl Cut {
     }
 }
 
-/// Voters as somebody else tells them: at least one, and none twice.
+/// Deserializes a list of voters, and rejects one that is empty or repeats a name.
 fn voters<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Voter>, D::Error> {
     let voters: Vec<Voter> = at_most::<{ limits::VOTERS }, _, _>(deserializer)?;
     let names: BTreeSet<&Name> = voters.iter().map(|voter| &voter.name).collect();
     if voters.is_empty() || names.len() < voters.len() {
-        return Err(D::Error::custom("no voters, or one twice"));
+        return Err(D::Error::custom(
+            "the list of voters is empty or repeats a name",
+        ));
     }
     Ok(voters)
 }

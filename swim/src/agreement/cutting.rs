@@ -1,4 +1,4 @@
-//! What a coordinator puts into the next cut.
+//! Builds the coordinator's next cut.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use super::{Change, Cut, Reason, Replica, Ruling, removals_after};
 use crate::limits;
 use crate::members::{Instance, Name, Status};
 
-/// What one cut can still hold.
+/// The space that is left in a cut.
 struct Room {
     changes: usize,
     bytes: usize,
@@ -32,7 +32,7 @@ impl Room {
     }
 }
 
-/// An upper bound of a change's encoding.
+/// An upper bound on the encoded size of a change.
 pub(crate) fn weight(change: &Change) -> usize {
     let evidence = match change {
         Change::Dead { evidence, .. } | Change::Degraded { evidence, .. } => {
@@ -49,7 +49,7 @@ pub(crate) fn weight(change: &Change) -> usize {
 }
 
 impl Replica {
-    /// What is to be decided next, if anything.
+    /// The next cut to propose, if anything needs deciding.
     pub(crate) fn next_cut(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
         let changes = self.next_changes(cx);
         if !changes.is_empty() {
@@ -74,7 +74,7 @@ impl Replica {
         changes
     }
 
-    /// Goodbyes, restarts, readmissions, removals on request.
+    /// Leaves, restarts, readmissions and requested removals.
     fn urgent_changes(&mut self, room: &mut Room, cx: &mut Context<'_>) -> Vec<Change> {
         let mut changes = Vec::new();
         while let Some(term) = &mut self.term
@@ -94,7 +94,7 @@ impl Replica {
         changes
     }
 
-    /// What was decided as one stays one, as far as a cut can hold it.
+    /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
     fn ruled_changes(&mut self, changes: &mut Vec<Change>, room: &mut Room, cx: &mut Context<'_>) {
         let term = self.term.as_mut();
         let rulings = term.and_then(|term| term.rulings.pop_front());
@@ -117,7 +117,7 @@ impl Replica {
         }
     }
 
-    /// Newcomers, once their time to gather is over.
+    /// Adds new members, once their batching window has ended.
     fn admissions(&mut self, changes: &mut Vec<Change>, room: &mut Room, cx: &mut Context<'_>) {
         let window = self.term.as_ref().and_then(|term| term.window);
         if window.is_none_or(|window| window.until > cx.now) {
@@ -148,7 +148,7 @@ impl Replica {
 
     fn change_for(&self, ruling: &Ruling, cx: &Surroundings<'_>) -> Option<Change> {
         Some(match ruling {
-            // Its goodbye came by hearsay, and the witnesses found that it is gone.
+            // Its leave message arrived only through other members, and witnesses found it gone.
             Ruling::Convict { name, instance, .. }
                 if self.said_to_have_left(name, *instance, cx) =>
             {
@@ -189,7 +189,7 @@ impl Replica {
         held.is_some_and(|held| held.status == Status::Left && held.record.instance == instance)
     }
 
-    /// How often a member will have been removed since it was last calm.
+    /// A member's count of recent removals, including the one that is about to be committed.
     fn removals_after(&self, name: &Name, cx: &Surroundings<'_>) -> u8 {
         let standing = self
             .roster()
@@ -203,7 +203,7 @@ impl Replica {
         )
     }
 
-    /// Whether a change would change anything, and what it is based on is still so.
+    /// Whether a change would have an effect, and its preconditions still hold.
     fn still_holds(&self, change: &Change, cx: &Surroundings<'_>) -> bool {
         let Some(roster) = self.roster() else {
             return false;

@@ -1,4 +1,4 @@
-//! Why something was decided: who said what, when, and how much it counted.
+//! The evidence for a decision: what each observer found, when, and with what weight.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,12 +8,12 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What an observer found when it probed the subject by itself.
+/// The result of one observer's own probe of a member.
 ///
 /// ```
 /// use muster_swim::{Finding, Silence};
 ///
-/// /// A word for people.
+/// /// A label for display.
 /// fn word(finding: Finding) -> &'static str {
 ///     match finding {
 ///         Finding::Reached => "answers",
@@ -25,15 +25,15 @@ use crate::time::Time;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Finding {
-    /// It answered.
+    /// The member responded.
     Reached,
-    /// It did not.
+    /// The member did not respond.
     Unreached(Silence),
-    /// The observer was asked and did not tell.
+    /// The observer was asked, but reported no result.
     NoTestimony,
 }
 
-/// Why the coordinator looked at a member, or decided without looking.
+/// Why the coordinator removed a member or marked it as degraded.
 ///
 /// ```
 /// use muster_swim::Reason;
@@ -42,21 +42,21 @@ pub enum Finding {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reason {
-    /// Nearly all that looked do not reach it.
+    /// All or nearly all observers failed to reach the member.
     Unreached,
-    /// Some reach it and some do not.
+    /// Some observers reached the member and others did not.
     Disputed,
-    /// It was so for too long.
+    /// The member stayed degraded for too long.
     DegradedTooLong,
-    /// An operator asked for it, at this member.
+    /// An operator requested the removal.
     Operator {
-        /// The member at which it was asked.
+        /// The member on which the request was made.
         at: Name,
     },
 }
 
 impl Reason {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(&self) -> &'static str {
         match self {
             Reason::Unreached => "unreached",
@@ -67,39 +67,39 @@ impl Reason {
     }
 }
 
-/// One observer's word; see the example of [`CaseFile`](crate::CaseFile).
+/// One observer's report about a member. See the example of [`CaseFile`](crate::CaseFile).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Testimony {
-    /// Who.
+    /// The observer.
     pub by: Name,
-    /// Whether it came by itself (an accuser) or was asked (a witness).
+    /// True for a witness that the coordinator asked, false for an accuser that reported unasked.
     pub asked: bool,
-    /// What it found.
+    /// The result of its probe.
     pub finding: Finding,
-    /// How long after the first report, in milliseconds.
+    /// The time since the case's first report, in milliseconds.
     pub after_ms: u32,
-    /// How much it counted, in hundredths.
+    /// The weight of the report, from 0 to 100.
     pub weight: u8,
 }
 
-/// What is known so far in a case that is not decided, or of a member that is degraded; see the
-/// example of [`CaseFile`](crate::CaseFile).
+/// The evidence so far about a member that is suspected or degraded. See the example of
+/// [`CaseFile`](crate::CaseFile).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenCase {
-    /// Which life of the member it is about.
+    /// The instance that the case is about.
     pub instance: Instance,
-    /// Since when it is open.
+    /// When the case was opened.
     pub opened: Time,
-    /// Who found what until now, in the order in which it came.
+    /// The observers' reports so far, in order of arrival.
     pub testimonies: Vec<Testimony>,
 }
 
-/// The file of a case, as it was when it was decided.
+/// The evidence on which a case was decided.
 ///
 /// ```
 /// use muster_swim::{Evidence, Finding, Name};
 ///
-/// /// Who did not reach the member.
+/// /// The observers that failed to reach the member.
 /// fn accusers(evidence: &Evidence) -> impl Iterator<Item = &Name> {
 ///     let all = evidence.testimonies.iter();
 ///     let theirs = all.filter(|testimony| matches!(testimony.finding, Finding::Unreached(_)));
@@ -108,9 +108,9 @@ pub struct OpenCase {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// Why it was decided so.
+    /// The reason for the decision.
     pub reason: Reason,
-    /// In the order in which they came; at most [`limits::TESTIMONIES`](crate::limits).
+    /// The observers' reports in order of arrival, at most [`limits::TESTIMONIES`](crate::limits).
     #[serde(deserialize_with = "at_most::<{ limits::TESTIMONIES }, _, _>")]
     pub testimonies: Vec<Testimony>,
     /// How long the case took, in milliseconds.

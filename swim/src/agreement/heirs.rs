@@ -1,4 +1,4 @@
-//! A voter that leaves: who votes in its place, and who knows of it (design: Voters).
+//! A leaving voter's handover: who replaces it, and whether they know yet (design: Voters).
 
 use std::collections::BTreeSet;
 
@@ -7,18 +7,18 @@ use super::{Output, Replica, Verdict, View, VoterId, VoterKey};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
 
-/// A vote that this node laid down while it leaves, and who knows of it.
+/// Tracks which of the new voters know the configuration that was committed as this node left.
 #[derive(Debug)]
 pub(crate) struct HandOver {
-    /// The view since which others vote.
+    /// The view in which the new configuration started.
     since: View,
-    /// Those of them that showed it.
+    /// The new voters that have advertised that view or a later one.
     aware: BTreeSet<Name>,
 }
 
 impl Replica {
-    /// Others vote in this node's place from this view on. Until most of them know, the memory of
-    /// this node may be the only one that tells who votes: it must not leave before.
+    /// Starts the handover to the voters of the view `since`. This node must not leave until most
+    /// of them have that view, because its disk may hold the only record of who votes.
     pub(super) fn hand_over(&mut self, since: View) {
         self.hand_over = Some(HandOver {
             since,
@@ -26,7 +26,7 @@ impl Replica {
         });
     }
 
-    /// A member of this history shows which view it knows.
+    /// Records the view that a member of this history advertises.
     pub(super) fn note_heir(&mut self, from: &str, view: View) {
         let voters = self.history.as_ref().map(|held| held.roster());
         let votes = voters.is_some_and(|roster| roster.is_voter(from));
@@ -41,7 +41,7 @@ impl Replica {
         }
     }
 
-    /// Those that vote in the place of this one and may not know it, unless most do.
+    /// The new voters that may not know of their appointment. Empty once a majority knows.
     pub(crate) fn unaware_heirs(&self, cx: &Surroundings<'_>) -> BTreeSet<Name> {
         let (Some(hand_over), Some(roster)) = (&self.hand_over, self.roster()) else {
             return BTreeSet::new();
@@ -57,14 +57,14 @@ impl Replica {
             .collect()
     }
 
-    /// Whether this node may still be needed to hand on its vote while it leaves.
+    /// Whether this node is leaving and may still be needed to hand over its vote.
     pub(crate) fn leaves_as_voter(&self, cx: &Surroundings<'_>) -> bool {
         let leaves = cx.lifecycle == Lifecycle::Leaving && self.votes();
         leaves && self.has_heirs(cx) && !self.keeps_seat(cx)
     }
 
-    /// Whether this node, which stops, finds its seat again: it was agreed that it stopped, and
-    /// those that stay can decide without it.
+    /// Whether this stopping node can go without being replaced: its leave is committed, and the
+    /// remaining voters are a majority without it.
     pub(crate) fn keeps_seat(&self, cx: &Surroundings<'_>) -> bool {
         let Some(roster) = self.roster() else {
             return false;
@@ -81,8 +81,8 @@ impl Replica {
             && !self.is_leader(cx)
     }
 
-    /// As which voter this node is to be known again: it stops after its disk failed, and is the
-    /// same voter once that is mended.
+    /// The voter id to advertise again when this node stops after a disk failure. It is the same
+    /// voter once the disk is fixed.
     pub(crate) fn seat_to_take_back(&self, cx: &Surroundings<'_>) -> Option<VoterId> {
         let key = self.key.as_ref().map(VoterKey::id);
         key.filter(|_| self.saves.failed && cx.me.voter == VoterId::NEVER)
@@ -92,12 +92,12 @@ impl Replica {
         cx.me.voter == VoterId::NEVER
     }
 
-    /// Whether another member is there that could vote.
+    /// Whether another member that could vote is present.
     pub(crate) fn has_heirs(&self, cx: &Surroundings<'_>) -> bool {
         self.heirs(cx).next().is_some()
     }
 
-    /// Whether another member is there that could take this one's seat.
+    /// Whether a member that is not a voter yet could take this node's voter slot.
     pub(crate) fn has_successor(&self, cx: &Surroundings<'_>) -> bool {
         let roster = self.roster();
         let votes = |name: &Name| roster.is_some_and(|roster| roster.is_voter(name.as_str()));

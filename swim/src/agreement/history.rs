@@ -1,4 +1,5 @@
-//! What a member holds of the agreed views: the roster now, and the last cuts for those behind.
+//! A member's copy of the agreed views: the current roster, and recent cuts for members that are
+//! behind.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -17,14 +18,14 @@ use crate::time::Time;
 pub(crate) struct History {
     roster: Arc<Roster>,
     rosters: Rosters,
-    /// The last cuts, oldest first, with their sizes; the last one led to the roster.
+    /// Recent cuts with their encoded sizes, oldest first. The last one produced the roster.
     cuts: VecDeque<(Signed, usize)>,
     bytes: usize,
-    /// The last files of cases, oldest first: also of members that are forgotten.
+    /// Recently decided cases, oldest first. They outlive the members that they are about.
     files: VecDeque<File>,
 }
 
-/// The file of a decided case.
+/// The record of a decided case.
 #[derive(Clone, Debug)]
 pub(crate) struct File {
     pub(crate) name: Name,
@@ -36,17 +37,17 @@ pub(crate) struct File {
     pub(crate) evidence: Arc<Evidence>,
 }
 
-/// A committed cut, and the signature of a voter that says so.
+/// A committed cut, with the signature of a voter that vouches for it.
 pub(crate) type Signed = (Arc<Cut>, Signature);
 
-/// What somebody who is behind needs.
+/// What another member needs in order to catch up.
 #[derive(Clone, Debug)]
 pub(crate) enum CatchUp {
-    /// Nothing: it is not behind.
+    /// It is not behind.
     Nothing,
-    /// These cuts, the first of them leading to the view after its own.
+    /// The cuts that follow its view.
     Cuts(Vec<Signed>),
-    /// All: it is too far behind, or of another lineage.
+    /// The whole roster, because it is too far behind or has another lineage.
     Roster,
 }
 
@@ -61,13 +62,13 @@ impl History {
         }
     }
 
-    /// Takes its rosters from the same source as other histories.
+    /// Uses the same cache as other histories.
     pub(crate) fn share(&mut self, rosters: &Rosters) {
         self.rosters = rosters.clone();
         self.rosters.share(&mut self.roster);
     }
 
-    /// A whole roster takes the place of what was known; files of cases are kept.
+    /// Replaces the roster and discards the cuts. Decided cases are kept.
     pub(crate) fn replace(&mut self, roster: Roster) {
         self.roster = Arc::new(roster);
         self.rosters.share(&mut self.roster);
@@ -87,18 +88,18 @@ impl History {
         self.roster.head.view
     }
 
-    /// The last files about a member, newest first.
+    /// The recently decided cases about a member, newest first.
     pub(crate) fn files<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a File> {
         let files = self.files.iter().rev();
         files.filter(move |file| file.name.as_str() == name)
     }
 
-    /// The roster as it is now, to be looked at when it is another one.
+    /// A snapshot of the current roster, which later changes do not affect.
     pub(crate) fn kept(&self) -> Arc<Roster> {
         Arc::clone(&self.roster)
     }
 
-    /// Applies the next cut, of which `bytes` is the encoding.
+    /// Applies the next cut. `bytes` is its encoding.
     pub(crate) fn apply(
         &mut self,
         (cut, signature): Signed,
@@ -137,7 +138,7 @@ impl History {
         turns
     }
 
-    /// What somebody needs who holds this view of that lineage.
+    /// What a member at `view` of `lineage` needs in order to catch up.
     pub(crate) fn catch_up(&self, lineage: Option<Lineage>, view: View) -> CatchUp {
         if lineage != Some(self.lineage()) {
             return CatchUp::Roster;
@@ -160,7 +161,7 @@ impl History {
     pub(crate) fn check_invariants(&self) {
         self.roster.check_invariants();
         let bytes: usize = self.cuts.iter().map(|(_, bytes)| bytes).sum();
-        assert_eq!(bytes, self.bytes, "the bytes of the kept cuts are counted");
+        assert_eq!(bytes, self.bytes, "the size of the retained cuts is stale");
         assert!(self.cuts.len() <= limits::CUTS && self.files.len() <= limits::FILES);
     }
 }

@@ -1,4 +1,4 @@
-//! Where the members of a roster stand, by the hashes of their names.
+//! A hash index over the members of a roster.
 
 #[cfg(feature = "sim")]
 use std::hash::BuildHasher;
@@ -8,9 +8,9 @@ use hashbrown::{DefaultHashBuilder, HashTable};
 
 use super::roster::Standing;
 
-/// The places of all in a list that is in order of the names, if they were looked up. They have to
-/// be for every list anew, so it pays for one that many look into: a roster that a node has for
-/// itself goes without.
+/// An optional map from a name to its position in the sorted member list. It must be rebuilt after
+/// every change, so it pays off only for rosters that many simulated nodes share. Without it,
+/// lookups use binary search.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Index {
     #[cfg(feature = "sim")]
@@ -31,7 +31,7 @@ impl Index {
         }
     }
 
-    /// Where a member stands in the list of which this is the index.
+    /// The position of a member in `standings`, which must be the indexed list.
     pub(super) fn place(&self, name: &str, standings: &[Standing]) -> Option<usize> {
         #[cfg(feature = "sim")]
         if let Some((places, hasher)) = &self.places {
@@ -44,7 +44,7 @@ impl Index {
     }
 }
 
-/// It says nothing that the list does not say.
+/// The index is derived data, so it does not affect the equality of rosters.
 impl PartialEq for Index {
     fn eq(&self, _: &Index) -> bool {
         true

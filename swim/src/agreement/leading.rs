@@ -1,5 +1,5 @@
-//! What this node does while it is the coordinator: it admits, hears reports, has members looked
-//! at, and says what the next cut is (design: Verdicts, Voters).
+//! The coordinator's work: it admits members, receives reports, asks witnesses to probe, and
+//! proposes cuts (design: Verdicts, Voters).
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -17,69 +17,70 @@ use crate::members::{Instance, Name, Status};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Reply};
 
-/// A coordinator at work.
+/// The coordinator's state during one term.
 #[derive(Debug)]
 pub(crate) struct Term {
     pub(crate) arbitration: Arbitration,
     pub(crate) since: Time,
-    /// When all are back that earlier coordinators lent.
+    /// When all lock leases granted by earlier coordinators have expired.
     pub(crate) former_loans_end: Time,
     pub(crate) epoch: Epoch,
-    /// When it said that another one decides: it is about to end.
+    /// When it resigned in favour of a successor, because it is about to stop.
     pub(crate) resigned: Option<Time>,
-    /// Since when it has no lease and decides nothing.
+    /// Since when it has had no lease, and so has decided nothing.
     pub(crate) rests_since: Option<Time>,
-    /// Members that something happened to.
+    /// Members whose state has changed and needs a review.
     pub(crate) review: BTreeSet<Name>,
-    /// Members of the view that are not present here, and present ones that wait to be in it:
-    /// looked at again and again.
+    /// Members that are reviewed periodically: those in the view that are not present, and present
+    /// ones that are waiting to enter it.
     pub(crate) absent: BTreeSet<Name>,
     pub(crate) next_look: Time,
-    /// What must be said without delay, the last word on each member.
+    /// Changes to commit without delay. Only the latest one per member is kept.
     pub(crate) urgent: BTreeMap<Name, Change>,
-    /// Who waits to be admitted, with others that come at the same time.
+    /// New members that are waiting to be admitted in one batch.
     pub(crate) newcomers: BTreeMap<Name, Instance>,
     pub(crate) window: Option<Window>,
     pub(crate) rulings: VecDeque<Vec<Ruling>>,
-    /// When a life became a member, in this term.
+    /// When each member was admitted during this term.
     pub(crate) admitted: BTreeMap<Name, Time>,
     pub(crate) prospects: Prospects,
-    /// When members stopped in order, in this term.
+    /// When each member stopped gracefully during this term.
     pub(crate) stopped: BTreeMap<Name, Time>,
-    /// Since when those that stay are too few to decide without those that leave.
+    /// Since when the remaining voters have been too few for a quorum without the leaving ones.
     pub(crate) few_since: Option<Time>,
-    /// Since when there are more voters than suit the cluster.
+    /// Since when there have been more voters than the cluster's size calls for.
     pub(crate) surplus_since: Option<Time>,
-    /// When its voters were last found to be the right ones.
+    /// The last finding that the voters need no change.
     pub(crate) content: Content,
 }
 
-/// Newcomers are gathered.
+/// The time window in which new members are collected into one batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
     first: Time,
     pub(crate) until: Time,
-    /// How many came since it was last made longer.
+    /// The number of arrivals since the window was last extended.
     fresh: usize,
 }
 
-/// How long newcomers wait for others (design: Dissemination, at most 100 ms).
+/// How long a new member waits for others to be admitted with it (design: Dissemination).
 const GATHER: Duration = Duration::from_millis(50);
 
-/// A crowd is gathered as long as it grows, up to this: every view goes to all members.
+/// The window is extended up to this while many members keep arriving, because every view is sent
+/// to all members.
 const GATHER_CROWD: Duration = Duration::from_secs(1);
 
-/// How often members that are not present are looked at.
+/// How often absent members are reviewed.
 pub(crate) const LOOK: Duration = Duration::from_secs(2);
 
-/// How long a new coordinator waits for members of whom it knows nothing but the name.
+/// How long a new coordinator waits for a member that it knows only by name.
 const UNHEARD_OF: Duration = Duration::from_secs(30);
 
-/// Witnesses beside the buddies (design: Verdicts).
+/// The number of witnesses in addition to the buddies (design: Verdicts).
 const RANDOM_WITNESSES: usize = 2;
 
 impl Replica {
-    /// Does what a coordinator has to do now; true when it proposed something.
+    /// Does the coordinator's pending work. Returns true if it proposed a cut.
     pub(crate) fn govern(&mut self, cx: &mut Context<'_>) -> bool {
         if !self.leads(cx) {
             self.rest(cx);
@@ -107,10 +108,10 @@ impl Replica {
         voting.is_some_and(|voting| voting.consensus.propose(cut, cx.now).is_ok())
     }
 
-    /// A member that the view says is degraded is looked at until it is not.
+    /// Monitors a member that the view marks as degraded, until it is restored or removed.
     pub(crate) fn take_up(&mut self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
         if *name == cx.me.name {
-            // Whoever leads is reached by a majority of the voters.
+            // A majority of the voters can reach the coordinator, so it is not degraded.
             let name = name.clone();
             return self.say(Change::Restored { name, instance });
         }
@@ -119,7 +120,7 @@ impl Replica {
         }
     }
 
-    /// Something about a member changed here: a coordinator looks at it.
+    /// Schedules a review of a member whose state has changed, if this node is the coordinator.
     pub(crate) fn note_for_leader(&mut self, name: &Name, cx: &mut Context<'_>) {
         if let Some(term) = &mut self.term {
             term.review.insert(name.clone());
@@ -127,7 +128,7 @@ impl Replica {
         }
     }
 
-    /// What was committed, for the coordinator's own books.
+    /// Updates the coordinator's state after a committed change.
     pub(crate) fn record_turn(&mut self, turn: &Turn, cx: &mut Context<'_>) {
         let members = self.roster().map(|roster| roster.standings().len());
         let Some(term) = &mut self.term else {
@@ -136,8 +137,8 @@ impl Replica {
         match turn {
             Turn::Up(name, _) => {
                 if members == Some(2) {
-                    // This history is not alone any more: who may be of another one and was put
-                    // off for that need not wait for the next look.
+                    // The history now has a second member. Members that were held back because they
+                    // might belong to another history need not wait for the next review.
                     term.next_look = cx.now;
                 }
                 term.newcomers.remove(name);
@@ -161,7 +162,7 @@ impl Replica {
         }
     }
 
-    /// A member spoke for itself: it raised its incarnation.
+    /// Handles a refutation: a member has incremented its incarnation.
     pub(crate) fn note_refutation(&mut self, name: &Name, cx: &mut Context<'_>) {
         if let Some(term) = &mut self.term {
             term.arbitration.on_refutation(name, cx.now);
@@ -173,7 +174,7 @@ impl Replica {
         let Some(term) = &self.term else {
             return;
         };
-        // While a cut is under way nothing can be added: its commit is the next occasion.
+        // Nothing can be proposed while a cut is in flight. Its commit triggers the next run.
         let voting = self.voting.as_ref();
         let idle = voting.is_some_and(|voting| voting.is_idle());
         let window = term.window.filter(|_| idle).map(|window| window.until);
@@ -233,13 +234,14 @@ impl Replica {
                 if self.may_be_of_another_history(name, cx) {
                     absent = true;
                 } else if status == Status::Alive {
-                    // Who waits to come back may be given up by the witnesses, and answers later.
+                    // Keep reviewing a returning member: arbitration may drop it as unreachable,
+                    // and it may respond again later.
                     absent = returns > 0;
                     self.on_newcomer(name, instance, returns, removals, standing.is_some(), cx);
                 } else if standing.is_none()
                     && let Some(term) = &mut self.term
                 {
-                    // One of its buddies does not reach it: its waiting begins anew.
+                    // One of its buddies cannot reach it, so its readmission wait restarts.
                     term.arbitration.on_gone(name, cx.now);
                 }
             }
@@ -254,8 +256,9 @@ impl Replica {
             (Some((Status::Unreachable | Status::Left, instance, _)), Some(standing)) => {
                 absent = true;
                 if instance > standing.instance || instance < standing.instance && unheard_of {
-                    // A newer life came and went before it was a member, or the member itself was
-                    // never met: it is looked for where another life was.
+                    // Either a newer instance came and went without being admitted, or this node
+                    // never saw the instance in the view. Probe for it at the other instance's
+                    // address.
                     let me = cx.me.name.clone();
                     let silence = Silence::CutOff;
                     self.on_report(name, standing.instance, &me, silence, 0, cx);
@@ -282,7 +285,7 @@ impl Replica {
         }
     }
 
-    /// A life that answers and is no member yet.
+    /// Handles a live instance that is not in the view yet.
     fn on_newcomer(
         &mut self,
         name: &Name,
@@ -294,7 +297,7 @@ impl Replica {
     ) {
         let member = cx.members.get(name.as_str());
         if member.is_some_and(|member| !cx.can_send(member.statement.record.addr)) {
-            // Nobody who decides could tell whether it is there.
+            // The coordinator cannot send to that address, so it could never check on the member.
             return;
         }
         let crowd = self
@@ -304,7 +307,7 @@ impl Replica {
             return;
         };
         if *name == cx.me.name {
-            // A majority of the voters reaches whoever decides.
+            // A majority of the voters can reach the coordinator, so it needs no checks.
             return self.say(Change::Up {
                 name: name.clone(),
                 instance,
@@ -312,7 +315,7 @@ impl Replica {
             });
         }
         if returns > 0 {
-            // The same process comes back: it waits (design: Verdicts, readmission).
+            // A removed process that is still running waits for readmission (design: Verdicts).
             let removals = removals.max(1);
             if term
                 .arbitration
@@ -351,7 +354,7 @@ impl Replica {
         }
     }
 
-    /// Puts something into the next cut.
+    /// Queues a change for the next cut.
     fn say(&mut self, change: Change) {
         if let Some(term) = &mut self.term {
             let name = change.subject().0.clone();
@@ -359,7 +362,7 @@ impl Replica {
         }
     }
 
-    /// An accuser's word, this node's own included.
+    /// Handles an accuser's report, which may be this node's own.
     pub(crate) fn on_report(
         &mut self,
         subject: &Name,
@@ -373,7 +376,7 @@ impl Replica {
             return;
         };
         let is_member = |name: &Name| roster.standing(name.as_str());
-        // One that was removed and waits to be a member again is looked at as well.
+        // Reports about a removed member that is waiting for readmission count too.
         let waits = roster.removal(subject.as_str()).is_some();
         let about = is_member(subject).map_or(waits, |held| held.instance == instance);
         if !about || is_member(by).is_none() || subject == by || *subject == cx.me.name {
@@ -391,7 +394,7 @@ impl Replica {
             return;
         };
         if !member && !term.arbitration.is_candidate(subject) {
-            // What is no member and does not want to be cannot be decided about.
+            // It is neither in the view nor asking to return, so there is nothing to decide.
             return;
         }
         if term.arbitration.on_report(report, cx.now) {
@@ -400,15 +403,15 @@ impl Replica {
         self.set_timer(Timer::Govern, cx.now, cx);
     }
 
-    /// Those that vote with this node, and this node.
+    /// The other voters and this node.
     pub(crate) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
         let mut voters = self.other_voters(cx);
         voters.push(cx.me.name.clone());
         voters
     }
 
-    /// Who is asked about a member: its other buddies, two random ones, this node itself; all
-    /// voters when it comes to that.
+    /// Chooses the witnesses for a member: its buddies, two random members and this node. The plan
+    /// also lists the voters, in case they have to be asked.
     fn plan_probes(&mut self, subject: &Name, cx: &mut Context<'_>) {
         let standings = self.roster().map(|roster| roster.standings());
         let members = standings.map_or(0, |standings| standings.len());
@@ -431,7 +434,7 @@ impl Replica {
         }
     }
 
-    /// What a witness found, this node itself included.
+    /// Handles a witness's result, which may be this node's own.
     pub(crate) fn on_probe_report(
         &mut self,
         subject: &Name,
@@ -514,7 +517,8 @@ impl Replica {
         self.send_to(witness, message, cx);
     }
 
-    /// A member is to be removed on request. `None`: it will be; ask again.
+    /// Handles a request to remove a member. Returns `None` if the removal is queued; the requester
+    /// gets its reply when it repeats the request.
     pub(crate) fn remove_on_request(
         &mut self,
         name: &Name,

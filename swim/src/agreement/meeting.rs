@@ -1,23 +1,24 @@
-//! When members of two histories meet: which one gives up its own. Pure.
+//! Pure rules for which history yields when members of two histories meet.
 
 use super::roster::Roster;
 use crate::members::Name;
 
-/// What becomes of a history when another one is met.
+/// What happens to this node's history when it meets another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meeting {
-    /// It is given up for the other one.
+    /// This history is abandoned for the other.
     GivesWay,
-    /// It stays, and the other one is given up.
+    /// This history stays, and the other is abandoned.
     Stays,
-    /// Both stay, apart.
+    /// Both stay, as separate clusters.
     Conflict,
 }
 
-/// Compares two histories that began apart.
+/// Compares two histories that formed separately.
 ///
-/// A cluster of one gives up its history for another; of two such the younger does. So does one
-/// most of whose voters the other one had before: they came back without memory.
+/// A single-member cluster yields. If both have one member, the younger yields. A cluster also
+/// yields if most of its voters are former members of the other, which means that they restarted
+/// without their storage.
 pub(crate) fn meet(ours: &Roster, theirs: &Roster) -> Meeting {
     match (is_alone(ours), is_alone(theirs)) {
         (true, true) if theirs.head.lineage < ours.head.lineage => Meeting::GivesWay,
@@ -29,12 +30,12 @@ pub(crate) fn meet(ours: &Roster, theirs: &Roster) -> Meeting {
     }
 }
 
-/// Whether there is at most one member.
+/// Whether the view has at most one member.
 pub(crate) fn is_alone(roster: &Roster) -> bool {
     roster.standings().len() <= 1
 }
 
-/// Whether most that vote in a cluster were members of another one in a life before it formed.
+/// Whether most voters of `other` were removed from `one` as instances that predate `other`.
 fn had_voters(one: &Roster, other: &Roster) -> bool {
     let formed = other.head.lineage.formed();
     let had = |name: &Name| {

@@ -1,7 +1,8 @@
-//! LongMessages to the other voters: by datagram, or on a stream of their own when they are large.
+//! Sends consensus messages to the other voters: as datagrams, or on a dedicated stream if they are
+//! large.
 //!
-//! Messages of the log must arrive in order (`consensus/session.rs`). A large one takes longer than
-//! what is written after it, which waits until it has arrived.
+//! Log messages must arrive in order (`consensus/session.rs`). A large message is slower than the
+//! ones after it, so those wait until it has arrived.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -12,12 +13,12 @@ use crate::members::NameHash;
 use crate::stream::StreamId;
 use crate::wire::{CoordinatorMessage, Frame, encode_frame};
 
-/// What this node has written to other voters.
+/// Numbers and orders this node's messages to other voters.
 #[derive(Debug)]
 pub(crate) struct Outbox {
     /// The number of the last message.
     last: u64,
-    /// On which stream a message of the log is under way, and what waits for its end.
+    /// For each voter, the stream of a log message in flight, and the messages queued behind it.
     under_way: BTreeMap<VoterId, (StreamId, VecDeque<Outgoing>)>,
 }
 
@@ -29,7 +30,8 @@ impl Outbox {
         }
     }
 
-    /// A message that must wait is kept, and one too many is lost; any other one is given back.
+    /// Queues a message that has to wait, or drops it if the queue is full. Returns the message if
+    /// it can be sent now.
     fn put_off(&mut self, to: VoterId, message: Outgoing) -> Option<Outgoing> {
         match self.under_way.get_mut(&to) {
             Some((_, waiting)) if message.is_ordered => {
@@ -99,13 +101,13 @@ impl Replica {
         });
     }
 
-    /// A message is on its way on this stream, and what is written to that voter after it waits.
+    /// Records that a log message is in flight on `stream`. Later ones to that voter wait for it.
     pub(crate) fn on_message_under_way(&mut self, to: VoterId, stream: StreamId) {
         let under_way = (stream, VecDeque::new());
         self.outbox.under_way.insert(to, under_way);
     }
 
-    /// The stream of a message is over: it was read, or is lost. What waited for it goes out.
+    /// Sends the messages that waited for a stream, once it has been read or has failed.
     pub(crate) fn on_message_over(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         let under_way = self.outbox.under_way.iter();
         let to = under_way
@@ -121,7 +123,7 @@ impl Replica {
         }
     }
 
-    /// Other voters are there: what was written in the old configuration means nothing to them.
+    /// Discards queued messages, which mean nothing in a new voter configuration.
     pub(crate) fn empty_outbox(&mut self) {
         self.outbox.under_way.clear();
     }

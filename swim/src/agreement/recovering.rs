@@ -1,20 +1,20 @@
-//! Rebuilding a quorum whose majority is lost for good: by an operator, explicit and loud (design:
-//! Voters).
+//! Recovers a quorum after a majority of the voters is permanently lost. This happens only on an
+//! operator's explicit request (design: Voters).
 
 use super::report::{Quorum, RecoverError};
 use super::surroundings::{Context, Surroundings};
 use super::{Epoch, Leader, Replica, View, Voter, VoterId};
 use crate::members::{Name, Status};
 
-/// How far views and epochs jump: past all that the lost voters may have committed unheard. As many
-/// times as the place among the members says, so that two that recover apart, each a part of the
-/// cluster, never use the same.
+/// How far views and epochs skip ahead, to pass anything that the lost voters may have committed.
+/// It is multiplied by the member's position in the view, so that independent recoveries in two
+/// parts of a cluster do not use the same numbers.
 const JUMP: u64 = 1000;
 
 impl Replica {
-    /// Rebuilds a lost quorum: this node alone votes at first, in a new generation of the lineage.
-    /// `survivors` are all members that answer, this one included. Views and epochs jump, so that
-    /// none is ever used twice.
+    /// Recovers a lost quorum. This node becomes the only voter, in a new generation of the
+    /// lineage. `survivors` must list every member that responds, including this one. Views and
+    /// epochs skip ahead, so that none is used twice.
     pub(crate) fn recover(
         &mut self,
         survivors: &[Name],
@@ -37,7 +37,7 @@ impl Replica {
             name: cx.me.name.clone(),
             id: self.voter,
         }];
-        // Where nobody took leader yet, as far as this node knows, somebody may have.
+        // Even if this node knows of no coordinator, there may have been one.
         let lives = cx.members.iter().map(|held| held.statement.record.instance);
         let latest = lives.max().unwrap_or(cx.me.instance);
         let leader = head.leader.get_or_insert(Leader {
@@ -46,9 +46,10 @@ impl Replica {
             instance: latest,
         });
         leader.epoch.0 = leader.epoch.0.saturating_add(jump);
-        // Whoever held it: the next one takes leader anew.
+        // No instance is 0, so whoever leads next must commit a new epoch.
         leader.instance.0 = 0;
-        // On the operator's word: a lone survivor has nobody who could bear witness with it.
+        // The other members are removed on the operator's authority, because a lone survivor has no
+        // witnesses to confirm their failure.
         let standings = roster.standings().iter();
         let given_up = standings.map(|standing| &standing.name);
         let given_up = given_up.filter(|name| !survivors.contains(name));
@@ -73,8 +74,8 @@ impl Replica {
             return Err(RecoverError::NonVoting);
         }
         let voters = &roster.head.voters.voters;
-        // A voter that went over to another cluster decides nothing here, though it answers. One in
-        // a later generation of this history does: this node will follow it.
+        // A voter that has moved to another cluster does not count, although it responds. One in a
+        // later generation of this history does count, because this node will follow it.
         let ours = roster.head.lineage.family;
         let other = self.conflict.filter(|other| other.family != ours);
         let votes = |voter: &&Voter| {

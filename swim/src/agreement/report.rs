@@ -1,4 +1,4 @@
-//! What a node tells of the agreed state, and what it is asked about it.
+//! Public types for the agreed state, a voter's storage, and requests to the coordinator.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -9,7 +9,7 @@ use crate::config::ConfigError;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What a voter remembers over a restart, as its caller kept it.
+/// A voter's persistent state, which the caller stores and passes back after a restart.
 ///
 /// ```
 /// use muster_swim::{Memory, VoterId, VoterKey};
@@ -20,16 +20,18 @@ use crate::time::Time;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Memory {
-    /// What makes it its own: drawn when it was new. `None`: this member never votes.
+    /// The voter's identity, generated when the storage was created. With `None`, the member never
+    /// votes.
     pub key: Option<VoterKey>,
-    /// Whether it outlives the process. If not, no [`Action::Save`](crate::Action) is asked for.
+    /// Whether the state outlives the process. If not, the node emits no
+    /// [`Action::Save`](crate::Action).
     pub durable: bool,
-    /// All that was saved, in order of the keys.
+    /// All saved keys and values, sorted by key.
     pub stored: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 impl Memory {
-    /// Of a member that votes, and forgets when its process ends.
+    /// The state of a member that votes, but has no persistent storage.
     pub fn volatile(key: VoterKey) -> Memory {
         Memory {
             key: Some(key),
@@ -38,19 +40,19 @@ impl Memory {
         }
     }
 
-    /// Of a member that never votes.
+    /// The state of a member that never votes.
     pub fn never_votes() -> Memory {
         Memory::default()
     }
 
-    /// Which memory it is.
+    /// The voter id that belongs to this state.
     pub fn id(&self) -> VoterId {
         let key = self.key.as_ref();
         key.map_or(VoterId::NEVER, VoterKey::id)
     }
 }
 
-/// Why there is no node. The caller is at fault, or its disk.
+/// Why a node could not be created.
 ///
 /// ```
 /// use muster_swim::NewError;
@@ -60,25 +62,25 @@ impl Memory {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NewError {
-    /// A setting is out of its range.
+    /// A setting is out of range.
     #[error(transparent)]
     Config(#[from] ConfigError),
-    /// What was stored cannot be read: it is damaged, or of another version.
-    #[error("what is stored of the voter's state cannot be read: {what}")]
+    /// The stored state is corrupt, or has the format of another version.
+    #[error("the stored voter state cannot be read: {what}")]
     Stored {
-        /// Which part.
+        /// The part that could not be read.
         what: &'static str,
     },
 }
 
-/// One change of what is stored.
+/// One change to the stored state.
 ///
 /// ```
 /// use std::collections::BTreeMap;
 ///
 /// use muster_swim::Write;
 ///
-/// /// What a program does in memory, and its database on disk.
+/// /// Applies writes to a map. A real program uses a database on disk.
 /// fn apply(writes: Vec<Write>, stored: &mut BTreeMap<Vec<u8>, Vec<u8>>) {
 ///     for Write { key, value } in writes {
 ///         match value {
@@ -90,23 +92,23 @@ pub enum NewError {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Under which key: at most 64 bytes.
+    /// The key, at most 64 bytes long.
     pub key: Vec<u8>,
-    /// The new value; `None` removes it.
+    /// The new value, or `None` to delete the key.
     pub value: Option<Vec<u8>>,
 }
 
-/// The number of a save; never used twice by one node. See the example of
+/// Identifies a save. A node never reuses a ticket. See the example of
 /// [`Node::handle_saved`](crate::Node::handle_saved).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SaveTicket(pub u64);
 
-/// The number of a question whose answer comes later as [`Action::Answered`](crate::Action). See
-/// the example of [`Answer`](crate::Answer).
+/// Identifies a request whose result arrives later as [`Action::Answered`](crate::Action). See the
+/// example of [`Answer`](crate::Answer).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
-/// Why a question has no answer, or a command was not carried out. Nothing was changed unless said.
+/// Why a request to the coordinator failed. Nothing was changed, unless the variant says otherwise.
 ///
 /// ```
 /// use muster_swim::AskError;
@@ -116,30 +118,30 @@ pub struct Ticket(pub u64);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {
-    /// Nobody is known to decide.
+    /// No coordinator is known.
     #[error(
-        "there is no coordinator now: either no cluster has formed yet, or the quorum is lost; the \
-         status tells which"
+        "there is no coordinator now: either no cluster has formed yet, or the quorum is lost; \
+         `muster status` shows which"
     )]
     NoCoordinator,
-    /// The coordinator did not answer in time. Whether it did what it was asked is not known.
+    /// The coordinator did not answer in time. The request may or may not have taken effect.
     #[error(
-        "the coordinator did not answer in time: it may still do it; look before you try again"
+        "the coordinator did not answer in time: the request may still take effect, so check before you retry"
     )]
     Unanswered,
-    /// No such member.
+    /// The view has no member with this name.
     #[error("no member {0:?} is in the view")]
     NoSuchMember(String),
-    /// It answers: it would come back by itself.
+    /// The member still responds, so it would rejoin automatically.
     #[error(
-        "{0:?} answers: stop it first, or it comes back by itself; `force=true` removes it all the \
-         same"
+        "{0:?} still answers and would rejoin automatically: stop it first, or remove it anyway \
+         with --force (`force=true` in the API)"
     )]
     StillAlive(String),
-    /// It decides, and does not remove itself.
+    /// The member is the coordinator, which does not remove itself.
     #[error(
-        "{0:?} is the coordinator, which does not remove itself: run `muster leave` there, or stop \
-         it, and its successor decides"
+        "{0:?} is the coordinator, which does not remove itself: run `muster leave` on its host \
+         or stop its agent, and another voter takes over"
     )]
     IsCoordinator(String),
     /// This node is leaving or has left.
@@ -147,7 +149,7 @@ pub enum AskError {
     Stopped,
 }
 
-/// Why a lost quorum was not rebuilt. Nothing was changed.
+/// Why a recovery of the quorum was refused. Nothing was changed.
 ///
 /// ```
 /// use muster_swim::RecoverError;
@@ -157,56 +159,61 @@ pub enum AskError {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecoverError {
-    /// There is nothing to rebuild from.
-    #[error("this member knows no agreed view: there is nothing to recover; start it with seeds")]
+    /// This node has no agreed view to recover from.
+    #[error(
+        "this member has never joined a cluster, so there is nothing to recover: run the recovery on a member that has, or start this one with --join"
+    )]
     NoHistory,
-    /// The quorum is not lost.
+    /// The quorum is not lost, or is not yet known to be.
     #[error("{}", quorum_held(*alive, *voters))]
     QuorumHeld {
-        /// Voters that answer.
+        /// The number of voters that respond.
         alive: usize,
-        /// All voters.
+        /// The total number of voters.
         voters: usize,
     },
-    /// A named survivor does not answer.
-    #[error("{0:?} was named as a survivor and does not answer here")]
-    NoSuchSurvivor(String),
-    /// A member that answers was not named.
-    #[error("{0:?} answers and was not named: name every survivor")]
-    Unnamed(String),
-    /// Somebody knows a later view.
+    /// A member that is listed as a survivor does not respond.
     #[error(
-        "this member is behind: {name:?} knows view {view}; run it there, or wait until this one caught up"
+        "{0:?} is listed as a survivor but does not answer: start it, or omit it from the list"
+    )]
+    NoSuchSurvivor(String),
+    /// A member that responds is not listed as a survivor.
+    #[error("{0:?} answers but is not listed: name every survivor")]
+    Unnamed(String),
+    /// Another member has a later view.
+    #[error(
+        "this member is behind {name:?}, which has view {view}: run the recovery there, or wait until this member has caught up"
     )]
     Behind {
-        /// Who.
+        /// That member's name.
         name: String,
-        /// What it knows.
+        /// Its view.
         view: View,
     },
-    /// This member never votes.
-    #[error("this member never votes (--non-voting): run it on one that does")]
+    /// This member cannot vote: it is non-voting, or its storage has failed.
+    #[error(
+        "this member cannot vote (it has --non-voting, or its disk failed): run the recovery on another member"
+    )]
     NonVoting,
     /// This node is leaving or has left.
     #[error("this member is leaving")]
     Stopped,
 }
 
-/// Why a quorum with so many voters that answer is not rebuilt.
+/// The message for [`RecoverError::QuorumHeld`].
 fn quorum_held(alive: usize, voters: usize) -> String {
     if alive > voters / 2 {
         return format!(
-            "the quorum is held: {alive} of {voters} voters answer; recover only a quorum that is \
-             lost"
+            "the quorum is held: {alive} of {voters} voters answer, so no recovery is needed"
         );
     }
     format!(
-        "the quorum is not known to be lost yet: {alive} of {voters} voters answer, and that a voter \
-         died is noticed within some seconds; try again then"
+        "the quorum is not known to be lost yet: {alive} of {voters} voters answer, but confirming \
+         the loss takes a few seconds; try again shortly"
     )
 }
 
-/// Whether a majority of the voters is known to work.
+/// Whether a majority of the voters is known to be working.
 ///
 /// ```
 /// use muster_swim::{Agreement, Quorum};
@@ -218,16 +225,16 @@ fn quorum_held(alive: usize, voters: usize) -> String {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Quorum {
-    /// No cluster has formed, or this member is in none yet.
+    /// No cluster has formed, or this member has not joined one yet.
     Forming,
-    /// It does.
+    /// A majority of the voters is working.
     Held,
-    /// It is not known to.
+    /// No majority of the voters is known to be working.
     Lost,
 }
 
 impl Quorum {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Quorum::Forming => "forming",
@@ -246,14 +253,14 @@ impl Quorum {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Role {
-    /// It does.
+    /// The member is one of the current voters.
     Voter,
-    /// It does not.
+    /// The member is not one of the current voters, or can no longer vote.
     NonVoting,
 }
 
 impl Role {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Role::Voter => "voter",
@@ -262,7 +269,7 @@ impl Role {
     }
 }
 
-/// The agreed state as this node knows it now.
+/// The agreed state as this node currently knows it.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -294,35 +301,35 @@ impl Role {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Agreement {
-    /// Which history; `None` while this node is in none.
+    /// The history that this node belongs to, or `None` if it has none yet.
     pub lineage: Option<Lineage>,
-    /// The last view.
+    /// The latest view.
     pub view: View,
-    /// The coordinator's term in it.
+    /// The epoch of that view.
     pub epoch: Epoch,
     /// The coordinator, while the quorum is held.
     pub coordinator: Option<Name>,
-    /// Where it listens, if that is known.
+    /// The coordinator's address, if it is known.
     pub coordinator_addr: Option<SocketAddr>,
-    /// How long the lease still lasts, if this node is the coordinator: it decides no longer than
-    /// that without hearing from the voters.
+    /// The time left on the lease, if this node is the coordinator. It stops deciding after this
+    /// time unless the voters renew the lease.
     pub lease_left: Option<Duration>,
-    /// Whether decisions can be made.
+    /// Whether the cluster can make decisions.
     pub quorum: Quorum,
     /// Whether this node votes.
     pub role: Role,
-    /// Who votes, in order of their names.
+    /// The voters, sorted by name.
     pub voters: Vec<Name>,
-    /// Whether another history of a cluster with the same name was met, which is never merged.
+    /// A conflicting history under the same cluster name, if one was seen. The two never merge.
     pub conflict: Option<Lineage>,
-    /// Whether saving failed: then this node votes no more.
+    /// Whether a write to storage failed or timed out. If so, this node no longer votes.
     pub memory_failed: bool,
 }
 
-/// The file of a decided case, copied out.
+/// The record of a decided case: the outcome for a member, and the evidence.
 ///
-/// The process of bert hangs, its host still takes connections, and anna decides. Here `wake` waits
-/// until the next deadline of anna:
+/// In this example, anna is the coordinator. The process of bert hangs, but its host still accepts
+/// connections. `wake` advances to anna's next deadline:
 ///
 /// ```
 /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -426,21 +433,21 @@ pub struct Agreement {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CaseFile {
-    /// The member it was about.
+    /// The member that the case was about.
     pub name: Name,
-    /// Which life of it.
+    /// The member's instance.
     pub instance: Instance,
-    /// The view that decided it.
+    /// The view that contains the decision.
     pub view: View,
-    /// When this node learned of it.
+    /// When this node learned of the decision.
     pub at: Time,
-    /// Whether the member was removed; else it was found degraded.
+    /// True if the member was removed, false if it was marked as degraded.
     pub removed: bool,
-    /// Who found what.
+    /// The reason and the observers' reports.
     pub evidence: Arc<Evidence>,
 }
 
-/// Which point of which history a node has reached: equal marks are equal histories.
+/// A node's position in a history. Nodes with equal marks have applied the same cuts.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -471,14 +478,14 @@ pub struct CaseFile {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mark {
-    /// Which history.
+    /// The history.
     pub lineage: Lineage,
-    /// The last view.
+    /// The latest view.
     pub view: View,
-    /// The epoch in it.
+    /// The epoch of that view.
     pub epoch: Epoch,
     /// The hash of all cuts so far.
     pub chain: u64,
-    /// Who holds the epoch, and which life of it.
+    /// The name and instance of that epoch's coordinator.
     pub coordinator: Option<(Name, Instance)>,
 }

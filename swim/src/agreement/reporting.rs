@@ -1,4 +1,5 @@
-//! Suspicions on their way to the coordinator, and what witnesses find (design: Verdicts).
+//! Sends suspicion reports and witness results to the coordinator (design: Verdicts), and
+//! dispatches incoming coordinator messages.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -12,13 +13,13 @@ use crate::members::{Instance, Name, NameHash};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag};
 
-/// Reports that no coordinator has confirmed yet.
+/// Reports that no coordinator has acknowledged yet.
 #[derive(Debug, Default)]
 pub(crate) struct Reporting {
     open: BTreeMap<Name, Open>,
-    /// When somebody who decides was last heard of.
+    /// When there was last a sign of a working coordinator.
     heard: Option<Time>,
-    /// When a rare one was last sent.
+    /// When a throttled report was last sent.
     asked: Option<Time>,
 }
 
@@ -31,8 +32,8 @@ struct Open {
 }
 
 impl Reporting {
-    /// The oldest of those that have waited for long, of all when this node is `deaf`, and when it
-    /// is its turn.
+    /// The oldest throttled report, and when it is next due. While this node is `isolated`, all
+    /// reports are throttled.
     fn rare(&self, isolated: bool, now: Time) -> Option<(&Name, Time)> {
         let rare = self.open.iter();
         let rare = rare.filter(|(_, open)| isolated || open.is_rare(now));
@@ -42,7 +43,7 @@ impl Reporting {
         Some((subject, self.asked.map_or(now, |asked| asked + pause)))
     }
 
-    /// Those to be sent now.
+    /// The subjects of the reports to send now.
     fn due(&self, isolated: bool, now: Time) -> Vec<Name> {
         let often = self.open.iter();
         let often = often.filter(|(_, open)| !isolated && !open.is_rare(now));
@@ -52,7 +53,7 @@ impl Reporting {
         often.chain(rare).cloned().collect()
     }
 
-    /// When to look again, if `coordinator` is known or not.
+    /// When the next report is due. `coordinator` is whether one is known.
     fn next(&self, coordinator: bool, isolated: bool, now: Time) -> Option<Time> {
         let often = self.open.values();
         let often = often.filter(|open| !isolated && !open.is_rare(now));
@@ -79,24 +80,26 @@ impl Open {
     }
 }
 
-/// How long a report waits for its ack before it is sent again.
+/// How long to wait for an ack before resending a report.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// After so long without an ack nobody decides, or not here. Of all that have waited so long only
-/// the oldest is sent, until it is confirmed: who is cut off accuses all of its cluster.
+/// After this long without an ack, there is probably no reachable coordinator, and a report is
+/// throttled. Only the oldest throttled report is resent, because a member that is cut off accuses
+/// the whole cluster.
 const LONG: Duration = Duration::from_secs(3);
 
-/// How long that one waits, unless somebody who decides was just heard of.
+/// The interval between throttled reports, unless there was a recent sign of a coordinator.
 const RARE: Duration = Duration::from_secs(2);
 
-/// After so long it goes to all voters (design: Verdicts).
+/// After this long without an ack, a report goes to all voters (design: Verdicts).
 const TO_ALL: Duration = Duration::from_millis(300);
 
-/// After so long it is given up: the next round that fails, while it is watched, makes another one.
+/// After this long, a report is dropped. If the member is still monitored, the next failed round
+/// creates a new one.
 const GIVE_UP: Duration = Duration::from_secs(30);
 
 impl Replica {
-    /// A round of ours failed: the coordinator must hear of it.
+    /// Reports a failed probe round to the coordinator.
     pub(crate) fn report(
         &mut self,
         subject: &Name,
@@ -133,14 +136,15 @@ impl Replica {
             since: cx.now,
         };
         self.reporting.open.insert(subject.clone(), open);
-        // Of those that saw its process end a few tell at once; the others when nothing follows.
+        // Only a few buddies report a killed process immediately. The others report it if no
+        // verdict follows.
         if silence != Silence::Refused || self.tells_first(subject, cx) {
             self.send_report(subject, cx);
         }
         self.repeat_reports(cx);
     }
 
-    /// Whether this node is among the first of those that watch a member.
+    /// Whether this node is one of the buddies that report a killed `subject` immediately.
     fn tells_first(&self, subject: &Name, cx: &Surroundings<'_>) -> bool {
         let buddies = cx.members.buddies_of(subject);
         let place = |name: &Name| NameHash::of(&format!("{name} {subject}"));
@@ -148,12 +152,12 @@ impl Replica {
         buddies.iter().filter(|name| place(name) < own).count() < TELL_FIRST
     }
 
-    /// Repeats what was not confirmed.
+    /// Resends the unacknowledged reports that are due.
     pub(crate) fn send_reports(&mut self, cx: &mut Context<'_>) {
         let open = &mut self.reporting.open;
         open.retain(|_, open| cx.now.since(open.since) < GIVE_UP);
         if self.decides(cx) {
-            // It took the lead since: they are its own cases.
+            // This node has become the coordinator, so it handles the reports itself.
             let (me, health) = (cx.me.name.clone(), cx.health);
             for (subject, open) in std::mem::take(&mut self.reporting.open) {
                 self.on_report(&subject, open.instance, &me, open.silence, health, cx);
@@ -166,7 +170,7 @@ impl Replica {
         self.repeat_reports(cx);
     }
 
-    /// Has the reports repeated in time.
+    /// Sets the timer for the next resend.
     fn repeat_reports(&mut self, cx: &mut Context<'_>) {
         let coordinator = self.leader_name().is_some();
         let next = self.reporting.next(coordinator, cx.is_isolated, cx.now);
@@ -175,14 +179,14 @@ impl Replica {
         }
     }
 
-    /// Somebody is heard again: what waits for an ack is sent again.
+    /// Resends unacknowledged reports, because this node is no longer isolated.
     pub(crate) fn resume_reports(&mut self, cx: &mut Context<'_>) {
         if !self.reporting.open.is_empty() {
             self.send_reports_at(cx.now, cx);
         }
     }
 
-    /// Has them repeated then, or earlier.
+    /// Makes the resend timer fire no later than `at`.
     fn send_reports_at(&mut self, at: Time, cx: &mut Context<'_>) {
         let timer = Timer::Reports;
         if self.timers.due(&timer).is_none_or(|due| due > at) {
@@ -190,7 +194,7 @@ impl Replica {
         }
     }
 
-    /// Somebody who decides was heard of: what waited for that goes at once.
+    /// Records a sign of a working coordinator, and sends a throttled report immediately.
     pub(crate) fn on_decider_heard(&mut self, cx: &mut Context<'_>) {
         let reporting = &mut self.reporting;
         reporting.heard = Some(cx.now);
@@ -200,7 +204,7 @@ impl Replica {
         }
     }
 
-    /// Sends one to the coordinator, or to all voters when it does not confirm or is not known.
+    /// Sends a report to the coordinator, or to all voters if it is unknown or does not respond.
     fn send_report(&mut self, subject: &Name, cx: &mut Context<'_>) {
         let Some(open) = self.reporting.open.get(subject) else {
             return;
@@ -224,14 +228,14 @@ impl Replica {
         }
     }
 
-    /// The member in the lead, as far as this node knows.
+    /// The leader named in the latest view.
     pub(crate) fn leader_name(&self) -> Option<Name> {
         let leader = self.roster()?.head.leader.as_ref()?;
         Some(leader.coordinator.clone())
     }
 
-    /// The member that decides: the one in leader, unless another life of it is known. An leader
-    /// that was only handed on to be taken anew ([`Replica::recover`]) is nobody's.
+    /// The leader named in the latest view, unless another instance of it is known. The placeholder
+    /// that [`Replica::recover`] leaves in the roster does not count.
     pub(crate) fn decider(&self, cx: &Surroundings<'_>) -> Option<Name> {
         let leader = self.roster()?.head.leader.as_ref()?;
         let known = cx.members.get(leader.coordinator.as_str());
@@ -247,7 +251,7 @@ impl Replica {
         }
     }
 
-    /// Somebody decides, and has this report.
+    /// Handles the coordinator's ack of a report.
     pub(crate) fn on_reported(&mut self, seq: u32, cx: &mut Context<'_>) {
         let open = &mut self.reporting.open;
         let before = open.len();
@@ -257,7 +261,7 @@ impl Replica {
         }
     }
 
-    /// What a report was about is decided.
+    /// Drops a report whose subject has been removed or replaced.
     pub(crate) fn forget_report(&mut self, subject: &Name, instance: Instance) {
         let open = self.reporting.open.get(subject);
         if open.is_some_and(|open| open.instance <= instance) {
@@ -265,7 +269,7 @@ impl Replica {
         }
     }
 
-    /// A message arrived from `from`, who is at `at`.
+    /// Dispatches a coordinator message from the member `from` at the address `at`.
     pub(crate) fn on_message(
         &mut self,
         message: CoordinatorMessage,
@@ -282,7 +286,7 @@ impl Replica {
             CoordinatorMessage::Found { seq } => self.on_found(seq, from, at, cx),
             CoordinatorMessage::Form { seq, list } => self.on_form(seq, list, from, at, cx),
             CoordinatorMessage::Grant { seq } => self.on_grant(seq, from, cx),
-            // The header told all of it.
+            // Its only content is the header, which is already handled.
             CoordinatorMessage::View => {}
             CoordinatorMessage::Cut {
                 view,
@@ -351,7 +355,7 @@ impl Replica {
         }
     }
 
-    /// The coordinator wants to know what this node finds.
+    /// Handles the coordinator's request to probe a member as a witness.
     fn on_probe_request(
         &mut self,
         subject: &Name,
@@ -361,7 +365,7 @@ impl Replica {
         cx: &mut Context<'_>,
     ) {
         if *subject == cx.me.name {
-            // Whoever is asked about itself answers for itself.
+            // A member that is asked about itself is evidently reachable.
             let finding = Finding::Reached;
             return self.report_probe(subject, instance, finding, Some(asker), cx);
         }
@@ -373,7 +377,7 @@ impl Replica {
         });
     }
 
-    /// A witness round is over.
+    /// Reports the result of a witness probe to `asker`, or to this replica if that is `None`.
     pub(crate) fn report_probe(
         &mut self,
         subject: &Name,

@@ -1,5 +1,5 @@
-//! The agreed membership after one view, and how a cut changes it. Pure: every member that applies
-//! the same cuts holds the same roster.
+//! The agreed membership at one view, and how a cut changes it. This is pure, so all members that
+//! apply the same cuts have the same roster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -43,46 +43,46 @@ use crate::members::{Instance, Name};
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Standing {
-    /// Its name.
+    /// The member's name.
     pub name: Name,
-    /// The life that is a member.
+    /// The instance that is in the view.
     pub instance: Instance,
-    /// The view in which it entered.
+    /// The view that admitted it.
     pub since: View,
-    /// Whether some reach it and some do not.
+    /// Whether only some members can reach it.
     pub degraded: bool,
-    /// How often the name was removed since it was last calm.
+    /// How often the name was removed recently. The count restarts after an hour in the view.
     pub removals: u8,
 }
 
-/// A life that is a member no more; the last so many are remembered.
+/// An instance that was removed from the view. Only the latest [`limits::REMOVALS`] are kept.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Removal {
     pub(crate) name: Name,
     pub(crate) instance: Instance,
-    /// In which view.
+    /// The view that removed it.
     pub(crate) view: View,
     /// `Dead` or `Left`.
     pub(crate) verdict: Verdict,
     pub(crate) removals: u8,
 }
 
-/// All of a roster but its lists.
+/// The part of a roster other than its lists of members.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RosterHead {
     pub(crate) lineage: Lineage,
     pub(crate) view: View,
-    /// Who was last in leader; `None` before the first.
+    /// The latest coordinator, or `None` before the first.
     pub(crate) leader: Option<Leader>,
     pub(crate) voters: Voters,
-    /// The view with which the present configuration of voters began.
+    /// The view in which the current voter configuration started.
     pub(crate) base: View,
-    /// Hash of all cuts so far: equal for equal histories.
+    /// The hash of all cuts so far, which is equal for equal histories.
     pub(crate) chain: u64,
 }
 
 impl RosterHead {
-    /// Whether its numbers leave room to count on from, and do not contradict each other.
+    /// Whether its numbers are consistent, and far enough from overflow.
     fn is_possible(&self) -> bool {
         let epoch = self.leader.as_ref().map_or(Epoch(0), |leader| leader.epoch);
         let highest = self.lineage.generation.max(self.voters.configuration);
@@ -93,36 +93,36 @@ impl RosterHead {
     }
 }
 
-/// The agreed membership after one view.
+/// The agreed membership at one view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Roster {
     pub(crate) head: RosterHead,
-    /// In order of their names.
+    /// Sorted by name.
     standings: Vec<Standing>,
     removed: BTreeMap<Name, Removal>,
-    /// The removed in the order in which they were, to forget the first.
+    /// The removals in order of their views, so that the oldest can be forgotten first.
     removed_order: BTreeSet<(View, Name)>,
-    /// Gone with the next change.
+    /// Cleared by every change.
     index: Index,
 }
 
-/// What a cut did to a member.
+/// The effect of a cut on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
-    /// It is a member from now on.
+    /// The instance entered the view.
     Up(Name, Instance),
-    /// A newer life took its place.
+    /// A newer instance replaced this one.
     Replaced(Name, Instance),
-    /// It is none any more.
+    /// The instance was removed from the view.
     Gone(Name, Instance, Verdict),
-    /// It is degraded now.
+    /// The instance was marked as degraded.
     Degraded(Name, Instance),
-    /// It is degraded no more.
+    /// The instance is no longer degraded.
     Restored(Name, Instance),
 }
 
 impl Turn {
-    /// Whose it is.
+    /// The affected member.
     pub(crate) fn name(&self) -> &Name {
         match self {
             Turn::Up(name, _)
@@ -135,7 +135,7 @@ impl Turn {
 }
 
 impl Roster {
-    /// Before the first view: nobody is a member, one votes.
+    /// The roster at view 0: no members, and the founder as the only voter.
     pub(crate) fn genesis(lineage: Lineage, founder: Voter) -> Roster {
         Roster {
             head: RosterHead {
@@ -156,7 +156,8 @@ impl Roster {
         }
     }
 
-    /// From what another member holds, or a disk. `None` when the lists contradict themselves.
+    /// Builds a roster from parts that another member sent, or that were read from disk. Returns
+    /// `None` if they are inconsistent.
     pub(crate) fn from_parts(
         head: RosterHead,
         standings: Vec<Standing>,
@@ -177,7 +178,7 @@ impl Roster {
         };
         for removal in removed {
             let again = roster.removed.contains_key(&removal.name);
-            // A newer life of it may be a member.
+            // Only a newer instance of a removed name may be in the view.
             let standing = roster.standing(removal.name.as_str());
             let stays = again || standing.is_some_and(|held| held.instance <= removal.instance);
             if stays || removal.verdict == Verdict::Up || removal.view > roster.head.view {
@@ -188,13 +189,12 @@ impl Roster {
         Some(roster)
     }
 
-    /// The members, in order of their names.
+    /// The members, sorted by name.
     pub(crate) fn standings(&self) -> &[Standing] {
         &self.standings
     }
 
-    /// The last lives that were removed, in order of their names; a newer one of a name may be a
-    /// member.
+    /// The remembered removals, sorted by name. A newer instance of a name may be in the view.
     pub(crate) fn removed(&self) -> impl Iterator<Item = &Removal> {
         self.removed.values()
     }
@@ -206,32 +206,31 @@ impl Roster {
             .map_or(Epoch::default(), |leader| leader.epoch)
     }
 
-    /// A member by name.
     pub(crate) fn standing(&self, name: &str) -> Option<&Standing> {
         let at = self.index.place(name, &self.standings)?;
         Some(&self.standings[at])
     }
 
-    /// Makes look-ups faster, until the next change: for one that many look into.
+    /// Speeds up lookups until the next change. Worthwhile for a roster that many nodes share.
     #[cfg(feature = "sim")]
     pub(crate) fn make_index(&mut self) {
         self.index = Index::of(&self.standings);
     }
 
-    /// The last life of this name that was removed, unless a newer one is a member.
+    /// The last removal of this name, unless a newer instance is in the view.
     pub(crate) fn removal(&self, name: &str) -> Option<&Removal> {
         let removal = self.removed.get(name)?;
         self.standing(name).is_none().then_some(removal)
     }
 
-    /// The verdict on one life of a member, and the view in which it fell.
+    /// The verdict on an instance, and the view that contains it.
     pub(crate) fn verdict(&self, name: &str, instance: Instance) -> Option<(Verdict, View)> {
         let (verdict, view, _) = self.agreed_on(name, instance)?;
         Some((verdict, view))
     }
 
-    /// The verdict on one life, the view in which it fell, and whether it is degraded: all from one
-    /// look, for that is asked of every member whenever anything is told of it.
+    /// The verdict on an instance, its view, and whether the instance is degraded. One lookup
+    /// returns all three, because they are needed every time a member is reported.
     pub(crate) fn agreed_on(
         &self,
         name: &str,
@@ -243,18 +242,18 @@ impl Roster {
         {
             return Some((Verdict::Up, standing.since, standing.degraded));
         }
-        // A verdict is final: also when a newer life has become a member since.
+        // A verdict is final, even if a newer instance has been admitted since.
         if let Some(removal) = self.removed.get(name)
             && removal.instance >= instance
         {
             return Some((removal.verdict, removal.view, false));
         }
-        // An older life than the one that is a member.
+        // An instance older than the one in the view counts as dead.
         let standing = standing.filter(|standing| standing.instance > instance)?;
         Some((Verdict::Dead, standing.since, false))
     }
 
-    /// Whether this life can never be a member any more.
+    /// Whether this instance was removed or replaced, and so can never be in the view again.
     pub(crate) fn is_condemned(&self, name: &str, instance: Instance) -> bool {
         matches!(
             self.verdict(name, instance),
@@ -262,15 +261,14 @@ impl Roster {
         )
     }
 
-    /// Whether a member votes.
     pub(crate) fn is_voter(&self, name: &str) -> bool {
         let mut voters = self.head.voters.voters.iter();
         voters.any(|voter| voter.name.as_str() == name)
     }
 
-    /// Applies the next cut: the view counts one up, whatever the cut says. What does not fit the
-    /// roster (a life that is no member) changes nothing, for all alike.
-    /// `bytes` is its encoding.
+    /// Applies the next cut, whose encoding is `bytes`. The view always advances by one. A change
+    /// that does not apply, such as removing an instance that is not in the view, is ignored by all
+    /// members alike.
     pub(crate) fn apply_encoded(&mut self, cut: &Cut, bytes: &[u8]) -> Vec<Turn> {
         self.index = Index::default();
         self.head.view = self.head.view.next();
@@ -294,8 +292,8 @@ impl Roster {
         self.apply_encoded(cut, &cut.encoded())
     }
 
-    /// Whether a cut that somebody tells can be the next one: the numbers of a coordinator's term
-    /// and of a configuration of voters count up by one, so what jumps was never committed.
+    /// Whether a received cut can be the next one. Epochs and configuration numbers advance by one,
+    /// so a cut in which they jump was never committed.
     pub(crate) fn can_follow(&self, cut: &Cut) -> bool {
         let next = self.head.voters.configuration.checked_add(1);
         let leader = cut.leader.as_ref();
@@ -415,18 +413,18 @@ impl Roster {
             .binary_search_by(|standing| standing.name.as_str().cmp(name))
     }
 
-    /// Whether the lists contradict each other. For the simulator and tests.
+    /// Asserts that the lists are consistent. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
         let names = self.standings.windows(2);
         assert!(
             names.into_iter().all(|pair| pair[0].name < pair[1].name),
-            "standings are in order of their names"
+            "the members are not sorted by name"
         );
         for (at, standing) in self.standings.iter().enumerate() {
             let found = self.standing(standing.name.as_str());
             assert!(
                 found.is_some_and(|found| std::ptr::eq(found, &self.standings[at])),
-                "{} is found",
+                "the index does not find {}",
                 standing.name
             );
         }
@@ -435,12 +433,12 @@ impl Roster {
             assert!(
                 self.removed_order
                     .contains(&(removal.view, removal.name.clone())),
-                "the removed stand in order once"
+                "a removal is missing from the removal order"
             );
             let newer = |standing: &Standing| standing.instance > removal.instance;
             assert!(
                 self.standing(removal.name.as_str()).is_none_or(newer),
-                "what was removed of {} is no member",
+                "a removed instance of {} is in the view",
                 removal.name
             );
         }

@@ -1,4 +1,5 @@
-//! Where the rosters come from that histories hold.
+//! Lets the nodes of a simulation share rosters, decoded cuts and signature checks. Outside a
+//! simulation, nothing is cached and each method does the work directly.
 
 #[cfg(feature = "sim")]
 use std::collections::{BTreeMap, VecDeque};
@@ -13,29 +14,29 @@ use super::history::Signed;
 use super::roster::{Roster, Turn};
 use super::signing::{Said, Signature, VoterKey};
 
-/// Makes the next roster of one and a cut. Histories of one simulation may share it: then all that
-/// apply the same cut to the same roster hold one and the same next one, and the cut is applied
-/// once. Sameness is looked at, not taken from a number: a history that went astray stays alone.
+/// Applies cuts to rosters. If the histories of a simulation share it, each cut is applied to each
+/// roster only once, and they all hold the same result. Rosters are compared by content, not by
+/// view number, so a history that diverges is never merged with the others.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rosters {
     #[cfg(feature = "sim")]
     shared: Option<Arc<Mutex<Shared>>>,
 }
 
-/// Cuts as somebody told them: those that led to a view of this lineage and to the next ones.
+/// A batch of received cuts: their lineage, the view that the first one produces, and the cuts.
 pub(crate) type Told = (Lineage, View, Vec<Signed>);
 
 #[cfg(feature = "sim")]
 #[derive(Debug, Default)]
 struct Shared {
     steps: VecDeque<Step>,
-    /// What was told last, with its encoding.
+    /// Recently decoded batches, with their encodings.
     told: VecDeque<(Box<[u8]>, Told)>,
-    /// Whoever signed something.
+    /// The key of every voter that has signed something.
     keys: BTreeMap<VoterId, VoterKey>,
 }
 
-/// A cut that was applied, or a roster that came as a whole.
+/// A cut that was applied, or a roster that was adopted whole.
 #[cfg(feature = "sim")]
 #[derive(Debug)]
 struct Step {
@@ -52,16 +53,16 @@ struct Applied {
     turns: Arc<[Turn]>,
 }
 
-/// Steps that are remembered: as far as the slowest of a simulation is behind, as a rule.
+/// How many steps are cached. The slowest node of a simulation is rarely further behind.
 #[cfg(feature = "sim")]
 const STEPS: usize = 64;
 
-/// So much of what was told is remembered: all that are behind ask for much the same.
+/// How many decoded batches are cached. Members that are behind mostly pull the same ones.
 #[cfg(feature = "sim")]
 const TOLD: usize = 16;
 
 impl Rosters {
-    /// One that is shared by all its clones.
+    /// A cache that all its clones share.
     #[cfg(feature = "sim")]
     pub(crate) fn shared() -> Rosters {
         Rosters {
@@ -69,7 +70,7 @@ impl Rosters {
         }
     }
 
-    /// What these bytes tell, by `decode`, unless it is known.
+    /// Decodes a batch of cuts with `decode`, unless the result is cached.
     pub(crate) fn told<E>(
         &self,
         bytes: &[u8],
@@ -98,7 +99,7 @@ impl Rosters {
         decode(bytes)
     }
 
-    /// A voter says something. In a simulation nothing is computed: that it said so is known.
+    /// Signs as a voter. A simulation uses a cheap hash instead of a real signature.
     pub(crate) fn sign(&self, key: &VoterKey, said: Said) -> Signature {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
@@ -109,7 +110,7 @@ impl Rosters {
         key.sign(&said)
     }
 
-    /// Whether a signature stands under this.
+    /// Verifies a signature.
     pub(crate) fn holds(&self, signature: &Signature, said: Said) -> bool {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
@@ -122,7 +123,7 @@ impl Rosters {
         signature.holds(&said)
     }
 
-    /// The encoding of a cut.
+    /// The encoding of a cut, from the cache if possible.
     pub(crate) fn encoding(&self, cut: &Arc<Cut>) -> Arc<[u8]> {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
@@ -139,7 +140,8 @@ impl Rosters {
         cut.encoded()
     }
 
-    /// Applies the next cut, of which `bytes` is the encoding. Gives the cut that is to be kept.
+    /// Applies the next cut, whose encoding is `bytes`. Returns the copy of the cut to keep, and
+    /// its effects.
     pub(crate) fn apply(
         &self,
         roster: &mut Arc<Roster>,
@@ -148,7 +150,8 @@ impl Rosters {
     ) -> (Arc<Cut>, Arc<[Turn]>) {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
-            // Nothing that holds the lock can panic half-way.
+            // Poisoning is harmless: no code that holds the lock can panic halfway through a
+            // change.
             let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
             return apply_once(&mut shared.steps, roster, cut, bytes);
         }
@@ -156,7 +159,7 @@ impl Rosters {
         (cut, turns.into())
     }
 
-    /// Takes the one that others hold, if one of them says the same.
+    /// Replaces `roster` with an equal one that other histories hold, if there is one.
     pub(crate) fn share(&self, roster: &mut Arc<Roster>) {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
@@ -211,7 +214,7 @@ fn apply_once(
     (cut, turns)
 }
 
-/// The roster of another history that says the same.
+/// A cached roster that equals `roster`.
 #[cfg(feature = "sim")]
 fn same(steps: &VecDeque<Step>, roster: &Roster) -> Option<Arc<Roster>> {
     let mut known = steps.iter().rev().map(|step| &step.after);

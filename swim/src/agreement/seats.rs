@@ -15,7 +15,7 @@ use crate::members::{Name, Record, Status};
 use crate::time::Time;
 use crate::wire::LineageTag;
 
-/// How long a member must have been one before it is made a voter.
+/// How long a member must have been in the view before it can become a voter.
 const STEADY: Duration = Duration::from_millis(500);
 
 /// How long surplus slots stay if they cost no fault tolerance, so that a restart changes nothing.
@@ -25,11 +25,12 @@ const SURPLUS: Duration = Duration::from_secs(60);
 /// restart then changes nothing, and neither does stopping a whole cluster.
 const RESTART: Duration = Duration::from_secs(1);
 
-/// How long the last voters are waited for, that may be stopped together with the others. Nobody
-/// who is being stopped gets the seats of all: then only that one would know what was agreed.
+/// How long to wait before the few remaining voters take over, in case they are being stopped too.
+/// A member that is about to stop must not become the only voter, because then only it would know
+/// what was agreed.
 const SETTLED: Duration = Duration::from_millis(300);
 
-/// All but time that a choice of voters follows from: what is held of the members, and the view.
+/// The inputs to the choice of voters, apart from time: mainly the member table and the view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Choice {
     table: u64,
@@ -38,8 +39,8 @@ struct Choice {
     leaving: bool,
 }
 
-/// With whom no other voters were found to be due. Who decides asks at each message, and must not
-/// look at all members each time.
+/// Caches the finding that the voters need no change. The coordinator checks after every message,
+/// and must not scan all members each time.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Content {
     with: Option<Choice>,
@@ -53,7 +54,7 @@ impl Content {
 }
 
 impl Term {
-    /// When time alone may make another choice of voters.
+    /// The next time at which the choice of voters may change without any other event.
     fn reconsider_at(&self, now: Time) -> Option<Time> {
         let steady = self.admitted.values().map(|at| *at + STEADY);
         // A voter that stopped before this term, such as the last coordinator, counts from its
@@ -67,7 +68,7 @@ impl Term {
 }
 
 impl Replica {
-    /// How many are to vote, of the members that are there and the voters that are away.
+    /// The desired number of voters, given the present members and the absent voters.
     fn voters_target(&mut self, candidates: &[Candidate], cx: &Surroundings<'_>) -> usize {
         let is_live = |candidate: &&Candidate| candidate.presence != Presence::Gone;
         let live = candidates.iter().filter(is_live).count();
@@ -110,8 +111,8 @@ impl Replica {
         working.saturating_sub(voters.len() / 2 + 1)
     }
 
-    /// The next configuration, if another one is due: other voters, another one to lead them, or
-    /// the log is long enough.
+    /// The next configuration, if one is due: the voters change, another voter takes the lead, or
+    /// the log has grown long.
     pub(crate) fn next_voters(&mut self, cx: &mut Context<'_>) -> Option<Voters> {
         let voting = self.voting.as_ref();
         let long = voting.is_some_and(|voting| voting.is_long());
@@ -131,8 +132,8 @@ impl Replica {
         if self.is_settling(few, cx) {
             return None;
         }
-        // Those that stay cannot decide without those that leave: only while these are here can
-        // their seats be given away.
+        // If the remaining voters are no majority, the leaving ones lose their slots. That can be
+        // committed only now, while they still vote.
         let away = if few { Vec::new() } else { away };
         candidates.extend(away);
         let next = choose_voters(self.voters_target(&candidates, cx), candidates);
@@ -168,7 +169,7 @@ impl Replica {
         })
     }
 
-    /// The term that the last of the next voters takes over, with the next epoch, from this node.
+    /// The next term, if this node is handing over. The last of the new voters leads it.
     pub(crate) fn heir_as_leader(&self, voters: &Voters, cx: &Surroundings<'_>) -> Option<Leader> {
         let heir = &voters.voters.last()?.name;
         let standing = self.roster()?.standing(heir.as_str())?;
@@ -180,7 +181,7 @@ impl Replica {
         })
     }
 
-    /// Whether a new voter has yet to show that it belongs to this history. Probes those.
+    /// Whether a new voter has yet to show that it belongs to this history. Probes any such voter.
     fn awaits_prospects(
         &mut self,
         next: &[Voter],
@@ -213,7 +214,7 @@ impl Replica {
         true
     }
 
-    /// A member sent a datagram that names its history.
+    /// Records the history named in a member's datagram.
     pub(super) fn observe_prospect(
         &mut self,
         from: &str,
@@ -237,7 +238,7 @@ impl Replica {
         }
     }
 
-    /// Whether it is too early to have so few decide alone.
+    /// Whether it is too early to let the `few` remaining voters take over.
     fn is_settling(&mut self, few: bool, cx: &mut Context<'_>) -> bool {
         let choice = self.choice(cx);
         let Some(term) = &mut self.term else {
@@ -267,12 +268,12 @@ impl Replica {
         }
     }
 
-    /// Whether another one is to decide in this node's place: it is about to end.
+    /// Whether this node must hand over the lead, because it is leaving or can no longer vote.
     fn gives_up_the_lead(&self, cx: &Surroundings<'_>) -> bool {
         cx.lifecycle == Lifecycle::Leaving || cx.me.voter == VoterId::NEVER
     }
 
-    /// Members that are there and may vote.
+    /// The members that are present and can vote.
     pub(crate) fn voter_candidates(&self, cx: &Surroundings<'_>) -> Vec<Candidate> {
         let Some(roster) = self.roster() else {
             return Vec::new();
@@ -284,7 +285,8 @@ impl Replica {
             .filter(|candidate| !(ends && candidate.leads))
             .collect();
         if ends {
-            // Who was started last is not stopped next when all are restarted, one by one.
+            // Prefer the most recently started member: in a rolling restart, it is not the next to
+            // stop.
             let steady = candidates.iter_mut().filter(|candidate| candidate.steady);
             if let Some(next) = steady.max_by_key(|next| (next.votes, next.since)) {
                 next.leads = true;
@@ -298,8 +300,8 @@ impl Replica {
         let voters = &head.voters.voters;
         let term = self.term.as_ref();
         let held = &cx.members.get(standing.name.as_str())?.statement;
-        // Anybody can say of a voter that it is another one. In the life in which it was named it
-        // can only end to vote.
+        // Any member can forge a record that gives a voter another id. So while a voter runs as the
+        // instance that was appointed, the only accepted change is that it stops voting.
         let same_life = held.record.instance == standing.instance;
         let named = self.was_named(standing, &held.record);
         let ends = held.record.voter == VoterId::NEVER;
@@ -332,7 +334,7 @@ impl Replica {
         })
     }
 
-    /// Voters that are not there, and whose seats wait for them.
+    /// The absent voters whose slots are reserved for them.
     fn away(&self, here: &[Candidate], cx: &Surroundings<'_>) -> Vec<Candidate> {
         let Some(roster) = self.roster() else {
             return Vec::new();
@@ -353,8 +355,8 @@ impl Replica {
             .collect()
     }
 
-    /// Whether a voter that is not there may be there again with what it knew. Who comes back
-    /// without its memory, or leaves for good, gives its seat up.
+    /// Whether an absent voter may return with its storage. One that returns without it, or leaves
+    /// permanently, loses its slot.
     fn may_return(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
         let Some(held) = cx.members.get(voter.name.as_str()) else {
             return true;
@@ -363,14 +365,14 @@ impl Replica {
         if statement.record.voter != VoterId::NEVER {
             return statement.record.voter == voter.id;
         }
-        // Its disk failed: once that is mended, it is the same voter.
+        // Its disk failed. It is the same voter once the disk is fixed.
         let roster = self.roster();
         let standing = roster.and_then(|roster| roster.standing(voter.name.as_str()));
         let was_named = standing.is_none_or(|standing| self.was_named(standing, &statement.record));
         was_named && statement.status != Status::Left
     }
 
-    /// Whether a voter lives the life in which it was named.
+    /// Whether a voter still runs as the instance that was appointed.
     fn was_named(&self, standing: &Standing, record: &Record) -> bool {
         let roster = self.roster();
         let base = roster.map(|roster| roster.head.base);

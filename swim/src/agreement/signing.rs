@@ -1,8 +1,7 @@
-//! Who says that something was decided: voters sign the views, and what they write to each other,
-//! so that no other member can make up either.
+//! Voters sign views and consensus messages, so that no other member can forge them.
 //!
-//! A voter's number is a hash of its public key, and rosters name voters by their numbers: whoever
-//! holds a roster knows whose signature leads to the next one. Ed25519 (RFC 8032).
+//! A voter's id is a hash of its public key, and rosters list voters by id. A member that has a
+//! roster can therefore verify the cut that follows it. Signatures are Ed25519 (RFC 8032).
 
 use std::fmt;
 
@@ -15,13 +14,13 @@ use zeroize::Zeroizing;
 use super::cut::{Lineage, View, Voter, VoterId};
 use crate::members::Instance;
 
-/// What makes the memory of a voter its own: a secret, from which its number follows. Drawn when
-/// the memory was new, and lost with it.
+/// A voter's secret key, from which its [`VoterId`] is derived. It is generated when the voter's
+/// storage is created, and is lost with it.
 ///
 /// ```
 /// use muster_swim::VoterKey;
 ///
-/// // In a program these bytes are random.
+/// // A real program uses random bytes.
 /// let key = VoterKey::from_seed(&[7; 32]);
 /// let kept = key.to_seed();
 /// assert_eq!(VoterKey::from_seed(&kept).id(), key.id());
@@ -30,17 +29,17 @@ use crate::members::Instance;
 pub struct VoterKey(SigningKey);
 
 impl VoterKey {
-    /// From 32 random bytes.
+    /// Creates a key from 32 random bytes.
     pub fn from_seed(seed: &[u8; 32]) -> VoterKey {
         VoterKey(SigningKey::from_bytes(seed))
     }
 
-    /// What it was made from: to be kept where nobody else reads it.
+    /// The seed that the key was created from. Store it where nobody else can read it.
     pub fn to_seed(&self) -> Zeroizing<[u8; 32]> {
         Zeroizing::new(self.0.to_bytes())
     }
 
-    /// The number of the voter that has it.
+    /// The id of the voter that has this key.
     pub fn id(&self) -> VoterId {
         id_of(self.0.verifying_key().as_bytes())
     }
@@ -54,8 +53,8 @@ impl VoterKey {
         }
     }
 
-    /// What stands for a signature where all who look at it hold the key as well: a hash in place
-    /// of some hundred thousand instructions. Nobody without the key can make it.
+    /// A cheap substitute for a signature in simulations, where the verifier also has the key. It
+    /// costs one hash instead of hundreds of thousands of instructions, and still requires the key.
     #[cfg(feature = "sim")]
     pub(crate) fn stand_in(&self, said: &Said) -> Signature {
         Signature {
@@ -72,7 +71,7 @@ impl fmt::Debug for VoterKey {
     }
 }
 
-/// 64 bits of a hash: to find another key with the number of a voter, one has to try 2^64.
+/// A 64-bit hash of a public key. Finding another key with the same id takes about 2^64 attempts.
 fn id_of(key: &[u8; 32]) -> VoterId {
     let [a, b, c, d, e, f, g, h, ..] = hash("muster voter", &[key]);
     VoterId(u64::from_le_bytes([a, b, c, d, e, f, g, h]).max(1))
@@ -80,7 +79,7 @@ fn id_of(key: &[u8; 32]) -> VoterId {
 
 fn hash(context: &str, parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Blake2s256::default();
-    // No context begins like another one.
+    // No context is a prefix of another, so no separator is needed.
     hash.update(context.as_bytes());
     for part in parts {
         hash.update(part);
@@ -88,22 +87,22 @@ fn hash(context: &str, parts: &[&[u8]]) -> [u8; 32] {
     hash.finalize_fixed().into()
 }
 
-/// Something that a voter says: the hash of it, which is signed.
+/// The hash that a voter signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Said([u8; 32]);
 
 impl Said {
-    /// "This cut, of which these are the bytes, was committed and led to this view."
+    /// States that the encoded `cut` was committed and produced `view`.
     pub(crate) fn cut(lineage: Lineage, view: View, cut: &[u8]) -> Said {
         Said::of("muster cut", lineage, view.0, cut)
     }
 
-    /// "This is the roster of this view", of which these are the bytes.
+    /// States that the encoded `roster` is the roster of `view`.
     pub(crate) fn roster(lineage: Lineage, view: View, roster: &[u8]) -> Said {
         Said::of("muster roster", lineage, view.0, roster)
     }
 
-    /// A message to this voter, of a configuration.
+    /// Covers a consensus message, its recipient and its configuration.
     pub(crate) fn message(
         lineage: Lineage,
         configuration: u32,
@@ -135,29 +134,29 @@ impl Said {
     }
 }
 
-/// Which of all messages of a voter it is, so that none is read twice.
+/// Identifies a voter's message, so that replays are rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct MessageId {
-    /// The life of the writer.
+    /// The sender's instance.
     pub(crate) instance: Instance,
-    /// Counts its messages, from [`MessageId::FIRST`] on. Below that is what members of the first
-    /// release write: they count those that go by datagram and those that go by stream apart.
+    /// Counts the sender's messages, from [`MessageId::FIRST`]. Lower numbers come from release
+    /// 0.1, which numbers datagrams and streams separately.
     pub(crate) number: u64,
     pub(crate) by_stream: bool,
 }
 
 impl MessageId {
-    /// Before the first number.
+    /// The value of the counter before the first message.
     pub(crate) const FIRST: u64 = 1 << 32;
 
-    /// Whether of two messages the one with the larger number was written later, whichever way
-    /// they went.
+    /// Whether datagrams and streams share one counter, so that a larger number always means a
+    /// later message.
     pub(crate) fn counts_both_ways(&self) -> bool {
         self.number > MessageId::FIRST
     }
 }
 
-/// A voter's signature under something, with the key that shows whose it is.
+/// A voter's signature, with the public key that identifies the voter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Signature {
     key: [u8; 32],
@@ -166,25 +165,25 @@ pub(crate) struct Signature {
 }
 
 impl Signature {
-    /// Which voter made it, if it holds.
+    /// The voter that the signature claims to be from. This does not verify it.
     pub(crate) fn voter(&self) -> VoterId {
         id_of(&self.key)
     }
 
-    /// Whether it is by one of these voters.
+    /// Whether it claims to be from one of these voters.
     pub(crate) fn is_of(&self, voters: &[Voter]) -> bool {
         let voter = self.voter();
         voters.iter().any(|known| known.id == voter)
     }
 
-    /// Whether it stands under this.
+    /// Verifies the signature.
     pub(crate) fn holds(&self, said: &Said) -> bool {
         let signature = ed25519_dalek::Signature::from_components(self.r, self.s);
         let key = VerifyingKey::from_bytes(&self.key);
         key.is_ok_and(|key| key.verify_strict(&said.0, &signature).is_ok())
     }
 
-    /// As if somebody had signed: for tests of what refuses it.
+    /// An invalid signature, for tests.
     #[cfg(test)]
     pub(crate) const fn made_up() -> Signature {
         Signature {
@@ -267,7 +266,6 @@ mod tests {
         assert!(!signature.holds(&said(key(2).id(), next)));
     }
 
-    /// No bit of it can be changed.
     #[test]
     fn a_signature_with_a_flipped_bit_does_not_hold() {
         let said = Said::cut(LINEAGE, View(7), b"cut");
@@ -276,7 +274,8 @@ mod tests {
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.clone();
             changed[bit / 8] ^= 1 << (bit % 8);
-            let changed: Signature = postcard::from_bytes(&changed).expect("any bytes are one");
+            let changed: Signature =
+                postcard::from_bytes(&changed).expect("any bytes decode as a signature");
             let of_another = changed.voter() != key(1).id();
             assert!(of_another || !changed.holds(&said), "bit {bit}");
         }

@@ -1,10 +1,10 @@
-//! What the users of a member see of others, as far as it was agreed.
+//! The state of a member as clients see it, with its verdict taken into account.
 
 use super::{Replica, Surroundings, Verdict};
 use crate::event::State;
 use crate::members::MemberId;
 
-/// What the users of this member see of another one.
+/// A member's state and verdict as local clients see them.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stand {
     pub(crate) id: MemberId,
@@ -13,7 +13,7 @@ pub(crate) struct Stand {
 }
 
 impl Replica {
-    /// What they see of one that a cut or a roster may change.
+    /// Captures what clients see of a member, before a cut or a roster changes it.
     pub(crate) fn stand(&self, id: MemberId, cx: &Surroundings<'_>) -> Stand {
         let member = cx.members.member(id);
         let held = &member.statement.record;
@@ -32,7 +32,7 @@ impl Replica {
     }
 }
 
-/// The state of a member on which there is a verdict.
+/// The state to report for a member that has a verdict.
 pub(crate) fn state_under(verdict: Verdict, degraded: bool, state: State) -> State {
     match verdict {
         Verdict::Up if degraded && state == State::Alive => State::Degraded,

@@ -1,4 +1,4 @@
-//! What a replica tells of the agreed state.
+//! Read-only queries of a replica's agreed state.
 
 use std::sync::Arc;
 
@@ -15,8 +15,8 @@ use crate::members::Name;
 use crate::wire::Outlook;
 
 impl Replica {
-    /// While nobody decides: whether the last one that took the lead may go on in the same epoch,
-    /// as when it has no lease for a moment. `None` before anybody took the lead.
+    /// Whether the last coordinator may continue in the same epoch, for example after a brief gap
+    /// in its lease. Returns `None` if there has never been a coordinator.
     pub(crate) fn epoch_may_go_on(&self, cx: &Surroundings<'_>) -> Option<bool> {
         let roster = self.roster()?;
         let last = roster.head.leader.as_ref()?;
@@ -28,7 +28,7 @@ impl Replica {
         Some(is_member && !resigned && !ends)
     }
 
-    /// Which point of which history this node has reached; `None` while it is in none.
+    /// This node's position in its history, or `None` if it has none.
     pub(crate) fn mark(&self) -> Option<Mark> {
         let roster = self.roster()?;
         let leader = roster.head.leader.as_ref();
@@ -41,14 +41,14 @@ impl Replica {
         })
     }
 
-    /// Who votes in the last view that this node knows, and with which memory each.
+    /// The voters of the latest view that this node knows.
     #[cfg(feature = "sim")]
     pub(crate) fn electorate(&self) -> Option<&Voters> {
         let roster = self.roster()?;
         Some(&roster.head.voters)
     }
 
-    /// How far this node's log is, while it votes.
+    /// The state of this node's consensus log, while it votes.
     #[cfg(feature = "sim")]
     pub(crate) fn voter_log(&self) -> Option<VoterLog> {
         let voting = self.voting.as_ref().filter(|_| !self.saves.failed)?;
@@ -62,32 +62,32 @@ impl Replica {
         })
     }
 
-    /// Which memory this node votes with, while it can.
+    /// This node's voter id, while it is able to vote.
     #[cfg(feature = "sim")]
     pub(crate) fn memory(&self) -> Option<VoterId> {
         let fails = self.saves.failed || self.voter == VoterId::NEVER;
         (!fails).then_some(self.voter)
     }
 
-    /// What was agreed about a life, and in which view, as far as this node knows.
+    /// The verdict on an instance and the view that contains it, as far as this node knows.
     #[cfg(feature = "sim")]
     pub(crate) fn verdict_on(&self, name: &str, instance: Instance) -> Option<(Verdict, View)> {
         self.roster()?.verdict(name, instance)
     }
 
-    /// The members of the view, in order of their names.
+    /// The members of the view, sorted by name.
     pub(crate) fn standings(&self) -> impl Iterator<Item = &Standing> {
         let roster = self.roster();
         roster.into_iter().flat_map(|roster| roster.standings())
     }
 
-    /// The agreed state as this node knows it now.
+    /// The agreed state as this node currently knows it.
     pub(crate) fn agreement(&self, cx: &Surroundings<'_>) -> Agreement {
         let agreed = self;
         let quorum = self.quorum(cx);
         let roster = agreed.roster();
         let holder = self.decider(cx).filter(|_| quorum == Quorum::Held);
-        // A coordinator that lost its lease must not say that it is one.
+        // A coordinator that has lost its lease must not report itself as the coordinator.
         let coordinator = holder.filter(|name| *name != cx.me.name || self.decides(cx));
         let held = coordinator
             .as_ref()
@@ -120,13 +120,13 @@ impl Replica {
         }
     }
 
-    /// What is known so far in an open case about a member; only the coordinator has it.
+    /// The evidence so far in an open case about a member. Only the coordinator has it.
     pub(crate) fn open_case(&self, name: &str) -> Option<OpenCase> {
         let term = self.term.as_ref()?;
         term.arbitration.open_case(&Name::new(name).ok()?)
     }
 
-    /// The last files of cases about a member, newest first, also when it is forgotten.
+    /// The recently decided cases about a member, newest first, even if the member is forgotten.
     pub(crate) fn case_files(&self, name: &str) -> Vec<CaseFile> {
         let history = self.history.as_ref();
         let files = history.into_iter().flat_map(|history| history.files(name));
@@ -142,17 +142,17 @@ impl Replica {
             .collect()
     }
 
-    /// Which history this node is in.
+    /// The history that this node belongs to.
     pub(crate) fn lineage(&self) -> Option<Lineage> {
         self.history.as_ref().map(History::lineage)
     }
 
-    /// Whether a save failed, or was not answered for too long.
+    /// Whether a save failed or timed out.
     pub(crate) fn memory_failed(&self) -> bool {
         self.saves.failed
     }
 
-    /// What others are told of what this node knows of the views.
+    /// The history, view and quorum age that this node advertises in message headers.
     pub(crate) fn outlook(&self, cx: &Surroundings<'_>) -> Outlook {
         let age = self.quorum_heard(cx).map(|heard| cx.now.since(heard));
         let steps = age.map(|age| {
@@ -167,17 +167,17 @@ impl Replica {
     }
 }
 
-/// How far the log of a voter is.
+/// The state of a voter's consensus log.
 #[cfg(feature = "sim")]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct VoterLog {
     pub(crate) configuration: u32,
-    /// How many vote in this configuration.
+    /// The number of voters in this configuration.
     pub(crate) voters: usize,
-    /// The ballot of the leader whose log it took last: its number and its voter.
+    /// The last accepted ballot, as its number and its voter.
     pub(crate) accepted: (u32, u64),
-    /// Cuts in it.
+    /// The number of cuts in the log.
     pub(crate) length: u64,
-    /// How many of them it took as committed.
+    /// How many of them the replica has taken as committed.
     pub(crate) committed: u64,
 }

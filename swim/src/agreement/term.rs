@@ -1,5 +1,5 @@
-//! When this node is the coordinator: it takes the lead, begins a term, and rests from it while
-//! it has no lease.
+//! The life cycle of a coordinator's term: taking the lead, starting the term, and pausing it while
+//! there is no lease.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -12,33 +12,36 @@ use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;
 
-/// The part of the longest lease that a planned change may take: a few saves and round trips.
+/// A planned handover may take the longest lease divided by this, enough for a few saves and round
+/// trips.
 const HANDOVER: u32 = 3;
 
-/// What a coordinator may lend, as locks are.
+/// The limits within which a coordinator may grant locks.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Lends {
-    /// Since when it decides in this epoch.
+    /// When its term started.
     pub(crate) since: Time,
-    /// When all must be back that it lends now.
+    /// The time by which every lock lease that it grants now must expire.
     pub(crate) until: Time,
-    /// When all are back that earlier coordinators lent.
+    /// When all lock leases granted by earlier coordinators have expired.
     pub(crate) former_until: Time,
-    /// In the first epoch of a cluster: at which microsecond of its second this node's process
-    /// began. One that forgot all, and began anew in the same second, has the same epoch.
+    /// In a cluster's first epoch, the microsecond within the second at which this process started.
+    /// It separates the tokens of a node that lost its storage and restarted within that second,
+    /// and so has the same epoch.
     pub(crate) micros: u64,
 }
 
 impl Replica {
-    /// Whether this node decides now: it leads, holds the lease, and its lead was committed.
+    /// Whether this node may decide now: it holds the lease, its epoch is committed, and it has not
+    /// resigned.
     pub(crate) fn decides(&self, cx: &Surroundings<'_>) -> bool {
         let term = self.term.as_ref();
         let stays = term.is_some_and(|term| term.resigned.is_none());
         stays && self.leads(cx) && self.is_leader(cx)
     }
 
-    /// For how much longer this node takes a missing coordinator for a change that was planned: it
-    /// resigned, or it is to lead voters that have just begun.
+    /// How much longer the lack of a coordinator counts as a planned handover. That applies if this
+    /// node has resigned, or is about to lead a new configuration.
     pub(crate) fn handover_left(&self, cx: &Surroundings<'_>) -> Option<Duration> {
         let resigned = self.term.as_ref().and_then(|term| term.resigned);
         let began = resigned.max(self.voting.as_ref()?.since)?;
@@ -46,7 +49,7 @@ impl Replica {
         (self.is_leader(cx) && !self.decides(cx)).then_some(left)
     }
 
-    /// What this node may lend in the present epoch. `None` while it does not decide.
+    /// The limits on granting locks in the current epoch, or `None` while this node cannot decide.
     pub(crate) fn lends(&self, cx: &Surroundings<'_>) -> Option<Lends> {
         let term = self.term.as_ref().filter(|_| self.decides(cx))?;
         let until = self.voting.as_ref()?.consensus.loans_end(cx.now)?;
@@ -65,7 +68,7 @@ impl Replica {
         })
     }
 
-    /// Has the voters agree on another epoch, in which this node goes on.
+    /// Asks the voters to commit a new epoch for this coordinator.
     pub(crate) fn begin_epoch(&mut self) {
         self.wants_epoch = true;
         self.agree();
@@ -102,12 +105,13 @@ impl Replica {
         self.propose(cut, cx)
     }
 
-    /// Zero before there is a history.
+    /// The current epoch, or zero if there is none yet.
     pub(crate) fn epoch(&self) -> Epoch {
         self.roster().map_or(Epoch(0), |roster| roster.epoch())
     }
 
-    /// It has no lease, for a moment as a rule: voters are exchanged.
+    /// Pauses the term while there is no lease, which is usually a brief gap during a change of
+    /// voters. Ends it if the gap is too long or another leader is committed.
     pub(crate) fn rest(&mut self, cx: &mut Context<'_>) {
         let (holds, longest) = (self.is_leader(cx), cx.config.lease);
         if let Some(term) = &mut self.term {
@@ -119,8 +123,9 @@ impl Replica {
         }
     }
 
-    /// True when it is at work. The cases of one that rested no longer than a lease are heard again
-    /// and not begun anew: patience with a stalled process would begin anew as well.
+    /// Continues the current term, and returns false if there is none to continue. After a pause of
+    /// at most one lease, open cases are rechecked instead of dropped, which would restart
+    /// `stall_timeout`.
     pub(crate) fn go_on_leading(&mut self, cx: &mut Context<'_>) -> bool {
         let (epoch, longest) = (self.epoch(), cx.config.lease);
         let Some(term) = &mut self.term else {
@@ -137,7 +142,7 @@ impl Replica {
         true
     }
 
-    /// What could have become untrue meanwhile is found again before it is decided.
+    /// Rechecks every pending decision that the pause may have made stale.
     fn resume(&mut self, cx: &mut Context<'_>) {
         let (everybody, voters) = (self.everybody(cx), self.all_voters(cx));
         let Some(term) = &mut self.term else {
@@ -148,7 +153,7 @@ impl Replica {
             rulings.retain(|ruling| !ruling.convicts());
         }
         term.rulings.retain(|rulings| !rulings.is_empty());
-        // Whoever asks for the removal of one that is there asks again.
+        // Drop requested removals of present members. The requester repeats its request.
         let table = &cx.members;
         term.urgent.retain(|name, change| {
             let held = table.get(name.as_str()).map(|held| held.statement.status);
@@ -159,7 +164,7 @@ impl Replica {
         self.take_up_degraded(cx);
     }
 
-    /// All that are in the view, or in the table.
+    /// The names of all members in the view or in the member table.
     fn everybody(&self, cx: &Surroundings<'_>) -> BTreeSet<Name> {
         let standings = self.roster().map(|roster| roster.standings());
         let names = standings.unwrap_or_default().iter().map(|held| &held.name);
@@ -200,7 +205,7 @@ impl Replica {
         }
     }
 
-    /// Members that an earlier coordinator found degraded are looked at again.
+    /// Resumes monitoring of the members that the view marks as degraded.
     fn take_up_degraded(&mut self, cx: &mut Context<'_>) {
         let standings = self.roster().map(|roster| roster.standings());
         let degraded: Vec<(Name, Instance)> = standings
@@ -214,8 +219,8 @@ impl Replica {
         }
     }
 
-    /// Tells the users that this node decides, each time that it begins to: who asked in between,
-    /// while it had no lease, was refused and waits for that.
+    /// Notifies local clients each time this node starts deciding, even in the same epoch. A client
+    /// that was refused while there was no lease is waiting for that.
     pub(crate) fn tell_deciding(&mut self, cx: &mut Context<'_>) {
         let epoch = self.decides(cx).then(|| self.epoch());
         if epoch.is_some() && self.told_deciding != epoch {
@@ -224,7 +229,7 @@ impl Replica {
         self.told_deciding = epoch;
     }
 
-    /// A lease that ran out while nothing happened here was missed by who asked.
+    /// Notices a lease that expired while the replica was idle, so that its return is announced.
     pub(crate) fn notice_lapse(&mut self, cx: &mut Context<'_>) {
         if self.told_deciding.is_some() && !self.decides(cx) {
             self.told_deciding = None;

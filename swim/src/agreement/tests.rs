@@ -1,4 +1,4 @@
-//! What is decided: how a cut changes the roster, what is kept of it for those behind, who votes.
+//! Tests of rosters, histories, the choice of voters and whole replicas, with their shared helpers.
 
 mod history;
 mod roster;
@@ -31,12 +31,12 @@ fn voter(of: &str, id: u64) -> Voter {
     }
 }
 
-/// Before the first view, with one voter `a`.
+/// The roster at view 0, with the single voter `a`.
 fn genesis() -> Roster {
     Roster::genesis(LINEAGE, voter("a", 1))
 }
 
-/// Of these members, each in its life 10.
+/// A roster of these members, each with instance 10.
 fn roster_of(names: &[&str]) -> Roster {
     let mut roster = genesis();
     let changes = names.iter().map(|of| up(of, 10)).collect();
@@ -113,7 +113,7 @@ fn voters(configuration: u32, names: &[&str]) -> Voters {
     }
 }
 
-/// What another member holds that adopts this roster as it travels.
+/// The roster as another member rebuilds it from its parts.
 fn adopted(roster: &Roster) -> Option<Roster> {
     let removed = roster.removed().cloned().collect();
     Roster::from_parts(roster.head.clone(), roster.standings().to_vec(), removed)

@@ -1,26 +1,25 @@
-//! What a replica's timers are for.
+//! A replica's timers.
 
-/// What a timer is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum Timer {
-    /// The consensus wants to be woken.
+    /// The consensus has a deadline.
     Voting,
-    /// The coordinator looks at what has become due.
+    /// The coordinator has work that is due.
     Govern,
-    /// Reports that nobody confirmed are sent again.
+    /// Unacknowledged reports are resent.
     Reports,
-    /// Questions that nobody answered are put again.
+    /// Unanswered requests are resent.
     Ask,
-    /// Whether those that are expected have found each other.
+    /// Checks whether enough members are present to form a cluster.
     Found,
-    /// A save is overdue, or it is time to see whether the disk still takes one.
+    /// A save is overdue, or it is time to test the disk with a write.
     Disk,
-    /// No sign of a quorum came for too long.
+    /// There has been no sign of a quorum for too long.
     Quorum,
 }
 
 impl Timer {
-    /// A word for logs and traces.
+    /// The timer's name in logs and traces.
     pub(crate) fn reason(self) -> &'static str {
         match self {
             Timer::Voting => "voting",

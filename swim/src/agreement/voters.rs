@@ -1,36 +1,36 @@
-//! Who votes: how many, and which members (design: Voters). Pure.
+//! Pure rules for the number of voters and the choice among candidates (design: Voters).
 
 use super::cut::{View, Voter};
 
-/// Whether somebody with a seat is there.
+/// Whether a candidate is present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Presence {
-    /// It is.
+    /// It is present.
     Here,
     /// It stopped a moment ago, and may be restarting: its slot is kept.
     Expected,
-    /// It is not: its seat goes to another member, and waits for it as long as there is none.
+    /// It is absent. Its slot goes to a spare member, or stays reserved if there is none.
     Gone,
 }
 
-/// A member that may vote, or one that votes and is away.
+/// A member that can vote, or a current voter that is absent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Candidate {
     pub(crate) voter: Voter,
-    /// Its tag `zone`.
+    /// The value of its `zone` tag.
     pub(crate) zone: Option<String>,
-    /// The view in which it became a member.
+    /// The view that admitted it.
     pub(crate) since: View,
-    /// Whether it votes now.
+    /// Whether it is a current voter.
     pub(crate) votes: bool,
-    /// Whether it answers, and has for a while: only then it is taken anew.
+    /// Whether it is alive and has been a member for a while. A new voter must be.
     pub(crate) steady: bool,
-    /// Whether it is to lead the others.
+    /// Whether it is to lead the new configuration.
     pub(crate) leads: bool,
     pub(crate) presence: Presence,
 }
 
-/// How many vote among so many members, where the settings leave that open.
+/// The default number of voters for a cluster of this size.
 pub(crate) fn suitable(members: usize) -> usize {
     match members {
         0..=2 => 1,
@@ -39,10 +39,11 @@ pub(crate) fn suitable(members: usize) -> usize {
     }
 }
 
-/// Chooses up to `target` voters, an odd number: those that vote now stay, others come from zones
-/// that are not yet there, the longest members first. Where a swap makes the zones more even, it
-/// is made. They stand in order of their names, the one that leads last: at equal ballots the
-/// highest number does.
+/// Chooses an odd number of voters, up to `target`.
+///
+/// Current voters stay. New ones come from the least represented zones, longest-serving members
+/// first, and voters are swapped if that balances the zones. The result is sorted by name, except
+/// that the leader is last, because the highest voter number wins a tie between ballots.
 pub(crate) fn choose(target: usize, mut candidates: Vec<Candidate>) -> Vec<Voter> {
     candidates.sort_by(|one, other| order(one).cmp(&order(other)));
     let (mut chosen, mut rest): (Vec<Candidate>, Vec<Candidate>) = candidates
@@ -80,7 +81,7 @@ pub(crate) fn choose(target: usize, mut candidates: Vec<Candidate>) -> Vec<Voter
     chosen.into_iter().map(|chosen| chosen.voter).collect()
 }
 
-/// The best of the rest beside those that are chosen.
+/// Takes the best remaining candidate, preferring the zone with the fewest chosen voters.
 fn take_next(chosen: &[Candidate], rest: &mut Vec<Candidate>) -> Option<Candidate> {
     let among = |candidate: &Candidate| in_zone(chosen, &candidate.zone);
     let places = rest.iter().enumerate();
@@ -89,7 +90,7 @@ fn take_next(chosen: &[Candidate], rest: &mut Vec<Candidate>) -> Option<Candidat
     Some(rest.remove(at))
 }
 
-/// Swaps a voter of a crowded zone for a member of one that has at least two voters fewer.
+/// Swaps voters in crowded zones for members of zones that have at least two voters fewer.
 fn even_out(chosen: &mut [Candidate], rest: &mut Vec<Candidate>) {
     for _ in 0..chosen.len() {
         let swap = rest.iter().enumerate().find_map(|(new, candidate)| {
@@ -107,7 +108,7 @@ fn even_out(chosen: &mut [Candidate], rest: &mut Vec<Candidate>) {
     }
 }
 
-/// Of those that are there: where somebody is who is away is not known.
+/// Counts the present voters in a zone. The zone of an absent voter is unknown.
 fn in_zone(chosen: &[Candidate], zone: &Option<String>) -> usize {
     let here = chosen
         .iter()
@@ -115,7 +116,7 @@ fn in_zone(chosen: &[Candidate], zone: &Option<String>) -> usize {
     here.filter(|voter| voter.zone == *zone).count()
 }
 
-/// The one that leads first, then those that are there and answer, the longest members first.
+/// The sort key: the leader first, then present and steady members, longest-serving first.
 fn order(candidate: &Candidate) -> (bool, Presence, bool, View, &Voter) {
     (
         !candidate.leads,

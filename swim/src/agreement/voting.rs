@@ -1,4 +1,4 @@
-//! This node as a voter: its part in the consensus, and what it saves.
+//! Connects the replica to the consensus while this node is a voter.
 
 use std::sync::Arc;
 
@@ -20,13 +20,13 @@ use crate::wire::{ConsensusHead, DropReason, LineageTag};
 #[derive(Debug)]
 pub(crate) struct Voting {
     pub(crate) configuration: u32,
-    /// The view before the first cut of this configuration.
+    /// The view that precedes this configuration's first cut.
     base: View,
-    /// When this node began to take part in it, unless that was in a former life.
+    /// When this node joined the configuration, or `None` if that was before a restart.
     pub(super) since: Option<Time>,
-    /// Committed cuts of this configuration that were taken.
+    /// The number of this configuration's committed cuts that the replica has taken.
     pub(crate) taken: u64,
-    /// Their encoded bytes.
+    /// Their total encoded size.
     bytes: usize,
     pub(crate) voters: Vec<Voter>,
     pub(crate) consensus: Consensus,
@@ -45,7 +45,7 @@ impl Voting {
         }
     }
 
-    /// This node's number of a voter, from the place in the configuration.
+    /// A voter's consensus number, which follows from its position in the configuration.
     pub(crate) fn number_of(&self, name: &str) -> Option<VoterNumber> {
         let at = self
             .voters
@@ -54,22 +54,21 @@ impl Voting {
         Some(VoterNumber::at(at))
     }
 
-    /// A voter by its number.
     pub(crate) fn voter(&self, number: VoterNumber) -> Option<&Voter> {
         self.voters.get(number.place())
     }
 
-    /// Whether every committed cut was taken and none of this node's own is under way.
+    /// Whether every committed cut has been taken, and no proposal is in flight.
     pub(crate) fn is_idle(&self) -> bool {
         self.consensus.is_idle() && self.consensus.committed() == self.taken
     }
 
-    /// The view to which the committed cuts led that were taken, from the base on.
+    /// The view that the cuts taken so far lead to.
     pub(crate) fn reached(&self) -> View {
         View(self.base.0.saturating_add(self.taken))
     }
 
-    /// Whether this configuration has committed so much that a new log is due.
+    /// Whether the log is so long that a new configuration should replace it.
     pub(crate) fn is_long(&self) -> bool {
         self.taken >= limits::LOG_CUTS as u64 || self.bytes >= limits::LOG_BYTES
     }
@@ -83,7 +82,7 @@ impl Replica {
         }
     }
 
-    /// The configuration may have changed: this node begins or ends its part in it.
+    /// Joins the roster's voter configuration, or leaves the previous one, if it has changed.
     pub(crate) fn reconfigure(&mut self, cx: &mut Context<'_>) {
         let Some(roster) = self.roster() else {
             return;
@@ -96,7 +95,7 @@ impl Replica {
         let former = self.voting.as_ref();
         let led = former.is_some_and(|voting| voting.consensus.leads(cx.now));
         let voted = former.is_some();
-        // Who decided until now may vote no more: then the last by number leads.
+        // If the coordinator is no longer a voter, the voter with the highest number leads.
         let leader = roster
             .head
             .leader
@@ -117,7 +116,7 @@ impl Replica {
         if voted && cx.lifecycle == Lifecycle::Leaving {
             self.hand_over(base);
         }
-        // Who leaves goes on voting: the one that is to decide next may be gone as well.
+        // A leaving node keeps voting, because its successor may have failed too.
         let votes = voters.voters.contains(&me) && me.id != VoterId::NEVER;
         if !votes || self.saves.failed || !cx.lifecycle.is_active() {
             self.term = None;
@@ -137,8 +136,8 @@ impl Replica {
             consensus.campaign(cx.now);
         }
         if voters.voters.len() == 1 {
-            // It gave this history up with its log, and came back to it: what was decided stands in
-            // the roster.
+            // This node may have abandoned the history along with its log, and then returned. The
+            // roster already contains what was decided.
             let view = self.view();
             consensus.skip(view.0.saturating_sub(base.0), cx.now);
         }
@@ -156,7 +155,7 @@ impl Replica {
         self.agree();
     }
 
-    /// A message of the consensus arrived.
+    /// Authenticates a consensus message, and passes it to the consensus.
     pub(crate) fn on_consensus_message(
         &mut self,
         from: &str,
@@ -178,8 +177,8 @@ impl Replica {
             cx.stats.dropped.unexpected += 1;
             return;
         };
-        // Whoever has the key of the cluster can write messages, but not in the name of a voter;
-        // and say again what was written, but not twice.
+        // Any holder of the cluster key can send or replay messages. The signature and the replay
+        // window rule out both.
         let to = self.voter;
         let said = lineage.map(|of| Said::message(of, configuration, to, message_id, bytes));
         let writer = voting.voter(number).map(|voter| voter.id);
@@ -199,7 +198,8 @@ impl Replica {
         if !heard.hear(by, life, lives, message_id.number) {
             return cx.stats.dropped.count(DropReason::Replayed);
         }
-        // Until it knows that, nothing that it says comes after what was heard of it.
+        // Notify a sender whose clock was set back. Until it takes a higher instance number, its
+        // messages count as older than those already received.
         if let Some(life) = voting.consensus.lived_later(number, message_id.instance)
             && current == Some(message_id.instance)
         {
@@ -216,7 +216,7 @@ impl Replica {
         self.agree();
     }
 
-    /// The process of a life is known to be gone.
+    /// Handles the knowledge that an instance's process has exited.
     pub(crate) fn on_process_gone(
         &mut self,
         name: &Name,
@@ -231,30 +231,30 @@ impl Replica {
         }
     }
 
-    /// The voter of the present configuration that writes a message of which the head has come.
+    /// The sender of a streamed message with this head, if it is a voter of this configuration.
     pub(crate) fn writer_of(&self, head: &ConsensusHead) -> Option<VoterNumber> {
         let voting = self.voting.as_ref()?;
         let fits = head.tag == self.tag() && head.configuration == voting.configuration;
         fits.then(|| voting.number_of(head.from.as_str())).flatten()
     }
 
-    /// This node goes on as another life. If it decides, it is to take the lead as that one; who
-    /// votes alone hears from no other voter that would have it look.
+    /// Handles a change of this node's instance. A coordinator must commit a new epoch as the new
+    /// instance, and a sole voter gets no messages that would trigger that.
     pub(crate) fn on_new_life(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_some() {
             self.set_timer(Timer::Voting, cx.now, cx);
         }
     }
 
-    /// Something may follow for the voters: [`Replica::go_on`] finds it.
+    /// Marks consensus work as pending, for [`Replica::go_on`] to do.
     pub(super) fn agree(&mut self) {
         self.round.get_or_insert(0);
     }
 
-    /// The next step of what follows: what the consensus says is carried out, and then what a
-    /// coordinator has to do is done, until there is nothing left. False at the end.
+    /// Does one step of pending work: first received cuts, then the outputs of the consensus, then
+    /// the coordinator's work. Returns false if nothing is left.
     ///
-    /// Only one at a time, for its member carries out what is put out by it before the next.
+    /// The node must perform the outputs of each step before it runs the next.
     pub(crate) fn go_on(&mut self, cx: &mut Context<'_>) -> bool {
         if let Some(signed) = self.catching.next_cut(self.view()) {
             if !self.take_cut(&signed, cx) {
@@ -273,7 +273,7 @@ impl Replica {
         {
             self.on_quorum_heard(at, cx);
         }
-        // Each round commits something or ends it.
+        // Another round runs only if this one proposed a cut.
         if self.govern(cx) && round + 1 < ROUNDS {
             self.round = Some(round + 1);
             return true;
@@ -288,7 +288,7 @@ impl Replica {
         true
     }
 
-    /// Carries out one thing that the consensus wants; false when there is none.
+    /// Performs one output of the consensus. Returns false if there is none.
     fn carry_out_next(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(voting) = &mut self.voting else {
             return false;
@@ -318,7 +318,7 @@ impl Replica {
     }
 
     fn on_committed(&mut self, view: View, cut: Cut, cx: &mut Context<'_>) {
-        // Of what was committed others may have told before.
+        // Another member may already have sent this cut.
         if view != self.view().next() {
             return;
         }
@@ -329,19 +329,19 @@ impl Replica {
         }
     }
 
-    /// Signs something of the present history, as the voter that this node is.
+    /// Signs a statement about the current history with this node's voter key.
     pub(crate) fn sign(&self, said: impl FnOnce(Lineage) -> Said) -> Option<Signature> {
         let lineage = self.history.as_ref()?.lineage();
         let key = self.key.as_ref()?;
         Some(self.rosters.sign(key, said(lineage)))
     }
 
-    /// Whether this node votes in the present configuration.
+    /// Whether this node votes in the current configuration.
     pub(crate) fn votes(&self) -> bool {
         self.voting.is_some() && !self.saves.failed
     }
 
-    /// The voters of the present configuration but this node, if they are known.
+    /// The voters of the current configuration other than this node.
     pub(crate) fn other_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
         let voters = self
             .roster()
@@ -354,5 +354,5 @@ impl Replica {
     }
 }
 
-/// Rounds of carrying out and governing in one go: each ends with something committed or sent.
+/// The maximum number of consecutive rounds of consensus output and coordinator work.
 const ROUNDS: usize = 64;

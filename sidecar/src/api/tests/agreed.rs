@@ -73,7 +73,7 @@ fn a_consistent_list_comes_after_the_coordinator_was_asked() {
         let (reply, _) = world.answered(get(&world.path, path), answer).await;
         let detail = reply.problem().1;
         assert!(detail.contains("did not say which view"), "{detail}");
-        assert!(!detail.contains("may still do it"), "{detail}");
+        assert!(!detail.contains("may still take effect"), "{detail}");
         for (timeout, within) in [("50ms", "within 50ms "), ("0s", "within 0s ")] {
             let impatient = format!("{path}&timeout={timeout}");
             let reply = get(&world.path, &impatient).await;

@@ -1,4 +1,4 @@
-//! One case: what is said about one life of one member, and how far the coordinator is with it.
+//! A case: the observations of one instance of a member, and how far the coordinator is with it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,86 +10,86 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// How far a case is.
+/// The progress of a case.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Its only accuser counts little: before others are asked this coordinator looks itself.
+    /// Its only accuser is not trusted, so the coordinator probes before it asks anyone else.
     Doubted { until: Time },
-    /// Witnesses are asked.
+    /// Witnesses are probing the subject.
     Inquiry {
-        /// When they were; `None` until the parent has named them.
+        /// When they were asked, or `None` until the caller has chosen them.
         since: Option<Time>,
-        /// When those that have not told are given up.
+        /// The deadline for their answers.
         until: Time,
-        /// Whether refusals may decide without those that have not told yet.
+        /// Whether refusals may decide the case without waiting for the remaining witnesses.
         settled: bool,
     },
-    /// Between two inquiries.
+    /// Waiting between two inquiries.
     Recess { until: Time, cause: Cause },
-    /// Found gone, and held for the others that are decided with it.
+    /// Found to have failed, and held so that it can be removed together with others.
     Convicted {
         since: Time,
-        /// When the voters' witness is given up and it is heard again.
+        /// When to stop waiting for the voters' confirmation, and schedule another inquiry.
         until: Time,
         patience: Patience,
         reason: Reason,
     },
-    /// The ruling was handed out; it is in force once it is committed.
+    /// The ruling was emitted, and takes effect once it is committed.
     Decided { until: Time },
 }
 
-/// Why a case is heard again later.
+/// Why a case needs another inquiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Cause {
-    /// Some reach it and some do not: perhaps only for now.
+    /// Only some observers reach the subject, which may be temporary.
     Disputed,
-    /// Nobody else could tell; then others are asked.
+    /// Too few witnesses answered, so others are asked next time.
     Unclear,
-    /// The process does not answer: a pause, as long as it is not longer than that.
+    /// The process does not respond, and has `stall_timeout` to recover.
     Stalled,
-    /// It is degraded.
+    /// The subject is degraded.
     Degraded,
 }
 
-/// Since when a member counts as degraded.
+/// The timestamps of a degraded member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Degraded {
     pub(super) since: Time,
-    /// When somebody last said so, or an inquiry found it.
+    /// When an accuser or an inquiry last found a problem.
     pub(super) trouble: Time,
 }
 
-/// What an observer said last.
+/// An observer's latest report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Word {
     pub(super) finding: Finding,
     pub(super) health: u8,
     asked: bool,
     at: Time,
-    /// The how-manieth word of the case, for the order.
+    /// Its sequence number within the case.
     turn: u32,
-    /// In which inquiry.
+    /// The inquiry in which it arrived.
     inquiry: u32,
-    /// Whether the subject has spoken for itself since.
+    /// Whether the subject has refuted it since.
     void: bool,
 }
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Observer {
-    /// Whether it is asked in this inquiry.
+    /// Whether it was asked in this inquiry.
     asked: bool,
     accuser: bool,
     word: Option<Word>,
 }
 
 impl Observer {
-    /// Its word, if it was said in this inquiry and still counts.
+    /// Its report, if that is from this inquiry and has not been refuted.
     fn fresh(&self, inquiry: u32) -> Option<&Word> {
         let word = self.word.as_ref();
         word.filter(|word| word.inquiry == inquiry && !word.void)
     }
 
-    /// What it last said, in this inquiry or before.
+    /// Whether its latest report, from any inquiry, is a failure to reach the subject.
     fn says_unreached(&self) -> bool {
         self.word.as_ref().is_some_and(Word::is_unreached)
     }
@@ -107,33 +107,33 @@ impl Word {
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) instance: Instance,
-    /// When its first report came.
+    /// When the first report arrived.
     pub(super) opened: Time,
     pub(super) stage: Stage,
     /// At most [`limits::OBSERVERS`].
     observers: BTreeMap<Name, Observer>,
     turns: u32,
-    /// The number of the present inquiry, or the last one.
+    /// The number of the current or last inquiry.
     inquiry: u32,
-    /// All voters but the subject.
+    /// All voters except the subject.
     pub(super) voters: Vec<Name>,
     voters_asked: bool,
-    /// Witnesses that are asked only if those that saw its process end do not settle it.
+    /// Witnesses that are asked only if the buddies that saw the process exit are too few.
     pub(super) later: Vec<Name>,
-    /// When the present inquiry began.
+    /// When the current inquiry started.
     pub(super) heard: Time,
-    /// Whether the subject spoke for itself in the present inquiry.
+    /// Whether the subject refuted the suspicion during the current inquiry.
     pub(super) refuted: bool,
-    /// Inquiries in a row that found it disputed, or nothing.
+    /// The number of consecutive inquiries that ended as disputed, and as unclear.
     pub(super) disputes: u32,
     pub(super) unclear: u32,
-    /// Until when patience with a stalled process lasts: all inquiries since found it so, and it
-    /// did not speak for itself.
+    /// When the stall timeout ends. It is set while every inquiry finds the process stalled and
+    /// there is no refutation.
     pub(super) patient_until: Option<Time>,
     pub(super) degraded: Option<Degraded>,
-    /// Whether it is in flux, as it was when last looked at: others go by it.
+    /// The cached result of [`Case::is_in_flux`], on which other cases depend.
     pub(super) in_flux: bool,
-    /// Who accused it first, of what, and when: also when its word was replaced by a later one.
+    /// The first accuser, its finding and the time. Kept even if it reports again.
     first: Option<(Name, Finding, Time)>,
 }
 
@@ -160,7 +160,7 @@ impl Case {
         }
     }
 
-    /// Takes an accuser's word; its earlier one is forgotten. False when there is no room.
+    /// Records an accuser's report, replacing its earlier one. Returns false if there is no room.
     pub(super) fn accuse(&mut self, by: &Name, finding: Finding, health: u8, now: Time) -> bool {
         let accusers = self.observers.values().filter(|of| of.accuser).count();
         let room = limits::OBSERVERS - limits::WITNESSES - limits::VOTERS;
@@ -174,7 +174,7 @@ impl Case {
         true
     }
 
-    /// Takes the word of one that was asked. False when it was not.
+    /// Records a witness's report. Returns false if the witness was not asked.
     pub(super) fn report_probe(
         &mut self,
         by: &Name,
@@ -194,7 +194,7 @@ impl Case {
             return;
         };
         if finding == Finding::NoTestimony && observer.fresh(self.inquiry).is_some() {
-            // That it cannot tell now takes nothing back.
+            // A probe without a result does not cancel an earlier result.
             return;
         }
         self.turns = self.turns.saturating_add(1);
@@ -209,7 +209,8 @@ impl Case {
         });
     }
 
-    /// Has an observer asked, unless it has told already or there is no room. True when it must be.
+    /// Marks an observer as asked. Returns true if a request must be sent: there is room, and it
+    /// was not asked and has not reported in this inquiry.
     pub(super) fn ask(&mut self, witness: &Name) -> bool {
         let most = limits::WITNESSES + if self.voters_asked { limits::VOTERS } else { 0 };
         if self.asked().count() >= most {
@@ -225,7 +226,7 @@ impl Case {
         !again
     }
 
-    /// Has all asked again that were, and the accusers as well while there is room.
+    /// Returns the witnesses to ask again, including as many accusers as there is room for.
     pub(super) fn ask_again(&mut self) -> Vec<Name> {
         let accusers: Vec<Name> = self.accusers().cloned().collect();
         for accuser in &accusers {
@@ -234,7 +235,7 @@ impl Case {
         self.asked().cloned().collect()
     }
 
-    /// Has the voters asked as well, and tells which must be.
+    /// Marks the voters as asked, and returns those that need a request.
     pub(super) fn ask_voters(&mut self) -> Vec<Name> {
         if self.voters_asked {
             return Vec::new();
@@ -244,7 +245,7 @@ impl Case {
         voters.into_iter().filter(|voter| self.ask(voter)).collect()
     }
 
-    /// More are asked: they have until then.
+    /// Extends the deadline, because more witnesses were asked.
     pub(super) fn postpone(&mut self, end: Time) {
         match &mut self.stage {
             Stage::Inquiry { until, .. } | Stage::Convicted { until, .. } => {
@@ -272,7 +273,7 @@ impl Case {
         self.observers.get(by).is_some_and(|of| of.accuser)
     }
 
-    /// Accusers that said in this inquiry what the others do not find.
+    /// The accusers that still reported a failure in this inquiry.
     pub(super) fn stubborn(&self) -> impl Iterator<Item = &Name> {
         let now = |word: &Word| word.inquiry == self.inquiry && word.is_unreached();
         self.observers
@@ -281,7 +282,7 @@ impl Case {
             .map(|(name, _)| name)
     }
 
-    /// The subject spoke for itself: what was said so far does not count any more.
+    /// Invalidates all reports so far, because the subject has refuted them.
     pub(super) fn void(&mut self) {
         self.patient_until = None;
         self.refuted = true;
@@ -292,7 +293,7 @@ impl Case {
         }
     }
 
-    /// A new inquiry begins. With `anew`, of other witnesses; the accusers stay.
+    /// Starts a new inquiry. With `anew`, the witnesses are replaced, but the accusers stay.
     pub(super) fn begin(&mut self, anew: bool, now: Time) {
         self.inquiry = self.inquiry.saturating_add(1);
         self.heard = now;
@@ -303,12 +304,11 @@ impl Case {
         }
     }
 
-    /// Whether nothing was inquired before.
     pub(super) fn is_first_inquiry(&self) -> bool {
         self.inquiry == 0
     }
 
-    /// Of all voters those whose word counts: not the subject's; the coordinator's in any case.
+    /// Sets the voters whose reports count: never the subject, and always the coordinator.
     pub(super) fn name_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
         let others = voters.iter();
         let others = others.filter(|voter| *voter != subject && *voter != me);
@@ -316,7 +316,7 @@ impl Case {
         self.voters = others.chain([me.clone()]).collect();
     }
 
-    /// Others vote now. If the former voters were asked as such, these have to be.
+    /// Replaces the voters. If the previous ones were asked, the new ones must be asked too.
     pub(super) fn exchange_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
         if std::mem::take(&mut self.voters_asked) {
             for voter in self.voters.iter().filter(|voter| *voter != me) {
@@ -324,7 +324,7 @@ impl Case {
                     observer.asked = false;
                 }
             }
-            // Witnesses that were asked where voters had room.
+            // Release the witnesses that used the extra room reserved for voters.
             let surplus = self.asked().count().saturating_sub(limits::WITNESSES);
             let others = self.observers.iter_mut();
             let others = others.filter(|(name, of)| of.asked && *name != me);
@@ -337,7 +337,7 @@ impl Case {
         }
     }
 
-    /// Nobody is asked any more; who has told is remembered.
+    /// Releases all witnesses, but keeps the reports that have arrived.
     fn dismiss(&mut self) {
         self.voters_asked = false;
         for observer in self.observers.values_mut() {
@@ -347,7 +347,7 @@ impl Case {
             .retain(|_, of| of.accuser || of.word.is_some());
     }
 
-    /// An inquiry ends: what was said in an earlier one and not repeated is forgotten.
+    /// Ends an inquiry, and forgets earlier reports that were not repeated in it.
     pub(super) fn end(&mut self) {
         let inquiry = self.inquiry;
         for observer in self.observers.values_mut() {
@@ -358,8 +358,8 @@ impl Case {
         self.observers.retain(|_, of| of.asked || of.word.is_some());
     }
 
-    /// An observer is gone and tells nothing any more; what it told stays. True when it was
-    /// waited for.
+    /// Stops waiting for an observer that is gone. A report that it made in this inquiry stays.
+    /// Returns true if the case was waiting for it.
     pub(super) fn strike(&mut self, name: &Name) -> bool {
         let Some(observer) = self.observers.get(name) else {
             return false;
@@ -371,7 +371,7 @@ impl Case {
         waited
     }
 
-    /// How many last said that they do not reach it, in this inquiry or before.
+    /// The number of observers whose latest report, from any inquiry, is a failure.
     pub(super) fn unreached_by(&self) -> usize {
         self.observers
             .values()
@@ -379,8 +379,8 @@ impl Case {
             .count()
     }
 
-    /// Whether it may be about to be decided (Rapid, section 4.2: more than L reports): two do not
-    /// reach it.
+    /// Whether at least two observers fail to reach the subject, so that a decision may be near
+    /// (Rapid, section 4.2: more than L reports).
     pub(super) fn is_in_flux(&self) -> bool {
         match self.stage {
             Stage::Doubted { .. } => false,
@@ -391,7 +391,7 @@ impl Case {
         }
     }
 
-    /// Whether it is open because the member is degraded, and not about to be removed.
+    /// Whether the case is open only because the member is degraded, with no removal pending.
     pub(super) fn is_only_degraded(&self) -> bool {
         match self.stage {
             Stage::Doubted { .. } | Stage::Inquiry { .. } | Stage::Recess { .. } => {
@@ -401,7 +401,7 @@ impl Case {
         }
     }
 
-    /// Whether it was accused with the host's own word, by anybody.
+    /// Whether any observer reported that the subject's host refused it.
     pub(super) fn is_refused(&self) -> bool {
         self.observers
             .values()
@@ -412,16 +412,16 @@ impl Case {
             })
     }
 
-    /// Whether an observer does not reach it, by its own word of this inquiry.
+    /// Whether this observer reported a failure in the current inquiry.
     pub(super) fn unreached_for(&self, name: &Name) -> bool {
         let fresh = self.observers.get(name);
         let fresh = fresh.and_then(|of| of.fresh(self.inquiry));
         fresh.is_some_and(Word::is_unreached)
     }
 
-    /// An inquiry found it stalled: until when it may be. It did not answer a ping since this
-    /// inquiry began, or, if it is the first and began with such a report, since a round before
-    /// that.
+    /// Records that an inquiry found the subject stalled, and returns when the stall timeout ends.
+    /// The timeout counts from the start of this inquiry. If this is the first inquiry and a stall
+    /// report opened it, it counts from one probe round earlier, when the unanswered ping was sent.
     pub(super) fn note_stalled(&mut self, patience: Duration, round: Duration) -> Time {
         let stalled = Finding::Unreached(Silence::Stalled);
         let first = self.first.as_ref().is_some_and(|(_, said, at)| {
@@ -435,8 +435,8 @@ impl Case {
         *self.patient_until.get_or_insert(until)
     }
 
-    /// Adds up this inquiry's words. `weight` says how much a word counts, `absent` who is not
-    /// waited for.
+    /// Sums this inquiry's reports. `weight` gives a report's weight, and `absent` identifies the
+    /// witnesses not to wait for.
     pub(super) fn tally(
         &self,
         me: &Name,
@@ -474,7 +474,7 @@ impl Case {
         tally
     }
 
-    /// The file of the case as it is now.
+    /// The evidence collected so far.
     pub(super) fn evidence(
         &self,
         reason: Reason,
@@ -509,7 +509,7 @@ impl Case {
             let after_ms = millis(at.since(self.opened));
             let known = |(_, word): &(u32, Testimony)| word.by == *by && word.after_ms == after_ms;
             if !words.iter().any(known) {
-                // It is how the case began; it counts no more.
+                // The first report is shown because it opened the case, but it has no weight.
                 let first = Testimony {
                     by: by.clone(),
                     asked: false,
@@ -535,26 +535,33 @@ impl Case {
     pub(super) fn check_invariants(&self, name: &Name, me: &Name) {
         assert!(self.observers.len() <= limits::OBSERVERS);
         let most = limits::WITNESSES + if self.voters_asked { limits::VOTERS } else { 0 };
-        assert!(self.asked().count() <= most, "few are asked about {name}");
+        assert!(
+            self.asked().count() <= most,
+            "too many witnesses for {name}"
+        );
         assert!(
             !self.observers.contains_key(name),
-            "{name} is no witness of its own case"
+            "{name} is an observer in its own case"
         );
-        assert_ne!(name, me, "this coordinator does not judge itself");
+        assert_ne!(name, me, "the coordinator has a case about itself");
         assert!(self.voters.len() <= limits::VOTERS);
-        assert_eq!(self.in_flux, self.is_in_flux(), "{name} is known as it is");
+        assert_eq!(
+            self.in_flux,
+            self.is_in_flux(),
+            "the cached flag of {name} is stale"
+        );
         match &self.stage {
             Stage::Doubted { .. } => assert!(self.degraded.is_none()),
             Stage::Recess { cause, .. } => assert!(
                 *cause != Cause::Degraded || self.degraded.is_some(),
-                "only a degraded member is heard again as such"
+                "a case waits as degraded, but its subject is not degraded"
             ),
             Stage::Inquiry { .. } | Stage::Convicted { .. } | Stage::Decided { .. } => {}
         }
     }
 }
 
-/// What is left out last when there are too many testimonies.
+/// Ranks findings for when there are too many testimonies. Higher values are dropped first.
 fn telling(finding: Finding) -> u8 {
     match finding {
         Finding::Unreached(_) => 0,

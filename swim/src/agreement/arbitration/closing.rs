@@ -1,4 +1,4 @@
-//! How an inquiry ends: when it is over, and what follows from what was found.
+//! Decides when an inquiry is over, and acts on its outcome.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,32 +11,32 @@ use crate::agreement::evidence::{Evidence, Reason};
 use crate::members::Name;
 use crate::time::Time;
 
-/// One that stays unclear is heard again more and more seldom, up to this.
+/// The maximum backoff between inquiries for a case that stays unclear.
 const RECESS_MAX: Duration = Duration::from_secs(4);
 
-/// So many inquiries in a row find a member disputed before it counts as degraded: the first may
-/// have come while it went.
+/// The number of consecutive disputed inquiries that marks a member as degraded. One is not enough,
+/// because the member may have failed in the middle of it.
 const DISPUTES: u32 = 2;
 
-/// A degraded member is looked at so often without new reports.
+/// The interval between inquiries about a degraded member if no new reports arrive.
 const DEGRADED_RECESS: Duration = Duration::from_secs(2);
 
-/// A member that stays degraded for so long is removed as a whole, when half of those that look, by
-/// their weight, do not reach it.
+/// A member that has been degraded for this long is removed if half of the observers, by weight,
+/// cannot reach it.
 const DEGRADED_FOR: Duration = Duration::from_secs(15);
 
-/// After so long without trouble a degraded member is restored.
+/// A degraded member is restored after this long without problems.
 const DEGRADED_CALM: Duration = Duration::from_secs(10);
 
-/// A ruling that is not committed for so long is looked at again.
+/// A case is reopened if its ruling is not committed within this time.
 const DECIDED_FOR: Duration = Duration::from_secs(10);
 
-/// How often one change is followed through all cases: each changes who is waited for.
+/// The maximum number of passes over all cases. Each can change weights and awaited witnesses.
 const ROUNDS: usize = 3;
 
 impl Arbitration {
-    /// Looks whether a case can go on, and at all others if that changes who is waited for and
-    /// how much a word counts.
+    /// Advances a case. Also advances all other cases if this changes the subject's weight as an
+    /// observer, or whether they wait for it.
     pub(super) fn touch(&mut self, subject: &Name, now: Time) {
         self.settle(subject, now);
         if self.note_flux(subject) {
@@ -58,7 +58,7 @@ impl Arbitration {
         }
     }
 
-    /// True when it changed.
+    /// Updates the case's cached `in_flux`. Returns true if it changed.
     fn note_flux(&mut self, subject: &Name) -> bool {
         let Some(case) = self.cases.get_mut(subject) else {
             return false;
@@ -67,7 +67,7 @@ impl Arbitration {
         std::mem::replace(&mut case.in_flux, in_flux) != in_flux
     }
 
-    /// Closes an inquiry that is over; looks again at what is held.
+    /// Closes an inquiry that is over, and rechecks a conviction that is being held.
     fn settle(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get(subject) else {
             return;
@@ -86,7 +86,7 @@ impl Arbitration {
                 let complete = since.is_some() && tally.waiting == 0 && told;
                 (now >= *until || complete, refused && *settled)
             }
-            // A host may say in between that the process is gone.
+            // The host may report between inquiries that the process has exited.
             Stage::Recess { .. } => (false, refused),
             Stage::Convicted { reason, .. } => {
                 let too_long = *reason == Reason::DegradedTooLong
@@ -110,7 +110,7 @@ impl Arbitration {
             return;
         };
         let outcome = match outcome {
-            // It spoke for itself since: it is asked again before it is convicted.
+            // The subject refuted the suspicion, so a conviction needs another inquiry.
             Outcome::Unreached if case.refuted => Outcome::Disputed,
             Outcome::Unreached | Outcome::Reached | Outcome::Disputed | Outcome::Unclear => outcome,
         };
@@ -145,7 +145,7 @@ impl Arbitration {
         }
     }
 
-    /// It is well: whoever says otherwise counts less for a while.
+    /// Handles a reachable subject. Observers that still accuse it lose weight for a while.
     fn close_reached(&mut self, subject: &Name, now: Time) {
         self.blame(subject, now);
         let Some(case) = self.cases.get_mut(subject) else {
@@ -165,7 +165,7 @@ impl Arbitration {
         self.recess_degraded(subject, now);
     }
 
-    /// Some reach it and some do not.
+    /// Handles a subject that only some observers reach.
     fn close_disputed(&mut self, subject: &Name, tally: Tally, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -173,7 +173,8 @@ impl Arbitration {
         if let Some(degraded) = &mut case.degraded {
             degraded.trouble = now;
             let long = now.since(degraded.since) >= DEGRADED_FOR;
-            // Where every fourth packet is lost everybody is degraded now and then.
+            // Degradation alone is not enough: at 25% packet loss, every member is sometimes
+            // degraded.
             let many = tally.against_degraded() >= tally.reached;
             if long && many && tally.unreached_by >= CORROBORATED {
                 self.convict(subject, tally.patience(), Reason::DegradedTooLong, now);
@@ -228,7 +229,7 @@ impl Arbitration {
         }
     }
 
-    /// A convicted member is handed out to be removed.
+    /// Emits the ruling that removes a convicted member.
     pub(super) fn decide(&mut self, subject: &Name, reason: Reason, now: Time) {
         let case = &self.cases[subject];
         let evidence = Arc::new(self.evidence(case, reason, now));
@@ -245,7 +246,7 @@ impl Arbitration {
         });
     }
 
-    /// Whoever still accuses it counts less for a while.
+    /// Lowers, for a while, the weight of the observers that still accuse the subject.
     pub(super) fn blame(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get(subject) else {
             return;
@@ -255,7 +256,7 @@ impl Arbitration {
         }
     }
 
-    /// Nothing can be said now. Others will be asked, later and later.
+    /// Schedules another inquiry with other witnesses, with exponential backoff.
     pub(super) fn pause(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -271,7 +272,7 @@ impl Arbitration {
         self.recess(subject, Cause::Degraded, until, now);
     }
 
-    /// Between two inquiries; the next one begins no earlier than now.
+    /// Waits for the next inquiry, or starts it immediately if `until` has passed.
     fn recess(&mut self, subject: &Name, cause: Cause, until: Time, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;

@@ -1,4 +1,4 @@
-//! Which observers are believed less, and how much work their word may still cause.
+//! Tracks the observers that are trusted less, and limits the work that their reports can cause.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -8,30 +8,31 @@ use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
 
-/// An accuser whose word alone opens no case has this coordinator look for it so often.
+/// The minimum interval between the coordinator's probes on behalf of one untrusted accuser.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Credit {
-    /// When a member that it accused was last found well. At most [`limits::REFUTED`].
+    /// When each observer's accusation last proved wrong. At most [`limits::REFUTED`].
     refuted: BTreeMap<Name, Time>,
-    /// When this coordinator last looked on its word alone. At most [`limits::REFUTED`].
+    /// When the coordinator last probed on each observer's report alone. At most
+    /// [`limits::REFUTED`].
     looked: BTreeMap<Name, Time>,
 }
 
 impl Credit {
-    /// A member that it accused was found well.
+    /// Records that a member that `name` accused turned out to be reachable.
     pub(super) fn refute(&mut self, name: &Name, now: Time) {
         remember(&mut self.refuted, name, now);
     }
 
-    /// How long ago it was refuted, if lately.
+    /// How long ago the observer was refuted, if that still lowers its weight.
     pub(super) fn refuted(&self, name: &Name, now: Time) -> Option<Duration> {
         let ago = now.since(*self.refuted.get(name)?);
         (ago < REFUTED_FOR).then_some(ago)
     }
 
-    /// Whether this coordinator looks at a member on this doubtful word: it then has.
+    /// Whether the coordinator may probe for this untrusted accuser now. If so, records the probe.
     pub(super) fn may_look(&mut self, name: &Name, now: Time) -> bool {
         let last = self.looked.get(name);
         if last.is_some_and(|last| now.since(*last) < LOOK_EVERY) {
@@ -52,7 +53,7 @@ impl Credit {
     }
 }
 
-/// Notes a time under a name; with too many, the oldest is forgotten.
+/// Records a time for a name, and evicts the oldest entry if there are too many.
 fn remember(times: &mut BTreeMap<Name, Time>, name: &Name, now: Time) {
     times.insert(name.clone(), now);
     if times.len() > limits::REFUTED {

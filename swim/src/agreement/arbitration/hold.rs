@@ -1,11 +1,14 @@
-//! When convictions are handed out: together, and never more than a minority of the view without
-//! the voters' own witness.
+//! Holds convictions so that they are removed together, and requires the voters' confirmation
+//! before more than a minority of the view is removed.
 //!
-//! Rapid (Suresh et al., USENIX ATC 2018, section 4.2) holds what has more than H reports while
-//! anything has between L and H. Here two observers are L, the weighing is H, and the hold has an
-//! end: what stays between is disputed, and not waited for. Hosts that are cut off together are
-//! found one after the other, as they were to be pinged: there one observer is L, and after a first
-//! removal a conviction waits for a moment whether another inquiry begins.
+//! Rapid (Suresh et al., USENIX ATC 2018, section 4.2) holds members with more than H reports while
+//! any member has between L and H. Here L is two observers, and the weighted tally takes the place
+//! of H. The hold is also bounded: a member that stays in between is disputed, and nothing waits
+//! for it.
+//!
+//! Hosts that are cut off together are detected one by one, as their pings become due. For them L
+//! is one observer, and after a first removal, a conviction waits briefly for another inquiry to
+//! start.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,25 +21,26 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// How long a conviction by refusals is held for others, and one of a stalled process: both were
-/// certain before, refusals by the host's word, a stall by a first inquiry.
+/// The longest hold for a refused or stalled subject. It is short because both were already
+/// confirmed: a refusal by the host, and a stall by an earlier inquiry.
 const CERTAIN: Duration = Duration::from_millis(300);
 
-/// How long any conviction is held for others.
+/// The longest hold for any conviction.
 pub(super) const LONGEST: Duration = Duration::from_secs(1);
 
-/// And no longer than this after its first report: an inquiry whose witnesses are gone as well has
-/// taken its time already.
+/// A hold also ends this long after the first report. An inquiry whose witnesses failed too has
+/// already been slow.
 const FROM_REPORT: Duration = Duration::from_secs(2);
 
-/// So long a conviction by silence waits for the next inquiry, if another member was removed in the
-/// last two seconds: of ten hosts that are cut off at once two are found within that of each other.
+/// How long the conviction of a cut-off host waits for another inquiry, if a member was removed in
+/// the last two seconds. When ten hosts are cut off together, they are detected about this far
+/// apart.
 pub(super) const GATHER: Duration = Duration::from_millis(200);
 
-/// Removals that are so fresh count as one with what is decided now.
+/// Removals this recent count towards the limit of a minority.
 const TOGETHER: Duration = Duration::from_secs(60);
 
-/// Until when a conviction is held for others, of a case that was opened then.
+/// When the hold ends for a case that was `opened` and then convicted at `since`.
 pub(super) fn held_until(opened: Time, since: Time, patience: Patience) -> Time {
     match patience {
         Patience::Refused | Patience::Stalled => since + CERTAIN,
@@ -44,12 +48,12 @@ pub(super) fn held_until(opened: Time, since: Time, patience: Patience) -> Time 
     }
 }
 
-/// Members that were removed in the last minute and are not back.
+/// Members that were removed in the last minute and have not returned.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removed {
-    /// Which life, and when.
+    /// The removed instance, and the time of its removal.
     lives: BTreeMap<Name, (Instance, Time)>,
-    /// Members of the view if none of them had been removed.
+    /// The size that the view would have without these removals.
     view: usize,
 }
 
@@ -68,12 +72,12 @@ impl Removed {
         self.lives.contains_key(name)
     }
 
-    /// Whether this life is one of them, or older.
+    /// Whether this instance, or a newer one of the same name, was removed.
     pub(super) fn includes(&self, name: &Name, instance: Instance) -> bool {
         self.lives.get(name).is_some_and(|(of, _)| *of >= instance)
     }
 
-    /// Whether one was removed lately enough for others to go with it.
+    /// Whether a removal was so recent that more may follow from the same failure.
     fn goes_on(&self, now: Time) -> bool {
         let mut removed = self.lives.values();
         removed.any(|(_, at)| now.since(*at) < 2 * LONGEST)
@@ -83,7 +87,7 @@ impl Removed {
         self.lives.retain(|_, (_, at)| now.since(*at) < TOGETHER);
     }
 
-    /// So many are members now.
+    /// Records the current size of the view.
     pub(super) fn note_view(&mut self, members: usize) {
         self.view = members.saturating_add(self.lives.len());
     }
@@ -94,7 +98,7 @@ impl Removed {
 }
 
 impl Arbitration {
-    /// Ends every call: releases what need not be held any longer.
+    /// Runs at the end of every call, and releases the convictions that need no longer be held.
     pub(super) fn finish(&mut self, now: Time) {
         if std::mem::take(&mut self.stirred) {
             self.settle_all(now);
@@ -113,13 +117,13 @@ impl Arbitration {
         }
     }
 
-    /// Whether what is in flux, decided and lately removed is more than a minority of the view.
+    /// Whether likely, decided and recent removals add up to more than a minority of the view.
     fn needs_voters(&self) -> bool {
         let removing = self.cases.values().filter(|case| is_going(case)).count();
         removing > 0 && weigh::needs_voters(removing + self.removed.lives.len(), self.removed.view)
     }
 
-    /// The voters are asked about all that may be removed.
+    /// Asks the voters to probe every member that may be removed.
     fn ask_voters(&mut self, now: Time) {
         let until = now + self.patience;
         for (subject, case) in &mut self.cases {
@@ -142,11 +146,11 @@ impl Arbitration {
         }
     }
 
-    /// Whether nothing more is to be convicted with what is held, or it was waited for long enough.
+    /// Whether no further conviction is expected, or the hold has timed out.
     fn may_release(&self, now: Time) -> bool {
         let goes_on = self.removed.goes_on(now);
         let mut end: Option<Time> = None;
-        // What a conviction that was certain before waits for, and what one by silence waits for.
+        // A refused or stalled subject waits only for `others`, a cut-off one for `any` inquiry.
         let mut others = false;
         let mut any = false;
         let mut certain = false;
@@ -189,7 +193,7 @@ impl Arbitration {
     }
 }
 
-/// Whether it is about to be removed, or is being.
+/// Whether the subject is likely to be removed, or is being removed.
 fn is_going(case: &Case) -> bool {
     match case.stage {
         Stage::Doubted { .. } => false,
@@ -198,7 +202,7 @@ fn is_going(case: &Case) -> bool {
     }
 }
 
-/// Whether enough voters do not reach it themselves.
+/// Whether a majority of the voters failed to reach the subject themselves.
 fn voters_agree(case: &Case) -> bool {
     let unreached = case.voters.iter().filter(|voter| case.unreached_for(voter));
     weigh::voters_agree(unreached.count(), case.voters.len())

@@ -1,4 +1,4 @@
-//! How a case goes on: opened, heard, heard again.
+//! Opens cases, and runs and repeats their inquiries.
 
 use std::time::Duration;
 
@@ -10,15 +10,15 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// Those whose links the process ended know within a round trip, and their word is enough: whoever
-/// has not told by then had none, and is not waited for.
+/// How long to wait for reports of an exited process. Buddies with a link to it know within a round
+/// trip, and their reports suffice. One that has not reported by then had no link.
 const REFUSAL_SETTLES: Duration = Duration::from_millis(20);
 
-/// A case is heard at most so often.
+/// The minimum interval between inquiries in one case.
 pub(super) const RECESS: Duration = Duration::from_secs(1);
 
 impl Arbitration {
-    /// The first word about a life. True when witnesses are to be named.
+    /// Opens a case on the first report about an instance. Returns true if it needs witnesses.
     pub(super) fn open(
         &mut self,
         subject: &Name,
@@ -53,7 +53,7 @@ impl Arbitration {
         !doubted
     }
 
-    /// Another word of an accuser about a life. True when witnesses are to be named.
+    /// Adds an accuser's report to an open case. Returns true if the case now needs witnesses.
     pub(super) fn on_accusation(
         &mut self,
         subject: &Name,
@@ -64,7 +64,10 @@ impl Arbitration {
     ) -> bool {
         let trusted = *by == self.me || self.credit.refuted(by, now).is_none();
         let first_inquiry = self.first_inquiry(now);
-        let case = self.cases.get_mut(subject).expect("the caller looked");
+        let case = self
+            .cases
+            .get_mut(subject)
+            .expect("the caller checked that the case exists");
         if !case.accuse(by, finding, health, now) {
             self.dropped += 1;
             return false;
@@ -74,7 +77,7 @@ impl Arbitration {
         }
         let corroborated = case.unreached_by() >= CORROBORATED;
         match &mut case.stage {
-            // A second observer says the same: now it is a case.
+            // A second observer confirms the report, so an inquiry starts.
             Stage::Doubted { .. } if corroborated => {
                 case.stage = first_inquiry;
                 return true;
@@ -97,7 +100,7 @@ impl Arbitration {
         false
     }
 
-    /// It counts as degraded, and is looked at until it does not.
+    /// Keeps a case open for a degraded member until it is restored or removed.
     pub(super) fn note_degraded(&mut self, subject: &Name, instance: Instance, now: Time) {
         if let Some(case) = self.cases.get(subject)
             && case.instance < instance
@@ -127,7 +130,7 @@ impl Arbitration {
         }
     }
 
-    /// The parent names witnesses: those are asked that have not told yet.
+    /// Asks the witnesses that the caller chose, unless they have already reported.
     pub(super) fn call_witnesses(&mut self, subject: &Name, plan: ProbePlan, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -157,15 +160,15 @@ impl Arbitration {
             }
         }
         if case.unclear > 0 {
-            // Whoever was named before could not tell. A majority of the voters lives, or nothing
-            // is decided at all.
+            // The previous witnesses gave no result, so ask the voters. A majority of them is
+            // alive, or nothing could be decided anyway.
             let asked = case.ask_voters();
             let asked = asked.iter().map(|voter| ask(voter, subject, case.instance));
             self.orders.extend(asked);
         }
     }
 
-    /// A witness has told.
+    /// Handles a witness's report.
     pub(super) fn hear_witness(
         &mut self,
         subject: &Name,
@@ -182,7 +185,7 @@ impl Arbitration {
             return;
         }
         if let Stage::Doubted { .. } = case.stage {
-            // Only this coordinator was asked.
+            // Only the coordinator was asked.
             match finding {
                 Finding::Unreached(_) => self.promote(subject, now),
                 Finding::Reached => self.acquit(subject, now),
@@ -191,13 +194,14 @@ impl Arbitration {
         }
     }
 
-    /// The subject spoke for itself.
+    /// Handles a refutation by the subject.
     pub(super) fn hear_subject(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
         if case.degraded.is_some() {
-            // That it lives was never in doubt.
+            // A refutation shows only that it is alive, which is not in doubt for a degraded
+            // member.
             return;
         }
         match &case.stage {
@@ -214,19 +218,19 @@ impl Arbitration {
                 case.void();
                 self.begin(subject, false, now);
             }
-            // Too late: it will hear of it and come back.
+            // Too late. The member will learn of its removal and rejoin.
             Stage::Decided { .. } => {}
         }
     }
 
-    /// A case's time is up.
+    /// Handles a case's deadline.
     pub(super) fn on_deadline(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
         match &mut case.stage {
             Stage::Doubted { .. } => self.on_doubted_deadline(subject, now),
-            // What follows is up to `touch`.
+            // `touch` closes the inquiry if it is over.
             Stage::Inquiry { settled, .. } => {
                 *settled = true;
                 self.ask_later(subject);
@@ -235,15 +239,15 @@ impl Arbitration {
                 let anew = *cause == Cause::Unclear;
                 self.begin(subject, anew, now);
             }
-            // The voters did not bear witness.
+            // The voters did not confirm the conviction in time.
             Stage::Convicted { until, .. } if *until <= now => self.pause(subject, now),
-            // The hold ends: `finish` sees to it.
+            // The hold has ended, and `finish` releases the conviction.
             Stage::Convicted { .. } => {}
             Stage::Decided { .. } => self.begin(subject, true, now),
         }
     }
 
-    /// Those that saw its process end were too few: others are asked as well.
+    /// Asks the deferred witnesses, if too few buddies saw the process exit.
     fn ask_later(&mut self, subject: &Name) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -256,8 +260,8 @@ impl Arbitration {
         }
     }
 
-    /// This coordinator was to look first, and either did not tell or has too many cases of its
-    /// own open.
+    /// Handles a doubted case that timed out. Either the coordinator's own probe gave no result, or
+    /// the coordinator is the accuser and had too many cases of its own.
     fn on_doubted_deadline(&mut self, subject: &Name, now: Time) {
         let mine = self.opened_alone(&self.me) < limits::CASES_ON_ONE_WORD;
         let Some(case) = self.cases.get_mut(subject) else {
@@ -273,7 +277,7 @@ impl Arbitration {
         }
     }
 
-    /// What was doubted is a case now; what was said of it counts.
+    /// Starts the first inquiry of a doubted case. The reports so far count in it.
     fn promote(&mut self, subject: &Name, now: Time) {
         let first_inquiry = self.first_inquiry(now);
         let Some(case) = self.cases.get_mut(subject) else {
@@ -285,7 +289,8 @@ impl Arbitration {
             .push_back(Order::PlanProbes { subject, instance });
     }
 
-    /// Hears a case again, with the same witnesses and accusers, or `anew` with others.
+    /// Starts another inquiry, with the same witnesses and accusers, or with new witnesses if
+    /// `anew`.
     pub(super) fn begin(&mut self, subject: &Name, anew: bool, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
@@ -308,8 +313,8 @@ impl Arbitration {
         }
     }
 
-    /// What was told or decided lately may have been missed: whatever hangs on it is heard again.
-    /// Patience with a stalled process goes on. These are all `voters` now.
+    /// Repeats the inquiries of all pending cases after a gap in the lease, in which reports or
+    /// rulings may have been lost. Stall timeouts keep running. `voters` are the current voters.
     pub(crate) fn hear_again(&mut self, voters: &[Name], now: Time) {
         self.clock = now;
         self.orders.retain_mut(|order| match order {
@@ -328,8 +333,8 @@ impl Arbitration {
                 Stage::Recess { .. } | Stage::Doubted { .. } => {}
             }
         }
-        // Whoever told before does so again in two rounds; the others have what is left of their
-        // time, and of those that were given up nobody is waited for any longer.
+        // Witnesses that answered before will answer again within two probe rounds. The others get
+        // only the rest of their time, so nothing waits for those that had already timed out.
         let repeated = now + self.round * 2;
         for (name, before) in hang {
             self.begin(&name, false, now);
@@ -343,7 +348,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// Until the parent names witnesses there is nobody to wait for.
+    /// The initial stage of an inquiry, before the caller has chosen witnesses.
     pub(super) fn first_inquiry(&self, now: Time) -> Stage {
         Stage::Inquiry {
             since: None,
@@ -371,7 +376,7 @@ impl Arbitration {
         }
     }
 
-    /// A member that is gone tells nothing any more: no case waits for it.
+    /// Stops all cases from waiting for a witness that is gone.
     pub(super) fn strike(&mut self, gone: &Name, now: Time) {
         let cases = self.cases.iter_mut();
         let waited: Vec<Name> = cases
@@ -382,7 +387,7 @@ impl Arbitration {
         }
     }
 
-    /// How many open cases rest on this observer's word alone.
+    /// The number of open cases that rest on this observer's report alone.
     fn opened_alone(&self, by: &Name) -> usize {
         let alone = |case: &&Case| match case.stage {
             Stage::Inquiry { .. } | Stage::Recess { .. } => {
@@ -393,7 +398,7 @@ impl Arbitration {
         self.cases.values().filter(alone).count()
     }
 
-    /// When a case goes on by itself.
+    /// The next deadline of a case.
     pub(super) fn deadline(&self, case: &Case) -> Time {
         match &case.stage {
             Stage::Doubted { until } | Stage::Recess { until, .. } | Stage::Decided { until } => {

@@ -1,15 +1,18 @@
-//! The coordinator's arbitration: reports about members come in, witnesses are asked, their words
-//! are weighed, and what follows is decided in cuts (design: Verdicts).
+//! The coordinator's arbitration. It receives reports about members, asks witnesses, weighs the
+//! results, and produces rulings for the next cuts (design: Verdicts).
 //!
-//! The way of a case:
+//! A *case* tracks one suspected member, the *subject*. An *accuser* reports it unasked, a
+//! *witness* probes it on request, and both are *observers*. An *inquiry* is one round of witness
+//! probes.
 //!
-//! 1. `on_report` opens it, and `plan_probes` has witnesses asked.
-//! 2. `on_probe_report` takes what they say. The `inquiry` closes when all have told, or at its
-//!    deadline: acquitted, heard again, degraded or convicted.
-//! 3. `hold` waits until no other case is about to be decided. Then comes `Order::Decide`.
+//! 1. `on_report` opens a case, and `plan_probes` supplies its witnesses.
+//! 2. `on_probe_report` records their results. The inquiry closes when all have answered, or at its
+//!    deadline. The subject is then cleared, probed again, marked as degraded, or convicted.
+//! 3. `hold` delays a conviction while other cases are close to a decision, and then emits
+//!    `Order::Decide`.
 //!
-//! It sends nothing, and knows neither the table nor the consensus: its owner names witnesses,
-//! carries out the orders and says what was committed.
+//! This module sends nothing, and knows neither the member table nor the consensus. The caller
+//! chooses witnesses, performs the orders, and reports what was committed.
 
 mod case;
 mod closing;
@@ -40,70 +43,69 @@ use readmit::Candidates;
 pub(crate) use readmit::wait as readmission_wait;
 pub(crate) use weigh::TELL_FIRST;
 
-/// Over two probe rounds, witnesses have so long to tell.
+/// The time that witnesses have to answer, in addition to two probe timeouts.
 const HEARING_SLACK: Duration = Duration::from_millis(300);
 
-/// After so long without a removal a name's first one counts as the first again.
+/// A name's count of removals restarts after this long in the view.
 const CALM: Duration = Duration::from_secs(3600);
 
-/// An accuser's word about a member of the view, or about a candidate.
+/// An accuser's report about a member of the view, or about a candidate for readmission.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
     pub(crate) subject: Name,
     pub(crate) instance: Instance,
-    /// Who says so.
+    /// The accuser.
     pub(crate) by: Name,
-    /// What its probe met.
+    /// How its probe failed.
     pub(crate) silence: Silence,
-    /// Its local health, 0 (fine) to [`limits::HEALTH`].
+    /// The accuser's local health, from 0 (healthy) to [`limits::HEALTH`].
     pub(crate) health: u8,
 }
 
-/// Whom to ask about a member.
+/// The observers to ask about a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ProbePlan {
-    /// Its buddies and two random members; this coordinator is always one of them.
+    /// Its buddies and two random members. The coordinator is always asked as well.
     pub(crate) witnesses: Vec<Name>,
-    /// All voters, dead ones as well; the subject's word does not count.
+    /// All voters, including dead ones. The subject's own report does not count.
     pub(crate) voters: Vec<Name>,
-    /// How many are members of the view now.
+    /// The current size of the view.
     pub(crate) members: usize,
 }
 
-/// What the owner of the arbitration must do.
+/// An action for the caller to perform.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Order {
-    /// Have this member probe the subject now and tell. The witness may be the owner itself.
+    /// Ask the witness, which may be the coordinator itself, to probe the subject now.
     Ask {
         witness: Name,
         subject: Name,
         instance: Instance,
     },
-    /// Call [`Arbitration::plan_probes`]: a case, or one whose witnesses could not tell, needs
-    /// others.
+    /// Call [`Arbitration::plan_probes`], because a case needs witnesses or different ones.
     PlanProbes { subject: Name, instance: Instance },
-    /// Decide all of these as one cut; at most [`limits::CUT_CHANGES`].
+    /// Commit these rulings in one cut. There are at most [`limits::CUT_CHANGES`].
     Decide(Vec<Ruling>),
-    /// This removed member may be one again.
+    /// Admit this removed member again.
     Readmit { name: Name, instance: Instance },
 }
 
-/// What was found about one member.
+/// The decision about one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Ruling {
-    /// It is gone.
+    /// It has failed, and is removed.
     Convict {
         name: Name,
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// Some reach it and some do not.
+    /// Only some members can reach it.
     Degrade {
         name: Name,
         instance: Instance,
         evidence: Arc<Evidence>,
     },
-    /// It is degraded no more.
+    /// It is no longer degraded.
     Restore { name: Name, instance: Instance },
 }
 
@@ -117,28 +119,29 @@ impl Ruling {
     }
 }
 
-/// All cases of one coordinator. Begins empty with each term.
+/// All of a coordinator's cases. Each term starts with none.
 ///
-/// After any call drain [`Arbitration::poll_order`], then re-arm one timer from
+/// After any call, drain [`Arbitration::poll_order`], then re-arm one timer from
 /// [`Arbitration::poll_timeout`]. Early, late and repeated calls of `handle_timeout` are harmless.
 #[derive(Debug)]
 pub(crate) struct Arbitration {
     me: Name,
-    /// How long witnesses have to tell.
+    /// How long witnesses have to answer.
     patience: Duration,
     stall_timeout: Duration,
-    /// An accuser has waited at least so long: for the ack, and then for relays and a stream.
+    /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
+    /// stream.
     round: Duration,
-    /// The last `now`.
+    /// The time of the last call.
     clock: Time,
     /// At most [`limits::CASES`], by the name of the subject.
     cases: BTreeMap<Name, Case>,
     candidates: Candidates,
     credit: Credit,
     removed: Removed,
-    /// Members of the view, as the last plan had it. Until then nobody counts as alone.
+    /// The size of the view in the last plan. Until there is one, the view is assumed to be large.
     members: usize,
-    /// Whether a case was dropped that others went by.
+    /// Whether all cases need a recheck, for example because one that they depend on was dropped.
     stirred: bool,
     rulings: Vec<Ruling>,
     orders: VecDeque<Order>,
@@ -167,7 +170,7 @@ impl Arbitration {
         }
     }
 
-    /// An accuser's word. True when a case was opened: then [`Arbitration::plan_probes`] is due.
+    /// Handles an accuser's report. If it returns true, call [`Arbitration::plan_probes`].
     pub(crate) fn on_report(&mut self, report: Report, now: Time) -> bool {
         self.clock = now;
         let Report {
@@ -191,7 +194,7 @@ impl Arbitration {
             if case.instance > instance {
                 return false;
             }
-            // Whoever saw a newer life knows that the older one is over.
+            // A report about a newer instance shows that the older one has ended.
             self.drop_case(&subject);
         }
         let finding = Finding::Unreached(silence);
@@ -205,10 +208,11 @@ impl Arbitration {
         opened
     }
 
-    /// The view says that a member is degraded: told when a term begins and when that is committed.
+    /// Records that the view marks a member as degraded. Called on commit and at the start of a
+    /// term.
     ///
-    /// A ruling may be committed in a later term than it was handed out in; whatever the view says
-    /// has a case, or nobody would ever take it back.
+    /// A ruling may be committed in a later term than the one that made it. Every degraded member
+    /// needs a case, or it would never be restored.
     pub(crate) fn on_degraded(&mut self, subject: &Name, instance: Instance, now: Time) {
         self.clock = now;
         if *subject == self.me {
@@ -220,7 +224,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// A committed cut says that it is degraded no more.
+    /// Records that a committed cut restored a degraded member.
     pub(crate) fn on_restored(&mut self, subject: &Name, instance: Instance, now: Time) {
         self.clock = now;
         let case = self.cases.get(subject);
@@ -230,11 +234,11 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// Names the witnesses of a case, or of a candidate.
+    /// Supplies the witnesses for a case or for a candidate.
     pub(crate) fn plan_probes(&mut self, subject: &Name, plan: ProbePlan, now: Time) {
         self.clock = now;
         let before = std::mem::replace(&mut self.members, plan.members);
-        // Whether anybody else is there to corroborate may have changed, for all.
+        // Whether any other member can corroborate a report affects every case.
         self.stirred |= weigh::is_alone(before) != weigh::is_alone(self.members);
         self.removed.expire(now);
         self.removed.note_view(plan.members);
@@ -247,7 +251,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// What a witness found.
+    /// Handles a witness's result.
     pub(crate) fn on_probe_report(
         &mut self,
         subject: &Name,
@@ -270,10 +274,10 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// The subject raised its incarnation: it lives, or did until just now.
+    /// Handles a refutation: the subject incremented its incarnation, so it was alive just now.
     ///
-    /// What was said before counts no more. It is no proof that others reach it: one whose every
-    /// fifth packet gets out refutes as well.
+    /// Earlier reports no longer count. This does not prove that it is reachable, because a member
+    /// that loses four packets in five can still refute.
     pub(crate) fn on_refutation(&mut self, subject: &Name, now: Time) {
         self.clock = now;
         self.hear_subject(subject, now);
@@ -281,7 +285,8 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// It is no member any more without a verdict of ours: it said goodbye, or a newer life came.
+    /// Handles a member that is gone without a conviction: it left, or a newer instance replaced
+    /// it.
     pub(crate) fn on_gone(&mut self, subject: &Name, now: Time) {
         self.clock = now;
         self.candidates.remove(subject);
@@ -290,7 +295,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// A committed cut removed it.
+    /// Records that a committed cut removed a member as dead.
     pub(crate) fn on_removed(&mut self, subject: &Name, instance: Instance, now: Time) {
         self.clock = now;
         self.removed.add(subject, instance, now);
@@ -299,7 +304,7 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// A committed cut admitted it, or a newer life of it.
+    /// Records that a committed cut admitted an instance of this name.
     pub(crate) fn on_admitted(&mut self, name: &Name, now: Time) {
         self.clock = now;
         self.removed.take_back(name);
@@ -308,8 +313,8 @@ impl Arbitration {
         self.finish(now);
     }
 
-    /// A removed member answers again and wants back in, after so many removals. True when it is
-    /// a new candidate: then [`Arbitration::plan_probes`] is due.
+    /// Handles a member that responds again after `removals` removals. Returns true if it is a new
+    /// candidate, in which case call [`Arbitration::plan_probes`].
     pub(crate) fn on_candidate(
         &mut self,
         name: &Name,
@@ -327,12 +332,11 @@ impl Arbitration {
         news
     }
 
-    /// Whether a removed member waits to be one again.
+    /// Whether a removed member is waiting for readmission.
     pub(crate) fn is_candidate(&self, name: &Name) -> bool {
         self.candidates.contains(name)
     }
 
-    /// Time has passed.
     pub(crate) fn handle_timeout(&mut self, now: Time) {
         self.clock = now;
         self.removed.expire(now);
@@ -358,13 +362,13 @@ impl Arbitration {
         cases.chain(self.candidates.poll_timeout()).min()
     }
 
-    /// What is to be done next.
+    /// The next action for the caller.
     #[must_use]
     pub(crate) fn poll_order(&mut self) -> Option<Order> {
         self.orders.pop_front()
     }
 
-    /// What is known so far of a member while a case about it is open.
+    /// The evidence so far in an open case about a member.
     pub(crate) fn open_case(&self, name: &Name) -> Option<OpenCase> {
         let case = self.cases.get(name)?;
         let evidence = self.evidence(case, Reason::Unreached, self.clock);
@@ -375,20 +379,23 @@ impl Arbitration {
         })
     }
 
-    /// How many reports were dropped since the last call, because a maximum was reached.
+    /// The number of reports that were dropped at a limit since the last call.
     pub(crate) fn take_dropped(&mut self) -> u64 {
         std::mem::take(&mut self.dropped)
     }
 
-    /// Asserts what must always hold. For the simulator and tests.
+    /// Asserts the invariants. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
         assert!(self.cases.len() <= limits::CASES);
-        assert!(self.rulings.is_empty(), "rulings are handed out at once");
+        assert!(
+            self.rulings.is_empty(),
+            "rulings must be emitted immediately"
+        );
         for (name, case) in &self.cases {
             case.check_invariants(name, &self.me);
             assert!(
                 !self.candidates.contains(name),
-                "{name} is a member or wants to be"
+                "{name} has a case and is also a candidate for readmission"
             );
         }
         self.candidates.check_invariants();
@@ -397,8 +404,8 @@ impl Arbitration {
     }
 }
 
-/// How many removals a name has after another one, when it had so many and was a member for so
-/// long since the last.
+/// A name's count of removals after one more, given the count `before` and how long it has been in
+/// the view since.
 pub(crate) fn removals_after(before: u8, up_for: Duration) -> u8 {
     if up_for >= CALM {
         1

@@ -1,8 +1,7 @@
-//! Removed members that answer again: when they may be members again (design: Verdicts,
-//! readmission).
+//! Readmission of removed members that respond again (design: Verdicts).
 //!
-//! A candidate waits until it was reachable in both directions for a while. Witnesses look at it
-//! again and again meanwhile; a lapse that two of them see begins the wait anew.
+//! A candidate must be reachable in both directions for a while. Witnesses probe it repeatedly, and
+//! the wait restarts if two of them fail to reach it in one check, or none reaches it.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,25 +13,26 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// How many times [`Config::readmission`](crate::Config) a name waits after so many removals.
+/// The wait after 1, 2, 3 and more removals, in multiples of
+/// [`Config::readmission`](crate::Config).
 const WAITS: [u32; 4] = [1, 6, 24, 60];
 
-/// Witnesses look at a candidate at least so often: more often than a link flaps that matters.
+/// The maximum interval between checks. It is short enough to catch a flapping link.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
-/// A report about a candidate has it looked at at once, but not more often than this.
+/// A report about a candidate triggers a check, but no more often than this.
 const LOOK_AGAIN: Duration = Duration::from_secs(1);
 
-/// A candidate that was silent and not reached for so long is forgotten until it answers.
+/// A candidate that is silent and unreachable for this long is forgotten until it responds again.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
 
-/// How long a name that was removed so often must be reachable.
+/// How long a name must be reachable after this many removals.
 pub(crate) fn wait(readmission: Duration, removals: u8) -> Duration {
     let at = usize::from(removals.max(1)) - 1;
     readmission * WAITS[at.min(WAITS.len() - 1)]
 }
 
-/// Witnesses were asked and tell.
+/// One round of witness probes of a candidate.
 #[derive(Clone, Debug)]
 struct Look {
     until: Time,
@@ -45,18 +45,18 @@ struct Look {
 struct Candidate {
     instance: Instance,
     wait: Duration,
-    /// Since when it is reachable without a lapse.
+    /// Since when it has been continuously reachable.
     since: Time,
-    /// When it last asked to be a member.
+    /// When it last asked to be admitted.
     heard: Time,
-    /// When it was last looked at without a lapse.
+    /// When it last passed a check.
     reached: Time,
-    /// At most [`limits::WITNESSES`]; some of them look each time, in turn.
+    /// At most [`limits::WITNESSES`]. Each check uses the next few, in rotation.
     witnesses: Vec<Name>,
     turn: usize,
     look: Option<Look>,
     looked: Time,
-    /// When they look next.
+    /// When the next check is due.
     next: Time,
 }
 
@@ -65,7 +65,6 @@ impl Candidate {
         (self.wait / 5).min(LOOK_EVERY)
     }
 
-    /// When something is due.
     fn deadline(&self) -> Time {
         self.look.as_ref().map_or(self.next, |look| look.until)
     }
@@ -75,7 +74,7 @@ impl Candidate {
 pub(super) struct Candidates {
     me: Name,
     readmission: Duration,
-    /// How long witnesses have to tell.
+    /// How long witnesses have to answer.
     patience: Duration,
     /// At most [`limits::CANDIDATES`].
     candidates: BTreeMap<Name, Candidate>,
@@ -95,7 +94,7 @@ impl Candidates {
         self.candidates.contains_key(name)
     }
 
-    /// It asks to be a member. True when it is a new candidate: then it needs witnesses.
+    /// Handles a request for readmission. Returns true for a new candidate, which needs witnesses.
     pub(super) fn on_candidate(
         &mut self,
         name: &Name,
@@ -132,7 +131,7 @@ impl Candidates {
         true
     }
 
-    /// Who looks at it, from now on.
+    /// Sets a candidate's witnesses, and starts a check.
     pub(super) fn plan_probes(&mut self, name: &Name, witnesses: &[Name], now: Time) -> Vec<Order> {
         let Some(candidate) = self.candidates.get_mut(name) else {
             return Vec::new();
@@ -148,7 +147,7 @@ impl Candidates {
         self.look(name, now)
     }
 
-    /// Somebody does not reach it. One observer alone does not keep anybody out: others look.
+    /// Handles a report about a candidate. One observer cannot keep it out, so witnesses check.
     pub(super) fn on_report(&mut self, name: &Name, instance: Instance, now: Time) -> Vec<Order> {
         let Some(candidate) = self.candidates.get_mut(name) else {
             return Vec::new();
@@ -171,7 +170,7 @@ impl Candidates {
         Vec::new()
     }
 
-    /// What a witness found.
+    /// Handles a witness's result.
     pub(super) fn on_probe_report(
         &mut self,
         name: &Name,
@@ -225,7 +224,7 @@ impl Candidates {
         self.candidates.values().map(Candidate::deadline).min()
     }
 
-    /// The next few witnesses look at it.
+    /// Starts a check with the next few witnesses.
     fn look(&mut self, name: &Name, now: Time) -> Vec<Order> {
         let Some(candidate) = self.candidates.get_mut(name) else {
             return Vec::new();
@@ -252,7 +251,7 @@ impl Candidates {
         orders
     }
 
-    /// All have told, or time is up.
+    /// Evaluates a check, after all its witnesses have answered or it has timed out.
     fn conclude(&mut self, name: &Name, now: Time) -> Option<Order> {
         let candidate = self.candidates.get_mut(name)?;
         let look = candidate.look.take();
@@ -273,7 +272,7 @@ impl Candidates {
             }
         }
         let soon = (now + candidate.interval()).min(candidate.since + candidate.wait);
-        // The last look may have begun just before the end: then the next one follows at once.
+        // If this check started just before the wait ended, the next one follows immediately.
         candidate.next = soon.max(now + Duration::from_millis(1));
         None
     }

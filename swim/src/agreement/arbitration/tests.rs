@@ -1,4 +1,5 @@
-//! Tests of the arbitration: tables of the pure rules, stories on virtual time, and a monkey.
+//! Tests of the arbitration: tables for the pure rules, scenarios in virtual time, and random
+//! input.
 
 mod accusing;
 mod bench;

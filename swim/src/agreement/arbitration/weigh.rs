@@ -1,53 +1,53 @@
-//! How much a word counts, and what all words together say. Pure.
+//! Pure rules for the weight of a report, and for the outcome of all reports together.
 //!
-//! Service Fabric's arbitrator compares the suspicion that has gathered against the accuser with
-//! that against the accused, and lets one that reports many count for less (Kakivaya et al.,
-//! EuroSys 2018, section 4.2; `ArbitrationTable.cpp`). Here the same makes the weight of a word,
-//! and others are asked as well: between two that accuse each other a third one knows.
+//! Service Fabric's arbitrator compares the suspicion against the accuser with that against the
+//! accused, and discounts a node that reports many others (Kakivaya et al., EuroSys 2018, section
+//! 4.2; `ArbitrationTable.cpp`). Here the same factors set a report's weight. Witnesses are asked
+//! as well, because a third member can settle a dispute between two that accuse each other.
 
 use std::time::Duration;
 
 use crate::event::Silence;
 use crate::limits;
 
-/// What a word of a trustworthy observer counts.
+/// The weight of a fully trusted observer's report.
 pub(super) const FULL: u32 = 100;
 
-/// An observer that is itself found unreached by two counts a fifth.
+/// The weight, in percent, of an observer that two others cannot reach.
 const ACCUSED_PERCENT: u32 = 20;
 
-/// An observer that was just refuted counts so much; it regains the rest evenly.
+/// The weight, in percent, of an observer that was just refuted. It recovers linearly.
 const REFUTED_PERCENT: u32 = 30;
 
-/// How long a refutation is held against an observer.
+/// How long a refutation lowers an observer's weight.
 pub(super) const REFUTED_FOR: Duration = Duration::from_secs(60);
 
-/// From this share of the weight on a member counts as not reached.
+/// A member is unreached if failed probes have at least this share of the weight.
 const CONVICTED_PERCENT: u32 = 80;
 
-/// Up to this share of the weight it counts as reached.
+/// A member is reached if failed probes have at most this share of the weight.
 const ACQUITTED_PERCENT: u32 = 20;
 
-/// How many observers must not reach a member before it is convicted: one faulty observer
-/// convicts nobody (design: Accuracy).
+/// The minimum number of failed observers for a conviction, so that one faulty observer cannot get
+/// a member removed (design: Accuracy).
 pub(super) const CORROBORATED: usize = 2;
 
-/// So many of those that saw a process end tell at once: two are enough, and one may have gone as
-/// well. When all of them have told, nobody else need be waited for.
+/// The number of buddies that report an exited process immediately: two are needed, and one may
+/// have failed too. Once that many have reported, the case waits for nobody else.
 pub(crate) const TELL_FIRST: usize = 3;
 
-/// What speaks against an observer.
+/// The reasons to discount an observer.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Doubts {
-    /// Its local health, 0 (fine) to [`limits::HEALTH`].
+    /// Its local health, from 0 (healthy) to [`limits::HEALTH`].
     pub(super) health: u8,
-    /// Two others do not reach it.
+    /// Whether two other members cannot reach it.
     pub(super) accused: bool,
-    /// How long ago a member that it accused was found well.
+    /// How long ago one of its accusations proved wrong.
     pub(super) refuted: Option<Duration>,
 }
 
-/// What a word counts, 1 to [`FULL`].
+/// The weight of a report, from 1 to [`FULL`].
 pub(super) fn weight(doubts: Doubts) -> u32 {
     let health = u32::from(doubts.health.min(limits::HEALTH));
     let mut weight = FULL * (10 - health) / 10;
@@ -62,14 +62,14 @@ pub(super) fn weight(doubts: Doubts) -> u32 {
     weight.max(1)
 }
 
-/// How patient the coordinator is with a silence.
+/// The kind of a failure, which determines how long the coordinator waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Patience {
-    /// The host lives, the process does not answer: it may just pause.
+    /// The host is up but the process does not respond. It may only be paused.
     Stalled,
-    /// Nothing answers: the witnesses' own rounds must say so.
+    /// Nothing responds. Witnesses must confirm this with their own probes.
     CutOff,
-    /// The host says itself that the process is gone.
+    /// The host itself reports that the process has exited.
     Refused,
 }
 
@@ -83,22 +83,22 @@ impl From<Silence> for Patience {
     }
 }
 
-/// All words of one inquiry, added up.
+/// The sum of all reports in one inquiry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
-    /// Weight of those that reach the member.
+    /// The weight of the observers that reached the member.
     pub(super) reached: u32,
-    /// Weight of those that do not, by [`Patience`].
+    /// The weight of those that did not, by [`Patience`].
     pub(super) stalled: u32,
     pub(super) cut_off: u32,
     pub(super) refused: u32,
-    /// How many do not.
+    /// The number of observers that did not reach it.
     pub(super) unreached_by: usize,
-    /// How many of them probed because they were asked, the coordinator included.
+    /// How many of those were asked to probe, or are the coordinator.
     pub(super) witnesses: usize,
-    /// What the coordinator found itself.
+    /// Whether the coordinator reached it, if it has a result.
     pub(super) own: Option<bool>,
-    /// Asked observers that may still tell.
+    /// The number of witnesses that may still answer.
     pub(super) waiting: usize,
 }
 
@@ -107,8 +107,8 @@ impl Tally {
         self.stalled + self.cut_off + self.refused
     }
 
-    /// The weight that speaks for removing a member that some reach. A process that answers the
-    /// coordinator does not stall: whoever finds that it does is slow itself.
+    /// The weight in favour of removing a degraded member. A process that answers the coordinator
+    /// is not stalled, so an observer that finds it stalled is slow itself.
     pub(super) fn against_degraded(&self) -> u32 {
         match self.own {
             Some(true) => self.cut_off + self.refused,
@@ -116,7 +116,7 @@ impl Tally {
         }
     }
 
-    /// The silence that most unreached weight says; the more patient one of two that weigh alike.
+    /// The kind of failure with the most weight. A tie goes to the one with the longer wait.
     pub(super) fn patience(&self) -> Patience {
         if self.stalled >= self.cut_off.max(self.refused) {
             Patience::Stalled
@@ -128,28 +128,28 @@ impl Tally {
     }
 }
 
-/// What an inquiry finds.
+/// The result of an inquiry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    /// All or nearly all that told do not reach it, with whatever patience that asks for.
+    /// All or nearly all observers failed to reach the member.
     Unreached,
-    /// All or nearly all reach it.
+    /// All or nearly all reached it.
     Reached,
-    /// Some do and some do not.
+    /// Some reached it and some did not.
     Disputed,
-    /// Too few have told anything.
+    /// Too few observers reported.
     Unclear,
 }
 
-/// Whether in a view of so many nobody but the coordinator can tell anything of a member.
+/// Whether the view is so small that the coordinator is the only possible observer.
 pub(super) fn is_alone(members: usize) -> bool {
     members <= 2
 }
 
-/// What all words say about a member of a view with so many `members`.
+/// The outcome of a tally, in a view that has this many `members`.
 pub(super) fn judge(tally: &Tally, members: usize) -> Outcome {
     if is_alone(members) {
-        // Nobody else is there to corroborate it.
+        // No other member can corroborate the coordinator's result.
         return match tally.own {
             Some(true) => Outcome::Reached,
             Some(false) => Outcome::Unreached,
@@ -167,22 +167,22 @@ pub(super) fn judge(tally: &Tally, members: usize) -> Outcome {
     } else if tally.unreached_by < CORROBORATED {
         Outcome::Unclear
     } else if tally.patience() == Patience::CutOff && tally.witnesses == 0 {
-        // The accusers may have been cut off together; somebody must look now.
+        // The accusers may have been cut off together, so a witness must confirm it.
         Outcome::Unclear
     } else {
         Outcome::Unreached
     }
 }
 
-/// Whether removing so many members is more than the coordinator may do without the voters' own
-/// witness: more than a minority of the view (design: Accuracy).
+/// Whether a removal needs the voters' confirmation, because it covers more than a minority of the
+/// view (design: Accuracy).
 pub(super) fn needs_voters(removing: usize, view: usize) -> bool {
     removing > view.saturating_sub(1) / 2
 }
 
-/// Whether enough of the voters do not reach a member themselves. `others` are all voters but the
-/// member, those that are dead as well included: of an odd number of voters, a majority of all is
-/// a majority of all but one too.
+/// Whether enough voters failed to reach a member themselves. `others` counts all voters except
+/// that member, including dead ones. With an odd number of voters, a majority of all but one is
+/// also a majority of all.
 pub(super) fn voters_agree(unreached: usize, others: usize) -> bool {
     unreached > others / 2
 }

@@ -1,4 +1,4 @@
-//! Questions for the lease: of the one who leads, and what a voter answers.
+//! Lease requests: the leader sends them, and the other voters answer.
 
 use omnipaxos::ballot_leader_election::Ballot;
 use smallvec::SmallVec;
@@ -10,7 +10,7 @@ use crate::members::Instance;
 use crate::time::Time;
 
 impl Consensus {
-    /// Who leads asks for the lease, and shows how long its log is.
+    /// Handles the leader's lease request, which also carries the length of its log.
     pub(super) fn on_ask(
         &mut self,
         (ballot, life): (Ballot, Instance),
@@ -48,7 +48,8 @@ impl Consensus {
             let back = self.leases.loans.left(now);
             self.write_with(ballot.pid, &grant, Some(back));
         }
-        // Of what is not decided a word of one of them may be lost.
+        // While an entry is undecided, a message about it may have been lost, even if the logs
+        // match.
         if promised && ours == (accepted, decided) && accepted == decided {
             self.behind = None;
             return;
@@ -62,7 +63,7 @@ impl Consensus {
         }
     }
 
-    /// Asks all for the lease.
+    /// Starts a new round of lease requests.
     pub(super) fn ask(&mut self, now: Time) {
         let Some(ballot) = self.leading else {
             return;
@@ -78,7 +79,7 @@ impl Consensus {
         };
     }
 
-    /// Asks those again that have not granted it.
+    /// Resends the last request to the voters that have not granted it.
     pub(super) fn ask_again(&mut self, now: Time) {
         let (Some(ballot), Some((_, times))) = (self.leading, self.repeat) else {
             return;
@@ -88,8 +89,8 @@ impl Consensus {
         self.repeat = (times > 1).then_some((now + pause, times - 1));
     }
 
-    /// Sends the last request to all that have not granted it. Whether the lease is held and all is
-    /// decided.
+    /// Sends the last request to every voter that has not granted it. Returns whether the lease is
+    /// held and the whole log is decided.
     pub(super) fn ask_silent(&mut self, ballot: Ballot, now: Time) -> bool {
         let held = self.leases.left(now).is_some();
         let kept = self.log.lock();
@@ -109,7 +110,7 @@ impl Consensus {
         held && accepted == decided
     }
 
-    /// Who has not granted the last request.
+    /// The voters that have not granted the last request.
     pub(super) fn silent(&self) -> impl Iterator<Item = u64> {
         (1..=self.facts.voters).filter(|voter| !self.leases.has_granted(*voter))
     }

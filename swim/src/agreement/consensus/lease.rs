@@ -1,19 +1,25 @@
-//! Leases: while the one who leads holds its lease, no voter of a majority lets another one lead
-//! (design: Voters; Gray and Cheriton, SOSP 1989). Measured on monotonic clocks whose rates differ
-//! by at most 1 %.
+//! Leader leases. While the leader holds its lease, a majority of the voters refuses to support any
+//! other leader (design: Voters; Gray and Cheriton, SOSP 1989). Leases are measured on monotonic
+//! clocks whose rates differ by at most 1%.
 //!
-//! Why the leases of two never overlap. A lease rests on the grants of a majority, the election of
-//! another one on the promises of a majority: some voter gave both. It promises nothing while its
-//! grant runs (and grants nothing but what it promised), and its grant outlives the lease, which
-//! counts from when it was asked for. A ballot of the same voter it may promise: that is the same
-//! process, and gives up its lease as soon as it has the new ballot; one life of it has ended
-//! before the next begins. A grant ends early only when the process that it was given to is known
-//! to be gone ([`Leases::release`]). What is granted is not saved, but what is promised was before:
-//! so whoever was restarted goes on granting to the voter that it promised, and promises nobody
-//! else for as long as its former life may have granted for. Voters may grant leases of different
-//! length, and say so. Of two configurations the older one holds no lease any more once its last
-//! cut is decided: who decided it has ended, and who leads later finds that cut in its log and does
-//! not decide before it was put out (`Consensus::lease_left`).
+//! Why two leases never overlap:
+//!
+//! - A lease needs grants from a majority, and electing another leader needs promises from a
+//!   majority, so some voter would have to give both. A voter grants only to the ballot that it
+//!   promised, and promises nothing to another voter while its grant is valid. The grant outlasts
+//!   the lease, which counts from the time of the request.
+//! - A voter may promise a higher ballot of the same leader. That is the same process, which drops
+//!   its lease as soon as it has the new ballot, or a later instance, which starts only after the
+//!   previous one has ended.
+//! - A grant ends early only if the process that received it is known to have exited
+//!   ([`Leases::release`]).
+//! - Grants are not saved, but the promise that precedes them is. So a restarted voter keeps
+//!   granting to the voter that it promised, and promises nobody else until any grant from before
+//!   the restart has expired.
+//! - Voters may grant leases of different lengths, so each grant states its length.
+//! - A configuration has no lease once its last cut is decided. The leader that decided it has
+//!   stopped. Any later leader finds that cut in its log, and cannot decide before the cut has been
+//!   delivered (`Consensus::lease_left`).
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -24,29 +30,30 @@ use super::loans::Loans;
 use crate::members::Instance;
 use crate::time::Time;
 
-/// A voter's own lease, if it leads, and the one that it has granted.
+/// A voter's own lease, if it leads, and the lease that it has granted.
 #[derive(Clone, Debug)]
 pub(super) struct Leases {
-    /// How long it grants one for.
+    /// The length of the leases that this voter grants.
     lasts: Duration,
     voters: usize,
-    /// To which ballot this voter lets nobody be preferred, until when, and whether that one said
-    /// that it holds a lease.
+    /// This voter's latest grant.
     granted: Option<Granted>,
-    /// A life that was gone then. What it asked before may come later.
+    /// The last voter instance known to have exited, and when. Its requests may still arrive.
     gone: Option<(u64, Instance, Time)>,
-    /// Until when this voter promises nobody else: it may have granted in a former life.
+    /// Until then, this voter promises nobody else, because a grant from before its restart may
+    /// still be valid.
     silent_until: Time,
-    /// Requests under way, oldest first.
+    /// Recent rounds of requests, oldest first.
     rounds: VecDeque<Round>,
     last_round: u32,
-    /// For how long the last majority granted.
+    /// The lease length that the last majority granted.
     length: Duration,
-    /// The longest time for which one of the others did.
+    /// The longest length that another voter granted in that round.
     longest: Duration,
-    /// Until when this voter holds the lease as the one who leads.
+    /// When this voter's own lease expires.
     held_until: Option<Time>,
-    /// It lost its lease and asks for none until then, so that the others may choose another one.
+    /// After losing its lease, this voter requests none until then, so that the others can elect a
+    /// new leader.
     rests_until: Option<Time>,
     pub(super) loans: Loans,
 }
@@ -54,7 +61,7 @@ pub(super) struct Leases {
 #[derive(Clone, Copy, Debug)]
 struct Granted {
     ballot: Ballot,
-    /// The life of its voter that asked.
+    /// The instance that requested it.
     life: Instance,
     at: Time,
     until: Time,
@@ -65,26 +72,28 @@ struct Granted {
 struct Round {
     number: u32,
     asked: Time,
-    /// How long after that all is back that is lent by this lease, if anything is.
+    /// How long after the request all lock leases granted under it expire, or zero if it allows
+    /// none.
     lends: Duration,
-    /// By number of the voter.
+    /// A bit for each voter that has granted it, by voter number.
     grants: u8,
-    /// The shortest time for which one of them granted it.
+    /// The shortest of the granted lengths.
     shortest: Duration,
     longest: Duration,
 }
 
-/// The part of a lease for which others have their turn when somebody did not get it. Each voter
-/// counts that by itself. Were it a whole lease, two voters could grant theirs by turns, and never
-/// at one time. As it is, even three always have a third of a lease in common, and more are not
-/// needed.
+/// After a candidate fails to get the lease, the others have a turn of one lease divided by this.
+/// Each voter times the turn separately. With a whole lease, two voters could alternate and never
+/// grant at the same time. With a third, even three voters always overlap for a third of a lease,
+/// and no majority needs more than three grants from others.
 const TURN: u32 = 3;
 
-/// Requests whose grants still count.
+/// The number of recent rounds whose grants still count.
 const ROUNDS: usize = 8;
 
 impl Leases {
-    /// A voter that grants for so long. `silence`: for how long a former life may have granted.
+    /// `lasts` is the length to grant. `silence` is how long a grant from before a restart may
+    /// still be valid.
     pub(super) fn new(lasts: Duration, voters: usize, silence: Duration, now: Time) -> Leases {
         Leases {
             lasts,
@@ -102,18 +111,18 @@ impl Leases {
         }
     }
 
-    /// How long it grants a lease for.
+    /// The length of the leases that this voter grants.
     pub(super) fn lasts(&self) -> Duration {
         self.lasts
     }
 
-    /// From now on it grants one for so long. What was granted stays.
+    /// Changes the length of future grants. An existing grant is unaffected.
     pub(super) fn set_lasts(&mut self, lasts: Duration) {
         self.lasts = lasts;
     }
 
-    /// The process of this life of a voter is gone: it decides nothing any more, whatever it was
-    /// granted. Whether that freed this voter.
+    /// Ends the grant to a voter instance whose process has exited, and so can decide nothing more.
+    /// Returns whether there was such a grant.
     pub(super) fn release(&mut self, pid: u64, life: Instance, now: Time) -> bool {
         self.gone = Some((pid, life, now));
         let granted = self.granted.as_mut();
@@ -123,12 +132,12 @@ impl Leases {
         of_it.map(|granted| granted.until = now).is_some()
     }
 
-    /// Whether this voter was restarted so lately that it may neither promise nor lead.
+    /// Whether this voter restarted so recently that it may neither promise another voter nor lead.
     pub(super) fn is_silent(&self, now: Time) -> bool {
         now < self.silent_until
     }
 
-    /// For how long the others grant, as far as they said.
+    /// The lease length that the last majority granted.
     pub(super) fn length(&self) -> Duration {
         self.length
     }
@@ -142,40 +151,41 @@ impl Leases {
         if ballot == promised {
             return true;
         }
-        // Who holds it may go on with a higher ballot: it is still the same one.
+        // The holder may move to a higher ballot, because it is still the same leader.
         let free = self
             .grant(now)
             .is_none_or(|granted| granted.ballot.pid == ballot.pid);
         free && (promised.pid == ballot.pid || !self.is_silent(now))
     }
 
-    /// Whether another voter than `me` has this one's grant.
+    /// Whether a voter other than `me` has a valid grant from this one.
     pub(super) fn granted_to_other(&self, me: u64, now: Time) -> bool {
         self.granted_until(me).is_some_and(|until| now < until)
     }
 
-    /// Until when another voter than `me` has this one's grant, or had.
+    /// When the latest grant expires or expired, if it went to a voter other than `me`.
     pub(super) fn granted_until(&self, me: u64) -> Option<Time> {
         let granted = self.granted.as_ref()?;
         (granted.ballot.pid != me).then_some(granted.until)
     }
 
-    /// Who said that it holds a lease that this voter has granted.
+    /// The voter that has this voter's grant, if it reported that it holds the lease.
     pub(super) fn holder(&self, now: Time) -> Option<u64> {
         let granted = self.grant(now)?;
         granted.held.then_some(granted.ballot.pid)
     }
 
-    /// When another voter than `me`, which was granted the lease, last said that it holds it.
+    /// When a voter other than `me` last renewed its grant as the lease holder.
     pub(super) fn seen_held(&self, me: u64) -> Option<Time> {
         let granted = self.granted.filter(|granted| granted.held)?;
         (granted.ballot.pid != me).then_some(granted.at)
     }
 
-    /// Somebody whom this voter has promised asks; for how long it is granted, if it is.
+    /// Handles a request under the promised ballot. Returns the length of the grant, if there is
+    /// one.
     ///
-    /// Who holds the lease may have it again and again. Who does not is granted it once: it may
-    /// hear nobody's answer, and others must get their [turn](TURN).
+    /// The lease holder can renew indefinitely. A candidate without the lease gets only one grant,
+    /// because it may be unable to receive answers and the others must get their [turn](TURN).
     pub(super) fn on_ask(
         &mut self,
         (ballot, life): (Ballot, Instance),
@@ -202,7 +212,7 @@ impl Leases {
         Some(self.lasts)
     }
 
-    /// Lets nobody else be preferred, for at least as long as was granted before.
+    /// Records a grant, without shortening the previous one.
     fn grant_to(&mut self, ballot: Ballot, life: Instance, held: bool, now: Time) {
         let before = self.granted.map_or(now, |granted| granted.until);
         self.granted = Some(Granted {
@@ -219,13 +229,13 @@ impl Leases {
         self.last_round
     }
 
-    /// Whether this voter has granted the last request.
+    /// Whether `voter` has granted the last request.
     pub(super) fn has_granted(&self, voter: u64) -> bool {
         let last = self.rounds.back();
         last.is_some_and(|round| round.grants & 1 << voter != 0)
     }
 
-    /// This voter, who leads, asks the others. It grants the lease to itself, too.
+    /// Starts a round of requests as the leader, and grants the lease to this voter itself.
     pub(super) fn ask(&mut self, me: u64, ballot: Ballot, now: Time) -> u32 {
         self.last_round = self.last_round.wrapping_add(1);
         let lends = match self.left(now) {
@@ -244,12 +254,12 @@ impl Leases {
         if self.rounds.len() > ROUNDS {
             self.rounds.pop_front();
         }
-        // No other voter hears of the death of this life before it is over.
+        // The instance does not matter: this voter never learns of its own exit.
         self.grant_to(ballot, Instance(0), true, now);
         self.last_round
     }
 
-    /// Another voter grants what was asked in that round, for so long.
+    /// Records another voter's grant of length `lasts` for a round.
     pub(super) fn on_grant(&mut self, from: u64, round: u32, lasts: Duration, now: Time) {
         let begins = self.left(now).is_none();
         let voters = self.voters;
@@ -261,8 +271,8 @@ impl Leases {
         round.longest = round.longest.max(lasts);
         self.longest = round.longest;
         if round.grants.count_ones() as usize > voters / 2 {
-            // From when it was asked, by a clock that may run 1 % slow, against clocks that may
-            // run 1 % fast.
+            // Count from the request, and allow for this clock being 1% slow and the others 1%
+            // fast.
             let until = round.asked + round.shortest / 100 * 98;
             self.length = round.shortest;
             self.held_until = Some(self.held_until.map_or(until, |held| held.max(until)));
@@ -276,20 +286,20 @@ impl Leases {
         }
     }
 
-    /// How long after the last request all is back that is lent by it.
+    /// How long after the last request all lock leases granted under it expire.
     pub(super) fn lends(&self) -> Duration {
         self.rounds
             .back()
             .map_or(Duration::ZERO, |round| round.lends)
     }
 
-    /// How long this voter, who leads, still holds the lease.
+    /// The time left on this voter's own lease.
     pub(super) fn left(&self, now: Time) -> Option<Duration> {
         let until = self.held_until.filter(|until| now < *until)?;
         Some(until.since(now))
     }
 
-    /// Notices that the lease was lost.
+    /// Clears this voter's lease if it has expired, and starts the pause before the next request.
     pub(super) fn look(&mut self, now: Time) {
         if self.held_until.is_some_and(|until| until <= now) {
             self.held_until = None;
@@ -297,17 +307,17 @@ impl Leases {
         }
     }
 
-    /// When this voter, who leads, may ask again after it has lost its lease.
+    /// When this voter may request a lease again after losing one.
     pub(super) fn rests_until(&self, now: Time) -> Option<Time> {
         self.rests_until.filter(|until| now < *until)
     }
 
-    /// When the lease of this voter, who leads, ends if nothing is granted.
+    /// When this voter's own lease expires unless it is renewed.
     pub(super) fn held_until(&self) -> Option<Time> {
         self.held_until
     }
 
-    /// This voter leads no more, or with another ballot: what was granted to the old one is void.
+    /// Drops this voter's own lease, because it no longer leads or has a new ballot.
     pub(super) fn forget_own(&mut self) {
         self.rounds.clear();
         self.loans.forget_own();
@@ -315,7 +325,7 @@ impl Leases {
         self.rests_until = None;
     }
 
-    /// When silence after a restart ends.
+    /// When the wait after a restart ends.
     pub(super) fn silent_until(&self) -> Time {
         self.silent_until
     }

@@ -1,13 +1,15 @@
-//! What a coordinator lends: locks, which their holders have for longer than its own lease lasts.
+//! Tracks when lock leases expire. They last longer than the lease of the coordinator that granted
+//! them.
 //!
-//! Who leads next knows nothing of them, and waits until all are back. The voters tell it when that
-//! is. With each request for its lease a coordinator says how long after it all is back that it
-//! lends by that lease, and keeps to it. So a majority knows that; one of them is in the majority
-//! that grants the next lease, and says so with its grant. That holds however the former lease
-//! ended. Whoever was started lately, or has not voted in this configuration for long, may have
-//! missed such a request, and speaks of the longest time that there may be.
+//! A new coordinator does not know the existing locks, so it waits until all their leases have
+//! expired. It learns that time from the voters. Each lease request states how long after it all
+//! lock leases granted under it expire, and the coordinator keeps to that. A majority therefore
+//! knows the time. One of them is in the majority that grants the next lease, and includes the time
+//! in its grant. This holds however the previous lease ended. A voter that started recently, or is
+//! new in this configuration, may have missed a request, so it reports the longest possible time.
 //!
-//! The first request of a ballot says nothing: its answers tell what others lent.
+//! The first request of a ballot allows no lock leases. Its answers report those of earlier
+//! coordinators.
 
 use std::time::Duration;
 
@@ -15,40 +17,41 @@ use super::Consensus;
 use crate::config::Config;
 use crate::time::Time;
 
-/// A loan lasts for so long at least.
+/// The minimum length of a lock lease.
 const SHORTEST: Duration = Duration::from_secs(3);
 
-/// Loans are renewed as often.
+/// The interval at which lock leases are renewed.
 pub(crate) const RENEWAL: Duration = Duration::from_millis(250);
 
-/// Of so much one clock may be ahead of another one: one in fifty.
+/// Two clocks can drift apart by one part in this many.
 const CLOCKS: u32 = 50;
 
-/// For how long a coordinator lends, from when it asked for a lease of so long.
+/// The length of lock leases for a coordinator lease of this length, counted from its request.
 ///
-/// Who borrows ends when a third of that is left: so two thirds must outlast the time until the
-/// next coordinator decides, which is that of the lease and a bit, and the pause since the last
+/// A lock holder shuts down when a third of its lease is left. The other two thirds must outlast a
+/// failover, which takes slightly more than the coordinator lease, plus the time since the last
 /// renewal.
 pub(crate) fn longest_loan(lease: Duration) -> Duration {
     let gap = lease / 10 * 11 + RENEWAL + Duration::from_millis(50);
     (gap / 2 * 3).max(SHORTEST)
 }
 
-/// What a voter knows of them.
+/// What a voter knows about outstanding lock leases.
 #[derive(Clone, Debug)]
 pub(super) struct Loans {
-    /// How long one lasts at most.
+    /// The maximum length of a lock lease.
     longest: Duration,
-    /// When all are back that any coordinator gave.
+    /// When the lock leases of all coordinators have expired.
     back: Time,
-    /// The same, of those before this voter held its lease.
+    /// When the lock leases from before this voter got its own lease have expired.
     former: Time,
-    /// As who leads: when all must be back that it gives now.
+    /// As the leader, the time by which the lock leases that it grants now must expire.
     ends: Option<Time>,
 }
 
 impl Loans {
-    /// Of a voter that begins to hear of loans, where leases last for so long at most.
+    /// The state of a voter that has just started, and so assumes the longest outstanding lease.
+    /// `lease` is the maximum coordinator lease.
     pub(super) fn new(lease: Duration, now: Time) -> Loans {
         let mut loans = Loans {
             longest: longest_loan(lease),
@@ -61,7 +64,7 @@ impl Loans {
         loans
     }
 
-    /// For how long a coordinator lends whose leases last so long. An operator who raises the
+    /// The length of lock leases for a coordinator lease of this length. An operator who raises the
     /// `lease` setting wants locks to survive longer outages, however calm the network is now.
     pub(super) fn lasting(&self, lease: Duration) -> Duration {
         if self.longest > longest_loan(Config::lan().lease) {
@@ -70,45 +73,47 @@ impl Loans {
         longest_loan(lease.min(self.longest)).min(self.longest)
     }
 
-    /// Another voter says that all are back after so long; an earlier release says nothing.
+    /// Records that all lock leases expire within `back`. An earlier release sends no value, which
+    /// counts as the maximum.
     pub(super) fn hear(&mut self, back: Option<Duration>, now: Time) {
         let back = back.unwrap_or(self.longest);
         self.back = self.back.max(now + back + back / CLOCKS);
     }
 
-    /// After how long all are back.
+    /// The time until all lock leases have expired.
     pub(super) fn left(&self, now: Time) -> Duration {
         self.back.since(now)
     }
 
-    /// This voter begins to hold the lease.
+    /// Records that this voter has acquired the coordinator lease.
     pub(super) fn begin(&mut self) {
         self.former = self.back;
     }
 
-    /// A majority has heard until when this voter, who leads, lends.
+    /// Records that a majority knows that this leader's lock leases may last until `at`.
     pub(super) fn lend_until(&mut self, at: Time) {
         self.ends = self.ends.max(Some(at));
     }
 
-    /// It leads no more, or with another ballot.
+    /// Stops this voter from granting locks, because it no longer leads or has a new ballot.
     pub(super) fn forget_own(&mut self) {
         self.ends = None;
     }
 
-    /// When all must be back that it lends now, if it may lend.
+    /// The time by which lock leases granted now must expire, or `None` if none may be granted.
     pub(super) fn ends(&self) -> Option<Time> {
         self.ends
     }
 
-    /// When all are back that was lent before it held the lease.
+    /// When the lock leases of earlier coordinators have expired.
     pub(super) fn former(&self) -> Time {
         self.former
     }
 }
 
 impl Consensus {
-    /// When all must be back that this voter, who leads, lends now; a voter alone has no successor.
+    /// The time by which lock leases granted now must expire. A sole voter has no successor to
+    /// inform, so it can always grant the full length.
     pub(crate) fn loans_end(&self, now: Time) -> Option<Time> {
         match self.paxos {
             Some(_) => self.leases.loans.ends(),
@@ -116,7 +121,7 @@ impl Consensus {
         }
     }
 
-    /// When all are back that others lent before this voter held the lease.
+    /// When the lock leases of earlier coordinators have expired.
     pub(crate) fn former_loans_end(&self) -> Time {
         self.leases.loans.former()
     }
@@ -126,7 +131,7 @@ impl Consensus {
 mod tests {
     use super::*;
 
-    /// Two thirds of a loan outlast the longest time without a coordinator.
+    /// Two thirds of a lock lease outlast the longest time without a coordinator.
     #[test]
     fn a_loan_outlasts_a_change_of_coordinator() {
         let ms = Duration::from_millis;

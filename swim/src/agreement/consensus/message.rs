@@ -1,4 +1,4 @@
-//! What voters write to each other, and which of it is refused before anything acts on it.
+//! Messages between voters, and the checks that they must pass before they are processed.
 
 use std::time::Duration;
 
@@ -16,34 +16,34 @@ use crate::wire::DropReason;
 /// A message between two voters of one configuration.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) enum ConsensusMessage {
-    /// Of the replicated log.
+    /// A message of the replicated log.
     Log(PaxosMsg<Cut>),
-    /// Of the election.
+    /// A heartbeat of the leader election.
     Beat(HeartbeatMsg),
-    /// "Grant me the lease": from who leads with this ballot.
+    /// A lease request from the leader with this ballot.
     Ask {
         ballot: Ballot,
         round: u32,
-        /// Whether it holds a lease now.
+        /// Whether the leader currently holds a lease.
         held: bool,
-        /// How long its log is.
+        /// The length of its log.
         accepted: u64,
-        /// How much of it is decided.
+        /// The number of decided entries in it.
         decided: u64,
     },
-    /// "You have it": for so long from when the request came.
+    /// Grants the lease for `lasts`, counted from the arrival of the request.
     Grant {
         ballot: Ballot,
         round: u32,
         lasts: Duration,
     },
-    /// "I promised a higher one": to who asks with a ballot that is outbid.
+    /// Rejects a lease request, because the voter has promised a higher ballot.
     Outbid { ballot: Ballot, promised: Ballot },
 }
 
 impl ConsensusMessage {
-    /// Its bytes. `back`: after how long all is back that coordinators lent, of a message that says
-    /// so. An earlier release does not read that.
+    /// Encodes the message. `back`, the time until all lock leases have expired, is appended after
+    /// it, where an earlier release ignores it.
     pub(super) fn write(&self, back: Option<Duration>) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("messages serialize into memory");
         if let Some(back) = back {
@@ -52,7 +52,7 @@ impl ConsensusMessage {
         bytes
     }
 
-    /// The message, and what it says of loans.
+    /// Decodes a message, and the time until all lock leases have expired if that is appended.
     pub(super) fn read(bytes: &[u8]) -> Result<(ConsensusMessage, Option<Duration>), DropReason> {
         let (message, rest) =
             postcard::take_from_bytes(bytes).map_err(|_| DropReason::Malformed)?;
@@ -60,7 +60,7 @@ impl ConsensusMessage {
         Ok((message, back.map(|back: Duration| back.min(LONGEST_LOAN))))
     }
 
-    /// Whether messages of its kind say after how long all is back that coordinators lent.
+    /// Whether this kind of message carries the time until all lock leases have expired.
     pub(super) fn speaks_of_loans(&self) -> bool {
         matches!(
             self,
@@ -69,29 +69,29 @@ impl ConsensusMessage {
     }
 }
 
-/// What a message is held against.
+/// The local state that a message is validated against.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Facts {
     pub(super) configuration: u32,
     pub(super) voters: u64,
     pub(super) me: u64,
     pub(super) from: u64,
-    /// How long this voter's log is.
+    /// The length of this voter's log.
     pub(super) accepted: usize,
-    /// How much of it is decided.
+    /// The number of decided entries in it.
     pub(super) decided: usize,
-    /// The ballot with which it wants to lead, if it does, and whether a majority has promised.
+    /// The ballot with which this voter is trying to lead, if any, and whether a majority promised.
     pub(super) leads: Option<(Ballot, bool)>,
 }
 
-/// What is said to last longer than this does not: it is what leases of a minute allow.
+/// The cap on a received lock lease time. It covers coordinator leases of up to a minute.
 const LONGEST_LOAN: Duration = Duration::from_secs(120);
 
-/// No election comes that far; counting on from it must not overflow.
+/// The highest valid ballot number. No election gets this far, and incrementing it cannot overflow.
 const LAST_BALLOT: u32 = 1 << 30;
 
 impl Facts {
-    /// Whether a ballot can be one of this configuration.
+    /// Whether a ballot is valid in this configuration.
     fn is_ballot(&self, ballot: Ballot) -> bool {
         ballot.config_id == self.configuration
             && ballot.priority == 0
@@ -99,7 +99,7 @@ impl Facts {
             && (1..=self.voters).contains(&ballot.pid)
     }
 
-    /// The same, or none yet.
+    /// Whether a ballot is valid or unset.
     fn is_ballot_or_none(&self, ballot: Ballot) -> bool {
         ballot == Ballot::default() || self.is_ballot(ballot)
     }
@@ -112,7 +112,7 @@ impl Facts {
         self.is_ballot(ballot) && ballot.pid == self.me
     }
 
-    /// Whether a part of a log fits onto ours: no gap, and nothing decided is replaced.
+    /// Whether a log suffix fits this voter's log: it leaves no gap and replaces no decided entry.
     fn fits(&self, sync: &LogSync<Cut>) -> bool {
         sync.decided_snapshot.is_none()
             && sync.stopsign.is_none()
@@ -120,8 +120,8 @@ impl Facts {
             && sync.sync_idx + sync.suffix.len() <= LONGEST
     }
 
-    /// Whether a promise fits onto our log. The log that comes with it counts until a majority has
-    /// promised: one that comes later may lack what was decided since.
+    /// Whether a promise fits this voter's log. Its suffix counts only until a majority has
+    /// promised, because a later one may lack entries that were decided since.
     fn takes(&self, promise: &Promise<Cut>) -> bool {
         let Some((ballot, promised)) = self.leads else {
             return true;
@@ -131,13 +131,13 @@ impl Facts {
             sync.sync_idx.saturating_add(sync.suffix.len())
         });
         let fits = promise.decided_idx <= longest && sync.is_none_or(|sync| self.fits(sync));
-        // For another ballot it means nothing any more.
+        // A promise for another ballot is ignored anyway.
         fits || promise.n != ballot
     }
 
-    /// Whether it is the log for a promise that was given before more was decided here: the answer
-    /// to a promise that went out twice. Or the promise itself, when it was given to a former life
-    /// of this voter: who waits for promises decides nothing, so each fits all that it has decided.
+    /// Whether a message is stale and would replace decided entries. That is either an `AcceptSync`
+    /// that answers a duplicated promise, or a promise to this voter's previous instance. A leader
+    /// decides nothing while it waits for promises, so a current promise always fits its log.
     pub(super) fn is_outdated(&self, message: &ConsensusMessage) -> bool {
         match message {
             ConsensusMessage::Log(PaxosMsg::AcceptSync(sync)) => {
@@ -156,8 +156,8 @@ impl Facts {
         }
     }
 
-    /// Whether a message may be acted on. What no correct voter writes is refused: some of it would
-    /// make the consensus panic or go beyond its own log.
+    /// Whether a message may be processed. Anything that no correct voter sends is rejected,
+    /// because some of it would make `omnipaxos` panic or index beyond its log.
     pub(super) fn allow(&self, message: &ConsensusMessage) -> bool {
         match message {
             ConsensusMessage::Log(message) => self.allows_log(message),
@@ -209,7 +209,7 @@ impl Facts {
             }
             PaxosMsg::NotAccepted(not) => self.is_ballot(not.n),
             PaxosMsg::Decide(decide) => self.is_theirs(decide.n),
-            // Only who leads proposes, a cut ends a configuration, logs are not cut short.
+            // Only the leader proposes, a cut ends a configuration, and logs are never compacted.
             PaxosMsg::ProposalForward(_)
             | PaxosMsg::Compaction(_)
             | PaxosMsg::AcceptStopSign(_)
@@ -217,7 +217,7 @@ impl Facts {
         }
     }
 
-    /// A message as the consensus takes it.
+    /// Wraps a log message for `omnipaxos`.
     pub(super) fn addressed_log(&self, msg: PaxosMsg<Cut>) -> Message<Cut> {
         Message::SequencePaxos(PaxosMessage {
             from: self.from,
@@ -226,7 +226,7 @@ impl Facts {
         })
     }
 
-    /// A message as the election takes it.
+    /// Wraps a heartbeat for `omnipaxos`.
     pub(super) fn addressed_beat(&self, msg: HeartbeatMsg) -> Message<Cut> {
         Message::BLE(BLEMessage {
             from: self.from,

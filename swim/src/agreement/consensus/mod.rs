@@ -1,8 +1,9 @@
-//! One voter's part in one configuration of voters: who leads, the lease, the log of cuts.
+//! One voter's part in one configuration of voters: leader election, the lease, and the log of
+//! cuts.
 //!
-//! The consensus itself is the crate `omnipaxos` (Ng, Haridi, Carbone, EuroSys 2023). Around it:
-//! what is saved before it is said (`storage`), what is refused before it is read (`message`), and
-//! the lease on top of the ballot (`lease`).
+//! The consensus algorithm is the crate `omnipaxos` (Ng, Haridi, Carbone, EuroSys 2023). This
+//! module adds saving state before sending (`storage`), validating messages (`message`), and a
+//! lease on top of the ballot (`lease`).
 
 mod asking;
 mod lease;
@@ -44,28 +45,27 @@ use pace::Pace;
 use session::{Order, Session};
 use storage::Log;
 
-/// A voter of a configuration, by its place there, from 1.
+/// A voter's position in its configuration, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct VoterNumber(u64);
 
 impl VoterNumber {
-    /// Of the voter at a place, from 0.
+    /// The number of the voter at a zero-based index.
     pub(crate) fn at(place: usize) -> VoterNumber {
         VoterNumber(place as u64 + 1)
     }
 
-    /// Its place, from 0.
+    /// The zero-based index.
     pub(crate) fn place(self) -> usize {
         usize::try_from(self.0 - 1).unwrap_or(usize::MAX)
     }
 }
 
-/// Settings of the consensus.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ConsensusSettings {
-    /// How long a lease lasts at most.
+    /// The maximum length of a lease.
     pub(crate) lease: Duration,
-    /// Whether the caller saves.
+    /// Whether the caller has persistent storage.
     pub(crate) durable: bool,
 }
 
@@ -74,71 +74,71 @@ pub(crate) struct Consensus {
     facts: Facts,
     settings: ConsensusSettings,
     log: Log,
-    /// `None` in a configuration of one.
+    /// `None` if this is the only voter.
     paxos: Option<Box<OmniPaxos<Cut, Log>>>,
     leases: Leases,
     need: Need,
-    /// With each voter, by its place.
+    /// The session with each voter, by index.
     sessions: [Session; limits::VOTERS],
-    /// How long a message takes there and back.
+    /// The round-trip time to each voter, if it was measured.
     ways: [Option<Duration>; limits::VOTERS],
-    /// With which ballot this voter leads and may decide, if it does.
+    /// This voter's ballot, while it is the elected leader.
     leading: Option<Ballot>,
     next_tick: Time,
     next_ask: Time,
-    /// When those are asked again that did not grant the last request, and how often more.
+    /// When to resend the last lease request, and how many resends are left.
     repeat: Option<(Time, u32)>,
-    /// When this voter, who leads and was outbid, goes on with a higher ballot.
+    /// When this leader, which was outbid, moves to a higher ballot.
     raises_at: Option<Time>,
-    /// Election rounds in a row in which nothing was heard.
+    /// The number of consecutive election rounds without any message.
     unheard: u32,
     pace: Pace,
-    /// Since when this voter lacks something of the log of the one who leads, and for how many
-    /// times as long as usual it waits for that: asked for again too soon it would never come.
+    /// Since when this voter's log has lagged the leader's, and the backoff factor for requesting a
+    /// sync. A sync that is requested again too soon never completes.
     behind: Option<(Time, u32)>,
     saves: VecDeque<Output>,
-    /// Each with the save that it must wait for.
+    /// Outputs that are held back, each with the save that it waits for.
     held: VecDeque<(u64, Output)>,
     last_save: u64,
     saved: u64,
-    /// How many cuts were put out.
+    /// The number of committed cuts that were queued as outputs.
     told: usize,
-    /// How many of them were taken.
+    /// How many of them the caller has taken.
     given: usize,
-    /// How many cuts this voter found in its log when it began to lead. Another one may have
-    /// decided them, and shown them to others.
+    /// The length of the log when this voter became the leader. An earlier leader may have decided
+    /// those cuts and published them.
     found: usize,
-    /// The last cut named other voters.
+    /// Whether a committed cut has ended this configuration.
     finished: bool,
     failed: bool,
 }
 
-/// Election rounds in a lease.
+/// The number of election rounds per lease.
 const TICKS: u32 = 24;
 
-/// After so many rounds in which nothing was heard they become rare.
+/// After this many rounds without any message, the rounds slow down.
 const UNHEARD: u32 = 20;
 
-/// How much rarer.
+/// The factor by which they slow down.
 const RARE: u32 = 10;
 
-/// Election rounds until a request of the log is sent again.
+/// The number of election rounds after which a log request is resent.
 const RESEND_TICKS: u64 = 3;
 
-/// A voter that is behind for so much of a lease asks for what it lacks. A request for the lease
-/// that is not granted for as long goes out again, and then after twice and four times as long.
+/// The retry delay is the lease divided by this. A voter whose log lags for that long requests a
+/// sync. An ungranted lease request is resent after it, and then after two and four times as long.
 const BEHIND: u32 = 16;
 
-/// The part of a lease after which it is asked for again. A lost request or grant costs nobody the
-/// lease, for it is repeated, the last time just before the end.
+/// The number of renewals per lease. A lost request or grant does not cost the lease, because the
+/// request is resent, the last time just before expiry.
 const RENEWALS: u32 = 2;
 
-/// How often a request for the lease goes out again to those that do not grant it.
+/// How often a lease request is resent to voters that have not granted it.
 const REPEATS: u32 = 3;
 
 impl Consensus {
-    /// Takes part as `me`, one of `voters`. `stored` is what was saved in this configuration.
-    /// `restarted`: this voter may have granted a lease in a former life.
+    /// Joins the configuration `voters` as `me`. `stored` is what was saved in this configuration.
+    /// `restarted` means that an earlier instance of this voter may have granted a lease.
     pub(crate) fn new(
         voters: &Voters,
         me: &Voter,
@@ -180,7 +180,7 @@ impl Consensus {
             sessions: Default::default(),
             ways: Default::default(),
             leading: None,
-            // One that was led by somebody until now may hear of it first.
+            // Delay the first election, so that an existing leader can make itself known.
             next_tick: now + settings.lease / TICKS * 3,
             next_ask: now,
             repeat: None,
@@ -207,7 +207,7 @@ impl Consensus {
         self.finished || self.failed
     }
 
-    /// How long a round of the election lasts.
+    /// The length of an election round.
     fn tick(&self) -> Duration {
         self.leases.lasts() / TICKS * self.pace.stretch()
     }
@@ -223,25 +223,25 @@ impl Consensus {
         }
     }
 
-    /// With which ballot, and whether a majority has promised.
+    /// The ballot with which this voter is trying to lead, and whether a majority has promised.
     fn wants_to_lead(&self) -> Option<(Ballot, bool)> {
         let paxos = self.paxos.as_ref()?;
         let (leader, promised) = paxos.get_current_leader()?;
         (leader == self.facts.me).then(|| (paxos.get_promise(), promised))
     }
 
-    /// Goes on with what was measured in a configuration before.
+    /// Carries over the lease length that was measured in the previous configuration.
     pub(crate) fn succeed(&mut self, former: &Consensus) {
         self.need = former.need;
         self.leases.set_lasts(self.need.lasts());
     }
 
-    /// How long a message takes to another voter and back, if that was measured.
+    /// Records the round-trip time to another voter, if it was measured.
     pub(crate) fn note_way(&mut self, to: VoterNumber, way: Option<Duration>) {
         self.ways[to.place()] = way;
     }
 
-    /// The process of a voter's life is gone, and with it the lease that it may have held.
+    /// Handles the exit of a voter's process, which ends any lease that it held.
     pub(crate) fn on_gone(&mut self, voter: VoterNumber, life: Instance, now: Time) {
         if self.leases.release(voter.0, life, now) {
             self.next_tick = now;
@@ -249,12 +249,12 @@ impl Consensus {
         }
     }
 
-    /// A later life of a voter than this one, if one was heard.
+    /// An instance of this voter that is newer than the given one, if one was seen.
     pub(crate) fn lived_later(&self, voter: VoterNumber, life: Instance) -> Option<Instance> {
         self.sessions[voter.place()].later(life)
     }
 
-    /// A message of another voter. What cannot be acted on is dropped.
+    /// Handles a message from another voter. Invalid and stale messages are dropped.
     pub(crate) fn handle_message(
         &mut self,
         from: VoterNumber,
@@ -326,13 +326,14 @@ impl Consensus {
                 if self.leading == Some(ballot) {
                     let begins = self.leases.left(now).is_none();
                     self.leases.on_grant(from.0, round, lasts, now);
-                    // It may be shorter than those before.
+                    // The new lease may be shorter than the previous ones.
                     let renewal = now + self.leases.length() / RENEWALS;
                     self.next_ask = self.next_ask.min(renewal);
                     if self.leases.left(now).is_some() {
                         self.pace.on_lease();
                         if begins {
-                            // It may be short, and only who says that it holds it gets it again.
+                            // Renew immediately: the first grant may be short, and voters extend it
+                            // only for a leader that reports holding the lease.
                             self.next_ask = now;
                         }
                     }
@@ -351,10 +352,10 @@ impl Consensus {
         Ok(())
     }
 
-    /// One voter never follows a ballot that is lower than what it promised. While the others let
-    /// nobody else lead, the one who does goes on with a higher one at once, step by step. Without
-    /// the lease others may go for it as well, and would outbid each other for ever: the last of
-    /// them is first.
+    /// When an outbid leader should raise its ballot, since a voter never follows a ballot below
+    /// its promise. The lease holder raises it immediately, step by step, while the grants block
+    /// other candidates. Without a lease, several voters could outbid each other forever, so they
+    /// take turns, the highest number first.
     fn turn_to_raise(&self, now: Time) -> Time {
         if self.leases.left(now).is_some() {
             return now;
@@ -372,7 +373,6 @@ impl Consensus {
         }
     }
 
-    /// Time has passed.
     pub(crate) fn handle_timeout(&mut self, now: Time) {
         if self.is_over() || self.paxos.is_none() {
             return;
@@ -398,7 +398,7 @@ impl Consensus {
         self.collect(now);
     }
 
-    /// When [`Consensus::handle_timeout`] must be called at the latest.
+    /// When [`Consensus::handle_timeout`] is next due.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         if self.is_over() || self.paxos.is_none() {
             return None;
@@ -413,7 +413,7 @@ impl Consensus {
         let repeats = self.repeat.map_or(self.next_ask, |(at, _)| at);
         let asks = self.next_ask.min(repeats);
         let asks = asks.max(silent).max(rests.unwrap_or(silent));
-        // While it holds the lease there is no election.
+        // There is no election while this voter holds the lease.
         let ends = self.leases.held_until().unwrap_or(elects);
         let next = asks.min(ends);
         Some(self.raises_at.map_or(next, |at| next.min(at)))
@@ -431,13 +431,13 @@ impl Consensus {
             && self.leases.rests_until(now).is_none()
     }
 
-    /// A save is durable, and with it all before it.
+    /// Records that a save, and every save before it, is durable.
     pub(crate) fn handle_saved(&mut self, ticket: u64, now: Time) {
         self.saved = self.saved.max(ticket);
         self.collect(now);
     }
 
-    /// A save failed: this voter is silent for the rest of its life.
+    /// Handles a failed save. This voter sends nothing more until it restarts.
     pub(crate) fn handle_save_failed(&mut self) {
         self.failed = true;
         self.leading = None;
@@ -446,7 +446,7 @@ impl Consensus {
         self.held.clear();
     }
 
-    /// Puts a cut to the vote. Gives it back when this voter may not, or another one is under way.
+    /// Proposes a cut. Returns it as an error if this voter cannot decide, or another is in flight.
     pub(crate) fn propose(&mut self, cut: Cut, now: Time) -> Result<(), Box<Cut>> {
         if !self.leads(now) || !self.is_idle() {
             return Err(Box::new(cut));
@@ -455,7 +455,10 @@ impl Consensus {
             None => self.log.lock().decide_alone(cut),
             Some(paxos) => {
                 if let Err(error) = paxos.append(cut) {
-                    debug_assert!(false, "no configuration is stopped: {error:?}");
+                    debug_assert!(
+                        false,
+                        "append fails only after a stop sign, and none are used: {error:?}"
+                    );
                     return Ok(());
                 }
                 let soon = now + self.leases.lasts() / BEHIND;
@@ -466,12 +469,11 @@ impl Consensus {
         Ok(())
     }
 
-    /// As many places of the log count as taken, of a configuration of one voter: what stood there
-    /// is known.
+    /// Pads a sole voter's log with empty entries, in place of cuts that are already applied.
     pub(crate) fn skip(&mut self, places: u64, now: Time) {
         debug_assert!(
             self.paxos.is_none(),
-            "only who decides alone knows what was decided"
+            "only a sole voter may skip log entries"
         );
         for _ in 0..places.min(limits::LOG_CUTS as u64) {
             self.log.lock().decide_alone(Cut::default());
@@ -481,14 +483,14 @@ impl Consensus {
         }
     }
 
-    /// Whether this voter leads, holds the lease now, and may decide.
+    /// Whether this voter is the leader, holds the lease, and may decide.
     pub(crate) fn leads(&self, now: Time) -> bool {
         self.lease_left(now).is_some()
     }
 
-    /// How long it may decide without hearing from the others. Not at all before all that it found
-    /// was taken: until then it knows neither the last view nor whether this configuration has
-    /// ended, and another one may have decided since.
+    /// How long this voter may decide without a renewal. It may not decide until the caller has
+    /// taken every cut that it inherited. Until then it knows neither the latest view nor whether
+    /// this configuration has ended, and another leader may have decided since.
     pub(crate) fn lease_left(&self, now: Time) -> Option<Duration> {
         if self.is_over() || self.given < self.found {
             return None;
@@ -500,13 +502,13 @@ impl Consensus {
         self.leases.left(now)
     }
 
-    /// Whether everything in the log is decided and was put out.
+    /// Whether every cut in the log is decided and queued as an output.
     pub(crate) fn is_idle(&self) -> bool {
         let kept = self.log.lock();
         kept.decided() == kept.cuts.len() && self.told == kept.cuts.len()
     }
 
-    /// Who holds the lease, as far as this voter knows: it said so when it was granted.
+    /// The lease holder as far as this voter knows, from the last request that it granted.
     pub(crate) fn leader(&self, now: Time) -> Option<VoterNumber> {
         if self.is_over() {
             return None;
@@ -518,7 +520,7 @@ impl Consensus {
         (holder != self.facts.me).then_some(VoterNumber(holder))
     }
 
-    /// Tries to lead at once, without an election.
+    /// Tries to become the leader immediately, without waiting for an election.
     pub(crate) fn campaign(&mut self, now: Time) {
         if !self.may_elect(now) || self.is_over() {
             return;
@@ -530,7 +532,7 @@ impl Consensus {
         self.collect(now);
     }
 
-    /// When it was last seen that somebody holds the lease.
+    /// When this voter last saw that someone holds the lease.
     pub(crate) fn quorum_seen(&self, now: Time) -> Option<Time> {
         if self.is_over() {
             return None;
@@ -541,26 +543,29 @@ impl Consensus {
         self.leases.seen_held(self.facts.me)
     }
 
-    /// Cuts that were committed and put out.
+    /// The number of committed cuts that were queued as outputs.
     pub(crate) fn committed(&self) -> u64 {
         self.told as u64
     }
 
-    /// The ballot of the leader whose log was taken last, and how many cuts are in it.
+    /// The last accepted ballot, and the length of the log.
     #[cfg(feature = "sim")]
     pub(crate) fn extent(&self) -> ((u32, u64), u64) {
         let kept = self.log.lock();
         (kept.accepted(), kept.cuts.len() as u64)
     }
 
-    /// Asserts what must always hold. For the simulator and tests.
+    /// Asserts the invariants. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
         let kept = self.log.lock();
-        assert!(self.told <= kept.cuts.len(), "only what is kept is told");
-        assert!(self.given <= self.told, "only what is told is taken");
+        assert!(
+            self.told <= kept.cuts.len(),
+            "more cuts are queued than the log has"
+        );
+        assert!(self.given <= self.told, "more cuts were taken than queued");
         assert!(
             self.saved <= self.last_save,
-            "only what was asked for is saved"
+            "a save completed that was never requested"
         );
     }
 }

@@ -1,9 +1,9 @@
-//! How long a voter grants leases for: as long as their renewals were seen to need.
+//! Adapts the length of the leases that a voter grants to the delays that it observes.
 //!
-//! A lease must survive a late timer of its holder, a lost packet and a round trip. All of these
-//! show in when the holder asks again. So a voter begins with the longest lease that it may grant,
-//! and comes down while renewals arrive in time. One that is late has it grant for longer at once,
-//! and for some minutes: what stalls a process or a link once mostly does it again.
+//! A lease must survive a late timer at its holder, a lost packet and a round trip. All of these
+//! show in the arrival times of renewals. A voter starts with the maximum length, and shortens it
+//! while renewals arrive on time. A late renewal lengthens it immediately and for several minutes,
+//! because a process or link that stalls once usually stalls again.
 
 use std::time::Duration;
 
@@ -12,36 +12,36 @@ use omnipaxos::ballot_leader_election::Ballot;
 use super::RENEWALS;
 use crate::time::Time;
 
-/// Leases are never shorter than this, however calm it is, but where the setting is.
+/// The minimum lease, unless the `lease` setting is even shorter.
 pub(crate) const SHORTEST: Duration = Duration::from_millis(800);
 
-/// Round trips that a lease has room for beside that.
+/// The number of round trips that a lease allows for, on top of the minimum.
 const ROUND_TRIPS: u32 = 4;
 
-/// How often it has room for the longest delay.
+/// A lease allows for this multiple of the longest observed delay.
 const DELAYS: u32 = 3;
 
-/// With each renewal that comes in time, the lease comes down by this part of the difference.
+/// Each punctual renewal shortens the lease by its excess divided by this.
 const CALM: u32 = 4;
 
-/// What comes that late is no delay.
+/// Lateness up to this is jitter, and is not remembered as a delay.
 const JITTER: Duration = Duration::from_millis(20);
 
-/// After a delay it stays as long for this time.
+/// How long a lease stays lengthened after a delay.
 const REMEMBERED: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Need {
     longest: Duration,
     lasts: Duration,
-    /// Who asked last, and when.
+    /// The ballot and arrival time of the last request.
     heard: Option<(Ballot, Time)>,
-    /// When it may come down again.
+    /// When the lease may be shortened again.
     stays_until: Option<Time>,
 }
 
 impl Need {
-    /// Of a voter that grants for so long at most.
+    /// `longest` is the maximum lease.
     pub(super) fn new(longest: Duration) -> Need {
         Need {
             longest,
@@ -51,12 +51,12 @@ impl Need {
         }
     }
 
-    /// For how long to grant now.
+    /// The length to grant now.
     pub(super) fn lasts(&self) -> Duration {
         self.lasts
     }
 
-    /// Who leads asks for the lease. `way`: a round trip to there, if it was measured.
+    /// Adapts the length to a lease request. `way` is the round-trip time to the leader, if known.
     pub(super) fn on_ask(&mut self, ballot: Ballot, way: Option<Duration>, now: Time) {
         let before = self.heard.replace((ballot, now));
         let Some((_, at)) = before.filter(|(of, _)| *of == ballot) else {
@@ -86,7 +86,7 @@ mod tests {
         Duration::from_millis(millis)
     }
 
-    /// A voter that is asked so often, each time after half of what it granted and a delay.
+    /// Sends `times` requests, each after half of the granted lease plus `delay`.
     fn asked(need: &mut Need, times: u32, way: Duration, delay: Duration) -> Duration {
         let mut now = need.heard.map_or(Time::ZERO, |(_, at)| at);
         for _ in 0..times {
@@ -106,7 +106,7 @@ mod tests {
         assert_eq!(
             asked(&mut need, 60, ms(1), ms(0)),
             late,
-            "once is not never"
+            "a delay is remembered"
         );
         asked(&mut need, 400, ms(1), ms(0));
         let calm = asked(&mut need, 60, ms(1), ms(0));
@@ -124,6 +124,10 @@ mod tests {
         }
         assert_eq!(need.lasts(), LONGEST);
         let mut short = Need::new(ms(500));
-        assert_eq!(asked(&mut short, 60, ms(1), ms(0)), ms(500), "as it is set");
+        assert_eq!(
+            asked(&mut short, 60, ms(1), ms(0)),
+            ms(500),
+            "the setting caps the lease"
+        );
     }
 }

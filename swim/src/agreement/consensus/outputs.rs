@@ -1,5 +1,5 @@
-//! What the consensus hands to its caller: saves at once, and what rests on them once they are
-//! durable.
+//! The outputs of the consensus. Saves are returned immediately, and anything that depends on them
+//! only once they are durable.
 
 use std::time::Duration;
 
@@ -17,24 +17,24 @@ use crate::time::Time;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Outgoing {
     pub(crate) to: VoterNumber,
-    /// Whether it counts only before all that are written after it.
+    /// Whether it must arrive before any message that is sent after it.
     pub(crate) is_ordered: bool,
     pub(crate) bytes: Vec<u8>,
 }
 
-/// What the caller is to do.
+/// An action for the caller to perform.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Output {
     /// Save this durably, then call [`Consensus::handle_saved`].
     Save { ticket: u64, writes: Vec<Write> },
-    /// Send this.
+    /// Send this message.
     Send(Outgoing),
-    /// The next cut of this configuration, in order.
+    /// The next committed cut of this configuration.
     Committed(Cut),
 }
 
 impl Consensus {
-    /// The next thing to do.
+    /// The next action for the caller.
     pub(crate) fn poll_output(&mut self) -> Option<Output> {
         if let Some(save) = self.saves.pop_front() {
             return Some(save);
@@ -50,7 +50,7 @@ impl Consensus {
         Some(output)
     }
 
-    /// Takes what the consensus has to say and what it changed.
+    /// Collects the storage changes, messages and decided cuts from `omnipaxos`.
     pub(super) fn collect(&mut self, now: Time) {
         if self.is_over() {
             return;
@@ -81,7 +81,7 @@ impl Consensus {
             let cut = kept.cuts[self.told].clone();
             drop(kept);
             self.told += 1;
-            // What follows in the log of a configuration that has ended was never decided.
+            // Entries after a configuration's last cut do not count as decided.
             self.finished = cut.voters.is_some();
             self.hold(Output::Committed(cut));
             if self.finished {
@@ -90,9 +90,10 @@ impl Consensus {
         }
     }
 
-    /// The library elects nobody while any voter says that it is happy with its leader. It begins
-    /// happy, and looks again only in a round of the election. A voter that was just restarted has
-    /// no rounds: it is happy only while it grants a lease.
+    /// Corrects the `happy` flag of a heartbeat reply. `omnipaxos` elects nobody while any voter is
+    /// happy with its leader. The flag starts as true, and is updated only in an election round. A
+    /// voter that just restarted runs no rounds, so it reports being happy only while it grants a
+    /// lease.
     fn beat(&self, mut beat: HeartbeatMsg, now: Time) -> ConsensusMessage {
         if let HeartbeatMsg::Reply(reply) = &mut beat
             && self.leases.is_silent(now)
@@ -125,7 +126,7 @@ impl Consensus {
         self.write_with(to, message, None);
     }
 
-    /// The same. `back`: after how long all is back that coordinators lent.
+    /// Queues a message. `back` is the time until all lock leases have expired.
     pub(super) fn write_with(
         &mut self,
         to: u64,

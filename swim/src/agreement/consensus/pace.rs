@@ -1,18 +1,17 @@
-//! How long a round of the election lasts.
+//! Adapts the length of election rounds to slow links.
 
-/// Rounds last at most so many times as long as usual.
+/// The maximum factor by which a round is lengthened.
 const STRETCH_MAX: u32 = 10;
 
-/// Only answers to the running round count in an election. Where they take longer than it lasts,
-/// nobody would ever be elected: it is made longer then, until somebody has the
-/// lease.
+/// An election counts only answers to the current round, so nobody is ever elected if answers take
+/// longer than a round. In that case the rounds are lengthened until someone holds the lease.
 #[derive(Debug)]
 pub(super) struct Pace {
-    /// The running round, as its messages name it.
+    /// The number of the current round, as it appears in heartbeats.
     round: u32,
-    /// How many answered it.
+    /// The number of answers to it.
     answers: u64,
-    /// Whether an answer to an earlier round came in it.
+    /// Whether an answer to an earlier round arrived during it.
     is_late: bool,
     stretch: u32,
 }
@@ -27,7 +26,7 @@ impl Pace {
         }
     }
 
-    /// How many times as long as usual a round lasts.
+    /// The factor by which rounds are currently lengthened.
     pub(super) fn stretch(&self) -> u32 {
         self.stretch
     }
@@ -40,12 +39,12 @@ impl Pace {
         }
     }
 
-    /// Somebody holds the lease: the next election begins at the usual pace.
+    /// Resets the round length, because someone holds the lease.
     pub(super) fn on_lease(&mut self) {
         self.stretch = 1;
     }
 
-    /// A round is over, one of so many voters.
+    /// Ends a round in a configuration of this many voters.
     pub(super) fn next_round(&mut self, voters: u64) {
         let is_majority = (self.answers + 1) * 2 > voters;
         if self.is_late && !is_majority {

@@ -1,41 +1,41 @@
-//! The order in which the log's messages of another voter count.
+//! Enforces the order of log messages from another voter.
 //!
-//! `omnipaxos` assumes a carrier like one TCP connection between two voters: what arrives of a
-//! session arrives in the order in which it was sent, and a session that begins anew is told to it
-//! (`OmniPaxos::reconnected`). Ours travel as datagrams and on streams of their own: late, doubled
-//! and overtaken. So whatever comes after a newer message counts as lost. That it may lose messages
-//! in between is harmless: it numbers what a leader sends, repeats its requests, and a voter that
-//! lacks something asks for it (`Consensus::on_ask`).
+//! `omnipaxos` assumes a transport like one TCP connection between two voters: messages in a
+//! session arrive in order, and it is notified of each new session (`OmniPaxos::reconnected`). Here
+//! messages travel as datagrams and on separate streams, so they can be delayed, duplicated and
+//! reordered. A message that arrives after a newer one is therefore dropped. The gaps are harmless:
+//! `omnipaxos` numbers the leader's messages and repeats its requests, and a voter that lacks
+//! entries asks for them (`Consensus::on_ask`).
 
 use crate::agreement::MessageId;
 use crate::members::Instance;
 
-/// What was heard of one voter.
+/// The latest messages received from one voter.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Session {
-    /// Its life, and its last message by datagram and by stream.
+    /// Its instance, and the numbers of its last messages by datagram and by stream.
     heard: Option<(Instance, [u64; 2])>,
 }
 
-/// What a message is to its session.
+/// How a message relates to its session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Order {
-    /// It comes after all that were heard.
+    /// It is newer than all messages so far.
     Next,
-    /// The same, and its sender was restarted: a new session has begun.
+    /// It is newer, and its sender has restarted, so a new session begins.
     Anew,
-    /// A newer one was heard: this one counts as lost.
+    /// A newer message has already arrived, so this one is dropped.
     Late,
 }
 
 impl Session {
-    /// A life after this one, if one was heard.
+    /// The voter's latest instance, if that is newer than the given one.
     pub(super) fn later(&self, life: Instance) -> Option<Instance> {
         let (heard, _) = self.heard?;
         (heard > life).then_some(heard)
     }
 
-    /// Takes note of a message, if it is not late.
+    /// Classifies a message, and records it unless it is late.
     pub(super) fn hear(&mut self, message_id: MessageId) -> Order {
         let mut last = [0; 2];
         let mut order = Order::Next;
@@ -97,7 +97,7 @@ mod tests {
         assert_eq!(session.hear(sent(5, first + 8, false)), Order::Late);
     }
 
-    /// Members of the first release count datagrams and streams apart.
+    /// Release 0.1 numbers datagrams and streams separately.
     #[test]
     fn of_numbers_that_are_counted_apart_each_way_has_its_own_order() {
         let mut session = Session::default();

@@ -1,5 +1,5 @@
-//! What a voter remembers of one configuration: in memory, with every change noted, so that the
-//! caller can make it durable before anything that rests on it is said.
+//! A voter's state for one configuration. It is kept in RAM and every change is tracked, so that
+//! the caller can make a change durable before sending anything that depends on it.
 
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -16,36 +16,36 @@ impl Entry for Cut {
     type Snapshot = NoSnapshot;
 }
 
-/// The log of one configuration, shared between the consensus and its owner.
+/// The log of one configuration, shared between `omnipaxos` and the code around it.
 #[derive(Clone, Default)]
 pub(super) struct Log(Arc<Mutex<Kept>>);
 
-/// What is kept, and what of it changed.
+/// The state, and which parts of it have changed.
 #[derive(Debug, Default)]
 pub(super) struct Kept {
     promise: Option<Ballot>,
     accepted: Option<Ballot>,
     decided: usize,
-    /// For how long this voter grants a lease at most.
+    /// The longest lease that this voter may have granted.
     lease: Duration,
     pub(super) cuts: Vec<Cut>,
     changed: Changed,
 }
 
-/// What must be saved.
+/// The parts that must be saved.
 #[derive(Debug, Default)]
 struct Changed {
     promise: bool,
     accepted: bool,
     decided: bool,
     lease: bool,
-    /// The first cut that is new.
+    /// The index of the first changed cut.
     from: Option<usize>,
-    /// How many cuts are stored.
+    /// The number of cuts in storage.
     stored: usize,
 }
 
-/// What is stored cannot be read.
+/// The stored state cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StoredError;
 
@@ -61,7 +61,7 @@ fn cut_key(at: usize) -> Vec<u8> {
 }
 
 impl Log {
-    /// From what was saved.
+    /// Loads the saved state.
     pub(super) fn load(stored: &[(Vec<u8>, Vec<u8>)]) -> Result<Log, StoredError> {
         let mut kept = Kept::default();
         for (key, value) in stored {
@@ -82,7 +82,7 @@ impl Log {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Kept> {
-        // Nothing that holds the lock can panic half-way.
+        // Poisoning is harmless: no code that holds the lock can panic halfway through a change.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -92,7 +92,7 @@ fn decode<'a, T: serde::Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, StoredErr
 }
 
 fn encode(value: &impl serde::Serialize) -> Option<Vec<u8>> {
-    Some(postcard::to_allocvec(value).expect("what is kept serializes into memory"))
+    Some(postcard::to_allocvec(value).expect("the state serializes into memory"))
 }
 
 impl Kept {
@@ -100,32 +100,32 @@ impl Kept {
         self.decided.min(self.cuts.len())
     }
 
-    /// The number and the voter of the ballot whose log was taken last.
+    /// The last accepted ballot, as its number and its voter.
     #[cfg(feature = "sim")]
     pub(super) fn accepted(&self) -> (u32, u64) {
         let ballot = self.accepted.unwrap_or_default();
         (ballot.n, ballot.pid)
     }
 
-    /// For how long a former life may have granted a lease.
+    /// The longest lease that an earlier instance may have granted.
     pub(super) fn lease(&self) -> Duration {
         self.lease
     }
 
-    /// This voter may grant leases of this length. In one configuration it never gets shorter: a
-    /// life that keeps quiet may be followed by another one before it is through with that.
+    /// Records that this voter may grant leases of this length. The value never decreases within a
+    /// configuration, because the voter may restart again before it has waited out the longer one.
     pub(super) fn allow_lease(&mut self, lasts: Duration) {
         self.changed.lease |= lasts > self.lease;
         self.lease = self.lease.max(lasts);
     }
 
-    /// Appends a cut that is decided by that alone: of a configuration of one voter.
+    /// Appends a cut and decides it immediately. Only a sole voter may do this.
     pub(super) fn decide_alone(&mut self, cut: Cut) {
         self.append(vec![cut]);
         self.set_decided(self.cuts.len());
     }
 
-    /// Takes what must be saved.
+    /// Takes the changes that must be saved.
     pub(super) fn take_writes(&mut self) -> Vec<Write> {
         let changed = std::mem::take(&mut self.changed);
         let mut writes = Vec::new();
@@ -206,7 +206,7 @@ impl Storage<Cut> for Log {
                 StorageOp::SetPromise(promise) => kept.set_promise(promise),
                 StorageOp::SetDecidedIndex(decided) => kept.set_decided(decided),
                 StorageOp::SetAcceptedRound(accepted) => kept.set_accepted(accepted),
-                // Configurations end with a cut, and their logs are short: none of it is used.
+                // These are unused, because a cut ends a configuration and logs are short.
                 StorageOp::SetCompactedIdx(_)
                 | StorageOp::Trim(_)
                 | StorageOp::SetStopsign(_)
@@ -309,6 +309,6 @@ impl Storage<Cut> for Log {
     }
 }
 
-/// The longest log that can be: a configuration ends after so many cuts; but a coordinator that
-/// took the lead may fall before it could end it, again and again.
+/// The maximum length of a log. A configuration normally ends after `LOG_CUTS` cuts, but new
+/// coordinators may repeatedly commit their epoch and then fail before they can end it.
 pub(super) const LONGEST: usize = 2 * limits::LOG_CUTS;

@@ -1,5 +1,5 @@
-//! A configuration of voters on a scripted network, with disks: each test says which messages
-//! arrive, who is up, and when.
+//! A test harness: one configuration of voters with simulated disks and a scripted network. Each
+//! test controls which messages arrive, and when each voter is up.
 
 mod changing;
 mod electing;
@@ -21,10 +21,10 @@ use random::Weather;
 
 const LEASE: Duration = Duration::from_millis(2400);
 
-/// How long a message travels.
+/// The one-way latency of a message.
 const WAY: Duration = Duration::from_millis(1);
 
-/// What a test does with a message before it travels: from, to, what.
+/// Selects messages by sender, recipient and content.
 type Censor = Box<dyn Fn(u64, u64, &ConsensusMessage) -> bool>;
 
 fn ms(millis: u64) -> Duration {
@@ -53,7 +53,7 @@ fn leader(epoch: u64, number: u64) -> Leader {
     }
 }
 
-/// A cut that can be told from others.
+/// A cut that its epoch distinguishes from others.
 fn cut(epoch: u64) -> Cut {
     Cut {
         leader: Some(leader(epoch, 1)),
@@ -73,20 +73,20 @@ fn place(number: u64) -> usize {
     usize::try_from(number - 1).expect("a small number")
 }
 
-/// A voter, its disk, and what it put out.
+/// A voter, its disk, and the cuts that it has committed.
 struct Seat {
     consensus: Option<Consensus>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// How often it was started, and the number of its last message.
+    /// The number of starts, and the number of its last message.
     life: u64,
     written: u64,
     lease: Duration,
-    /// Its clock, in thousandths of the true one.
+    /// The rate of its clock, in thousandths of real time.
     rate: u64,
     committed: Vec<Cut>,
-    /// Its disk takes nothing and answers nothing.
+    /// Whether its disk hangs, so that saves never complete.
     hangs: bool,
-    /// Saves that are not on the disk yet, in order: when they will be.
+    /// Pending saves in order, each with its completion time.
     saving: VecDeque<(Time, u64, Vec<Write>)>,
 }
 
@@ -115,18 +115,18 @@ struct Table {
     now: Time,
     seats: Vec<Seat>,
     posts: Vec<Post>,
-    /// Pairs between which nothing arrives, each way.
+    /// The (sender, recipient) pairs between which all messages are lost.
     apart: BTreeSet<(u64, u64)>,
-    /// Whether a message is lost.
+    /// Selects messages to drop.
     loses: Censor,
-    /// Whether a message stays on the way until it is let go.
+    /// Selects messages to hold back until [`Table::let_go`].
     delays: Censor,
     late: Vec<Post>,
-    /// What happens to messages and saves, when that is drawn.
+    /// Random delays and losses for messages and saves, if enabled.
     weather: Option<Weather>,
-    /// All that any voter ever told as committed.
+    /// Every cut that any voter has ever reported as committed.
     agreed: Vec<Cut>,
-    /// When all are back that each voter lent.
+    /// When the lock leases of each voter expire.
     lent: BTreeMap<u64, Time>,
 }
 
@@ -170,7 +170,7 @@ impl Table {
         1..=self.voters.voters.len() as u64
     }
 
-    /// What a voter's clock shows.
+    /// The time on a voter's own clock.
     fn clock(&self, number: u64) -> Time {
         let rate = self.seats[place(number)].rate;
         Time::from_nanos(self.now.as_nanos() / 1000 * rate)
@@ -182,10 +182,10 @@ impl Table {
 
     fn consensus(&mut self, number: u64) -> &mut Consensus {
         let consensus = self.seat(number).consensus.as_mut();
-        consensus.expect("it is up")
+        consensus.expect("the voter is running")
     }
 
-    /// A life of a voter begins with what is on its disk.
+    /// Starts a new instance of a voter from its disk.
     fn start(&mut self, number: u64, restarted: bool) {
         let (voters, now) = (self.voters.clone(), self.clock(number));
         let seat = self.seat(number);
@@ -198,7 +198,7 @@ impl Table {
         let consensus = Consensus::new(&voters, &me, &stored, restarted, settings, now);
         seat.committed.clear();
         seat.life += 1;
-        seat.consensus = Some(consensus.expect("what was stored can be read"));
+        seat.consensus = Some(consensus.expect("the stored state is readable"));
         self.drain(number);
     }
 
@@ -222,7 +222,7 @@ impl Table {
         }
     }
 
-    /// Carries out what a voter says, and checks what must always hold.
+    /// Performs a voter's outputs, and checks the invariants.
     fn drain(&mut self, number: u64) {
         let now = self.clock(number);
         while let Some(consensus) = &mut self.seat(number).consensus {
@@ -276,7 +276,7 @@ impl Table {
             }
             return;
         }
-        let read = postcard::from_bytes(&post.message).expect("voters write what can be read");
+        let read = postcard::from_bytes(&post.message).expect("a voter's message decodes");
         if (self.loses)(from, to, &read) {
             return;
         }
@@ -287,14 +287,14 @@ impl Table {
         }
     }
 
-    /// A voter learns that a life of another one is gone.
+    /// Notifies the voter `to` that an instance of another voter has exited.
     fn tell_gone(&mut self, to: u64, (number, life): (u64, Instance)) {
         let now = self.clock(to);
         self.consensus(to).on_gone(VoterNumber(number), life, now);
         self.drain(to);
     }
 
-    /// What stayed on the way arrives next.
+    /// Releases the messages that were held back.
     fn let_go(&mut self) {
         self.delays = Box::new(|_, _, _| false);
         let at = self.now + WAY;
@@ -302,7 +302,7 @@ impl Table {
         self.posts.extend(late.map(|post| Post { at, ..post }));
     }
 
-    /// When something happens next.
+    /// The time of the next event.
     fn next(&self) -> Option<Time> {
         let posts = self.posts.iter().map(|post| post.at);
         let seats = self.seats.iter();
@@ -346,7 +346,7 @@ impl Table {
             if !is_due {
                 return;
             }
-            let (_, ticket, writes) = saving.pop_front().expect("there is one");
+            let (_, ticket, writes) = saving.pop_front().expect("a save is due");
             self.seat(number).store(writes);
             self.consensus(number).handle_saved(ticket, clock);
             self.drain(number);
@@ -359,7 +359,7 @@ impl Table {
             let number = VoterNumber(post.from);
             let heard = consensus.handle_message(number, post.message_id, &post.message, now);
             let read: Result<ConsensusMessage, _> = postcard::from_bytes(&post.message);
-            assert_eq!(heard, Ok(()), "what voters write is allowed: {read:?}");
+            assert_eq!(heard, Ok(()), "a valid message was rejected: {read:?}");
             self.drain(post.to);
         }
     }
@@ -373,7 +373,7 @@ impl Table {
         self.check();
     }
 
-    /// Runs until something holds.
+    /// Runs until a condition holds, and panics if that takes longer than `time`.
     fn until(&mut self, time: Duration, holds: impl Fn(&Table) -> bool) {
         let end = self.now + time;
         while !holds(self) {
@@ -382,11 +382,11 @@ impl Table {
         }
     }
 
-    /// Who leads and may decide.
+    /// The voter that may decide. Panics if there are two.
     fn leader(&self) -> Option<u64> {
         let mut leads = self.numbers().filter(|number| self.leads(*number));
         let first = leads.next();
-        assert_eq!(leads.next(), None, "nobody leads beside {first:?}");
+        assert_eq!(leads.next(), None, "a second leader besides {first:?}");
         first
     }
 
@@ -395,13 +395,13 @@ impl Table {
         consensus.is_some_and(|consensus| consensus.leads(self.clock(number)))
     }
 
-    /// Waits for one that leads.
+    /// Runs until there is a leader.
     fn elect(&mut self) -> u64 {
         self.until(ms(20_000), |table| table.leader().is_some());
-        self.leader().expect("one leads")
+        self.leader().expect("there is a leader")
     }
 
-    /// A voter goes for it, if it may.
+    /// Makes a voter try to become the leader, if it is allowed to.
     fn campaign(&mut self, number: u64) {
         let now = self.clock(number);
         if let Some(consensus) = &mut self.seat(number).consensus {
@@ -410,11 +410,10 @@ impl Table {
         self.drain(number);
     }
 
-    /// Puts a cut to the vote.
     fn propose(&mut self, number: u64, cut: Cut) {
         let now = self.clock(number);
         let proposed = self.consensus(number).propose(cut, now);
-        proposed.expect("it leads and nothing is under way");
+        proposed.expect("it leads and has no proposal in flight");
         self.drain(number);
     }
 
@@ -422,7 +421,7 @@ impl Table {
         &self.seats[place(number)].committed
     }
 
-    /// Proposes, and waits until the others know.
+    /// Proposes a cut, and runs until the voters `at` have committed it.
     fn commit(&mut self, number: u64, cut: Cut, at: &[u64]) {
         self.propose(number, cut.clone());
         let know = |table: &Table| {
@@ -432,7 +431,7 @@ impl Table {
         self.until(ms(10_000), know);
     }
 
-    /// When all must be back that a voter lends now, if it may.
+    /// The time by which lock leases that a voter grants now must expire, if it may grant any.
     fn loans_end(&self, number: u64) -> Option<Time> {
         let now = self.clock(number);
         let consensus = self.seats[place(number)].consensus.as_ref();
@@ -440,7 +439,7 @@ impl Table {
         Some(self.now + ends.since(now))
     }
 
-    /// Who leads knows when all are back that others lent.
+    /// Checks that the leader knows when the lock leases of other voters expire.
     fn check_loans(&mut self) {
         let Some(leader) = self.leader() else {
             return;
@@ -455,18 +454,22 @@ impl Table {
         let latest = others.map(|(_, ends)| *ends).max();
         assert!(
             latest.is_none_or(|ends| ends <= known || ends <= self.now),
-            "{leader} lends"
+            "{leader} is unaware of an earlier lock lease"
         );
     }
 
-    /// One leads at most, and all committed the same, also before they were restarted.
+    /// Checks that there is at most one leader, and that all voters commit the same cuts, across
+    /// restarts too.
     fn check(&mut self) {
         self.check_loans();
         for seat in &self.seats {
             if let Some(news) = seat.committed.get(self.agreed.len()..) {
                 self.agreed.extend_from_slice(news);
             }
-            assert!(self.agreed.starts_with(&seat.committed), "one order");
+            assert!(
+                self.agreed.starts_with(&seat.committed),
+                "voters committed different cuts"
+            );
             if let Some(consensus) = &seat.consensus {
                 consensus.check_invariants();
             }

@@ -13,18 +13,19 @@ fn apply(history: &mut History, cut: Cut) {
     history.check_invariants();
 }
 
-/// A cut that can be told from others.
+/// A cut that its number distinguishes from others.
 fn numbered(at: u64) -> Cut {
     cut(vec![up(&format!("n{at}"), at + 1)])
 }
 
-/// What is told to one that is at `view`: how many cuts and the life that the first one names.
+/// Describes the catch-up for a member at `view`: the number of cuts, and the instance in the
+/// first.
 fn told(history: &History, view: u64) -> String {
     match history.catch_up(Some(LINEAGE), View(view)) {
         CatchUp::Nothing => "nothing".to_owned(),
         CatchUp::Roster => "roster".to_owned(),
         CatchUp::Cuts(cuts) => {
-            let first = cuts.first().expect("who is behind lacks something");
+            let first = cuts.first().expect("a member that is behind needs a cut");
             let (_, instance) = first.0.changes[0].subject();
             format!("{} from {instance}", cuts.len())
         }
@@ -52,7 +53,7 @@ fn who_is_behind_is_told_just_what_is_missing() {
     for too_far in [most + 1, most + 10] {
         assert_eq!(told(&history, view - too_far), "roster");
     }
-    // Ahead of us: nothing that we could tell.
+    // A member that is ahead needs nothing.
     for ahead in [view, view + 1, u64::MAX] {
         assert_eq!(told(&history, ahead), "nothing");
     }
@@ -78,7 +79,6 @@ fn one_of_another_lineage_is_told_all() {
     }
 }
 
-/// The cuts that are told lead from one roster to the other.
 #[test]
 fn what_is_told_leads_to_the_same_roster() {
     let mut history = history();
@@ -145,7 +145,7 @@ fn a_roster_in_place_of_ours_has_no_cuts_before_it() {
     assert_eq!(told(&history, 4), "1 from 5");
 }
 
-/// The files of a member, newest first: view, life, whether it was removed, and the evidence.
+/// A member's cases, newest first: view, instance, whether it was removed, and the duration.
 fn files(history: &History, of: &str) -> Vec<(u64, u64, bool, u32)> {
     let files = history.files(of);
     files
@@ -174,12 +174,16 @@ fn every_case_leaves_a_file_that_outlives_its_member() {
     let cut = cut(vec![convicted("b", 7)]);
     let signed = (Arc::new(cut.clone()), Signature::made_up());
     history.apply(signed, &cut.encoded(), at);
-    assert_eq!(files(&history, "a"), [], "a goodbye is no case");
+    assert_eq!(files(&history, "a"), [], "a leave creates no case");
     let both = [(3, 10, true, 7), (2, 10, false, 0)];
     assert_eq!(files(&history, "b"), both);
     assert_eq!(history.files("b").next().map(|file| file.at), Some(at));
     history.replace(genesis());
-    assert_eq!(files(&history, "b"), both, "a roster brings no files");
+    assert_eq!(
+        files(&history, "b"),
+        both,
+        "adopting a roster keeps the cases"
+    );
 }
 
 #[test]

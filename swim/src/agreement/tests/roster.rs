@@ -2,7 +2,7 @@ use super::*;
 use crate::agreement::Standing;
 use crate::limits;
 
-/// A roster in words: members with their life, `!` when degraded, then who was removed and how.
+/// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
 fn words(roster: &Roster) -> String {
     let standing = |held: &Standing| {
         let mark = if held.degraded { "!" } else { "" };
@@ -14,17 +14,13 @@ fn words(roster: &Roster) -> String {
     all.join(" ")
 }
 
-/// What one change does to a roster of `a10`, the degraded `b10`, and `c10` that is dead.
+/// Applies one change to a roster with `a10`, the degraded `b10`, and the dead `c10`.
 fn after(change: Change) -> (String, Vec<Turn>) {
     let mut roster = roster_of(&["a", "b", "c"]);
     roster.apply(&cut(vec![degraded("b", 10), dead("c", 10)]));
     let turns = roster.apply(&cut(vec![change]));
     roster.check_invariants();
-    assert_eq!(
-        roster.head.view,
-        View(3),
-        "a cut is a view, whatever it says"
-    );
+    assert_eq!(roster.head.view, View(3), "every cut advances the view");
     (words(&roster), turns)
 }
 
@@ -119,11 +115,11 @@ fn a_new_office_and_new_voters_count_from_their_view() {
     assert_eq!(roster.head.voters.configuration, 2);
     assert!(["a", "b", "c"].iter().all(|of| roster.is_voter(of)) && !roster.is_voter("d"));
     roster.apply(&cut(vec![dead("c", 10)]));
-    assert_eq!(roster.head.base, View(2), "only new voters begin anew");
+    assert_eq!(roster.head.base, View(2), "only new voters move the base");
     assert!(roster.is_voter("c"), "voters are replaced, not dropped");
 }
 
-/// The last view of every life, newer and older ones included.
+/// Covers instances that are older and newer than those in the roster.
 #[test]
 fn the_verdict_on_a_life_is_that_of_its_last_view() {
     let mut roster = roster_of(&["a", "b", "c", "d"]);
@@ -188,14 +184,14 @@ fn the_chain_is_equal_for_equal_histories_only() {
     let others = [
         vec![],
         vec![first.clone()],
-        // The same in the end, and not before.
+        // The last cut is the same, but the first differs.
         vec![cut(vec![up("b", 10)]), history[1].clone()],
         vec![history[1].clone(), first.clone()],
         vec![first.clone(), cut(vec![dead("a", 10)])],
         vec![first.clone(), cut(vec![left("b", 10)])],
         vec![first.clone(), cut(vec![said_otherwise])],
         vec![first.clone(), history[1].clone(), Cut::default()],
-        // Without any effect, and still another history.
+        // A change without any effect still makes a different history.
         vec![first.clone(), cut(vec![dead("b", 10), dead("x", 10)])],
     ];
     for other in others {
@@ -209,7 +205,7 @@ fn the_chain_is_equal_for_equal_histories_only() {
     assert_ne!(elsewhere, genesis().head.chain);
 }
 
-/// A roster of another member, or from a disk, that contradicts itself is refused.
+/// Such a roster could come from another member or from disk.
 #[test]
 fn a_roster_that_contradicts_itself_is_refused() {
     type Parts = (RosterHead, Vec<Standing>, Vec<Removal>);
@@ -272,7 +268,7 @@ fn a_roster_that_contradicts_itself_is_refused() {
     }
     let mut far = parts();
     far.0.view = View(limits::VIEWS);
-    assert!(taken(far).is_some(), "the last view that there can be");
+    assert!(taken(far).is_some(), "the highest valid view");
 }
 
 #[test]
@@ -305,7 +301,7 @@ fn a_cut_whose_numbers_jump_cannot_follow() {
             "{epoch:?} {configuration:?}"
         );
     }
-    // At the end of the counter there is no next one.
+    // The configuration number cannot advance past its maximum.
     roster.head.voters.configuration = u32::MAX;
     assert!(!roster.can_follow(&with(None, Some(0))));
     assert!(!roster.can_follow(&with(None, Some(u32::MAX))));

@@ -1,4 +1,4 @@
-//! What histories of one simulation share, and what they never do.
+//! Tests of the cache that the histories of a simulation share.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ fn encoded(cut: &Cut) -> Arc<[u8]> {
     cut.encoded()
 }
 
-/// A history that applies what it was sent as bytes of its own.
+/// Applies a private copy of the cut, as a history does after receiving it.
 fn apply(rosters: &Rosters, roster: &mut Arc<Roster>, cut: &Cut) {
     rosters.apply(roster, Arc::new(cut.clone()), &encoded(cut));
 }
@@ -32,7 +32,7 @@ fn those_that_apply_the_same_to_the_same_hold_one_roster() {
     assert_eq!(
         *first,
         roster_with(&next),
-        "as it is when nothing is shared"
+        "the same result as without sharing"
     );
 }
 
@@ -45,17 +45,17 @@ fn one_that_went_astray_stays_alone() {
     rosters.share(&mut astray);
     let next = cut(vec![up("c", 10)]);
     apply(&rosters, &mut first, &next);
-    // The same cut, and a view of the same number.
+    // The same cut on a different roster with the same view number.
     apply(&rosters, &mut astray, &next);
     assert_eq!(first.head.view, astray.head.view);
     assert!(first.standing("b").is_some() && first.standing("z").is_none());
     assert!(astray.standing("z").is_some() && astray.standing("b").is_none());
-    // Another cut on the same roster.
+    // A different cut on the same roster.
     let mut other = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut other);
     apply(&rosters, &mut other, &cut(vec![up("d", 10)]));
     assert!(other.standing("d").is_some() && other.standing("c").is_none());
-    assert!(first.standing("d").is_none(), "nobody else's changes");
+    assert!(first.standing("d").is_none(), "other rosters are unchanged");
 }
 
 #[test]
@@ -69,7 +69,7 @@ fn what_was_told_before_is_not_decoded_again() {
     rosters.apply(&mut first, Arc::clone(&applied), &bytes);
     assert!(
         Arc::ptr_eq(&rosters.encoding(&applied), &bytes),
-        "what was applied is not encoded again"
+        "an applied cut is not encoded again"
     );
     let decode = |_: &[u8]| {
         let cut = Arc::new(cut(vec![up("c", 10)]));
@@ -136,7 +136,7 @@ fn what_stands_for_a_signature_is_that_of_one_voter_under_one_thing() {
     );
     rosters.sign(&another, other);
     assert!(!rosters.holds(&Signature::made_up(), said));
-    // Nowhere else it stands for anything, and a true one holds everywhere.
+    // The substitute is valid only in the same cache. A real signature is valid everywhere.
     assert!(!Rosters::default().holds(&signature, said));
     assert!(rosters.holds(&writer.sign(&said), said));
     assert!(Rosters::default().holds(&Rosters::default().sign(&writer, said), said));

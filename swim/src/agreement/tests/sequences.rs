@@ -6,7 +6,7 @@ use crate::agreement::{CatchUp, History};
 use crate::limits;
 use crate::time::Time;
 
-/// Few names and lives, so that changes meet each other.
+/// Uses few names and instances, so that changes often collide.
 fn any_change() -> impl Strategy<Value = Change> {
     let of = prop::sample::select(vec!["a", "b", "c", "d", "e", "f"]);
     (of, 0u64..4, 0u8..5).prop_map(|(of, instance, kind)| match kind {
@@ -31,11 +31,11 @@ fn any_cut() -> impl Strategy<Value = Cut> {
     })
 }
 
-/// Whether a turn tells what the roster then holds.
+/// Asserts that a reported change matches the resulting roster.
 fn assert_told(roster: &Roster, turn: &Turn) {
     match turn {
         Turn::Up(of, _) | Turn::Degraded(of, _) | Turn::Restored(of, _) => {
-            // Later changes of the same cut may already have taken it back.
+            // A later change in the same cut may already have undone it.
             assert!(
                 roster.standing(of.as_str()).is_some() || roster.removal(of.as_str()).is_some()
             );
@@ -47,8 +47,8 @@ fn assert_told(roster: &Roster, turn: &Turn) {
 }
 
 proptest! {
-    /// Who applies the cuts one by one, who adopts the roster half-way and goes on, and who adopts
-    /// the last one all hold the same, whatever the cuts say.
+    /// For any cuts, a member ends with the same roster whether it applies them all, adopts a
+    /// roster halfway and continues, or adopts the final roster.
     #[test]
     fn any_cuts_lead_all_members_to_the_same_roster(
         cuts in prop::collection::vec(any_cut(), 1..40),
@@ -67,12 +67,12 @@ proptest! {
             prop_assert_eq!(roster.head.view, before.head.view.next());
             turns.iter().for_each(|turn| assert_told(&roster, turn));
             if turns.is_empty() {
-                prop_assert_eq!(roster.standings(), before.standings(), "what changes is told");
+                prop_assert_eq!(roster.standings(), before.standings(), "every change is reported");
             }
             if let Some(latecomer) = &mut latecomer {
                 latecomer.apply(cut);
             }
-            // What was final stays final while it is remembered.
+            // A removal stays final for as long as it is remembered.
             for gone in before.removed() {
                 prop_assert!(roster.is_condemned(gone.name.as_str(), gone.instance));
             }
@@ -81,7 +81,6 @@ proptest! {
         prop_assert_eq!(adopted(&roster), Some(roster));
     }
 
-    /// From wherever one is behind, what it is told leads it to the same roster.
     #[test]
     fn catching_up_from_anywhere_leads_to_the_same_roster(
         cuts in prop::collection::vec(any_cut(), 1..40),
@@ -104,7 +103,7 @@ proptest! {
                 prop_assert_eq!(missing.len(), cuts.len() - from);
                 missing.iter().for_each(|(cut, _)| drop(behind.apply(cut)));
             }
-            CatchUp::Roster => panic!("so few cuts are kept, of {}", limits::CUTS),
+            CatchUp::Roster => panic!("fewer than {} cuts were retained", limits::CUTS),
         }
         prop_assert_eq!(&behind, history.roster());
     }

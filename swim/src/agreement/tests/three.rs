@@ -1,4 +1,4 @@
-//! Three replicas by hand, without a node: what one puts out goes straight to the others.
+//! Drives three replicas directly, without nodes, and delivers their messages to each other.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -40,7 +40,7 @@ fn record(of: usize) -> Record {
     }
 }
 
-/// All three were given each other as seeds.
+/// A seed list of all three members.
 struct Same;
 
 impl SeedHosts for Same {
@@ -57,7 +57,7 @@ impl SeedHosts for Same {
     }
 }
 
-/// A replica and what it shares with the member that it is a part of.
+/// A replica, and the state that a node would share with it.
 struct Member {
     replica: Replica,
     me: Record,
@@ -74,7 +74,7 @@ struct Three {
     cluster: Name,
     members: Vec<Member>,
     now: Time,
-    /// Messages on their way: from whom, to whom.
+    /// Messages in flight, with sender and recipient.
     under_way: VecDeque<(usize, usize, CoordinatorMessage)>,
     cut_off: BTreeSet<usize>,
 }
@@ -116,8 +116,7 @@ impl Three {
         three
     }
 
-    /// Has a replica do something, and does what a member has to: carries out what comes of it,
-    /// until nothing follows.
+    /// Calls a replica, and then performs its outputs as a node would, until no work is left.
     fn call<T>(&mut self, of: usize, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
         let result = self.ask(of, act);
         self.carry_out(of);
@@ -218,7 +217,7 @@ impl Three {
         }
     }
 
-    /// What somebody else knows of the views is read at once, as from a stream.
+    /// Performs a pull synchronously, in place of a stream.
     fn catch_up(&mut self, of: usize, from: SocketAddr) {
         let other = (0..3)
             .find(|of| addr(*of) == from)
@@ -249,7 +248,7 @@ impl Three {
                     ..
                 } => {
                     assert!(catch.add(head, standings, removed));
-                    let roster = catch.finish().expect("it is whole");
+                    let roster = catch.finish().expect("it is valid");
                     self.ask(of, |replica, cx| replica.consider(roster, signature, cx));
                 }
                 Frame::Ping { .. }
@@ -267,14 +266,14 @@ impl Three {
                 | Frame::WhoHas { .. }
                 | Frame::Speaks { .. }
                 | Frame::LinkEnd { .. }
-                | Frame::Call(_) => panic!("only views are told"),
+                | Frame::Call(_) => panic!("a pull returns only cuts and rosters"),
             }
         }
         self.ask(of, |replica, cx| replica.on_catch_over(StreamId(1), cx));
         self.carry_out(of);
     }
 
-    /// Delivers one message, or goes on to the next deadline.
+    /// Delivers one message, or advances to the next deadline.
     fn step(&mut self) {
         if let Some((from, to, message)) = self.under_way.pop_front() {
             self.now += Duration::from_micros(200);
@@ -290,7 +289,7 @@ impl Three {
         let (at, of) = (0..3)
             .filter_map(due)
             .min()
-            .expect("somebody waits for something");
+            .expect("some replica has a timer");
         self.now = self.now.max(at);
         self.call(of, Replica::handle_timeout);
     }
@@ -324,7 +323,7 @@ impl Three {
         agreement.quorum == Quorum::Held && agreement.coordinator == Some(member.me.name.clone())
     }
 
-    /// One lives another life, and nobody remembers the one before.
+    /// Gives a member another instance, and erases the previous one from all member tables.
     fn live(&mut self, of: usize, life: Instance) {
         self.members[of].me.instance = life;
         let records: Vec<Record> = self.members.iter().map(|one| one.me.clone()).collect();
@@ -340,7 +339,7 @@ impl Three {
         }
     }
 
-    /// Who decides, of those that are not cut off.
+    /// The coordinator among the members that are not cut off.
     fn coordinator(&self) -> Option<usize> {
         let there = (0..3).filter(|of| !self.cut_off.contains(of));
         let mut deciding = there.filter(|of| self.decides(*of));
@@ -355,7 +354,7 @@ impl Three {
     }
 }
 
-/// They found one history and vote in it, all three.
+/// Runs until all three are voters of one history.
 fn formed() -> Three {
     let mut three = Three::new();
     three.run_until(Duration::from_secs(30), "all vote", |three| {
@@ -382,13 +381,15 @@ fn three_that_have_the_same_seeds_form_one_history() {
 #[test]
 fn when_the_coordinator_is_cut_off_another_one_decides_and_has_it_removed() {
     let mut three = formed();
-    let old = three.coordinator().expect("one decides");
+    let old = three.coordinator().expect("there is a coordinator");
     let epoch = three.members[old].replica.epoch();
     three.cut_off.insert(old);
-    three.run_until(Duration::from_secs(10), "another one decides", |three| {
-        three.coordinator().is_some_and(|new| new != old)
-    });
-    let new = three.coordinator().expect("another one");
+    three.run_until(
+        Duration::from_secs(10),
+        "a new coordinator is elected",
+        |three| three.coordinator().is_some_and(|new| new != old),
+    );
+    let new = three.coordinator().expect("there is a new coordinator");
     assert!(three.members[new].replica.epoch() > epoch);
     let (subject, instance) = (name(NAMES[old]), record(old).instance);
     let others: Vec<usize> = (0..3).filter(|of| *of != old).collect();
@@ -403,30 +404,30 @@ fn when_the_coordinator_is_cut_off_another_one_decides_and_has_it_removed() {
             roster.is_some_and(|roster| roster.standing(subject.as_str()).is_none())
         })
     });
-    assert_eq!(three.voters(new), 3, "its seat waits for it");
+    assert_eq!(three.voters(new), 3, "its slot stays reserved");
 }
 
-/// It lived for a while under a clock that was ahead. Nothing that it says now comes after what it
-/// said then, until it is told.
+/// The voter once ran with a clock that was ahead. Its messages now count as older than those from
+/// that time, until it is notified.
 #[test]
 fn a_voter_whose_clock_was_set_back_hears_that_it_lived_later() {
     let mut three = formed();
-    let old = three.coordinator().expect("one decides");
+    let old = three.coordinator().expect("there is a coordinator");
     three.cut_off.insert(old);
     let late = (0..3).rfind(|of| *of != old).expect("there are others");
     let life = three.members[late].me.instance;
     three.live(late, Instance(life.0 + 5000));
     let (others, patience) = (three.cut_off.clone(), Duration::from_secs(20));
-    three.run_until(patience, "another one decides", |three| {
+    three.run_until(patience, "a new coordinator is elected", |three| {
         three.coordinator().is_some()
     });
     three.cut_off.extend(0..3);
     three.live(late, life);
-    three.run_until(patience, "nobody decides", |three| {
+    three.run_until(patience, "there is no coordinator", |three| {
         (0..3).all(|of| !three.decides(of))
     });
     three.cut_off = others;
-    three.run_until(patience, "somebody decides again", |three| {
+    three.run_until(patience, "a coordinator is elected again", |three| {
         three.coordinator().is_some()
     });
     assert!(three.members[late].me.instance.0 > life.0 + 5000);

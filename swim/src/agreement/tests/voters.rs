@@ -3,9 +3,8 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::agreement::{Candidate, Presence, choose_voters, suitable_voters};
 
-/// Candidates in words, one each: a name, its zone in brackets if it has one, the view since which
-/// it is a member, then `v` when it votes, `*` when it leads, `~` when it is not steady, `?` when
-/// it was stopped a moment ago, `!` when it died.
+/// Parses one candidate per word: a name, an optional zone in brackets, and the view that admitted
+/// it. Suffixes: `v` votes, `*` leads, `~` is not steady, `?` stopped a moment ago, `!` died.
 fn candidates(text: &str) -> Vec<Candidate> {
     text.split_whitespace().map(candidate).collect()
 }
@@ -31,7 +30,7 @@ fn candidate(word: &str) -> Candidate {
     }
 }
 
-/// The one that leads, which must stand last, then the others.
+/// The names of the chosen voters, with the leader first. Asserts that it was chosen as the last.
 fn chosen(target: usize, text: &str) -> String {
     let mut voters = choose_voters(target, candidates(text));
     let all = candidates(text);
@@ -59,7 +58,7 @@ fn as_many_vote_as_suit_the_size() {
 #[test]
 fn voters_are_chosen_as_the_table_says() {
     let cases = [
-        // How many.
+        // The number of voters.
         (3, "", "", "nobody"),
         (1, "a1v*", "a", "alone"),
         (3, "a1v* b2 c3", "abc", "all of three"),
@@ -70,30 +69,35 @@ fn voters_are_chosen_as_the_table_says() {
             "abc",
             "four decide no better than three",
         ),
-        (3, "a1v* b4 c3 d2", "acd", "the longest members"),
+        (3, "a1v* b4 c3 d2", "acd", "the longest-serving members"),
         (3, "a1v* c2 b2", "abc", "in order of their names"),
-        // Seats of those that are away.
+        // Slots of absent voters.
         (
             3,
             "a1v* b2v c3v!",
             "abc",
-            "of three one died, and may return",
+            "a dead voter's slot stays reserved",
         ),
         (
             3,
             "a1v* b2v c3v! d4",
             "abd",
-            "another one takes the seat of the dead",
+            "a spare takes the dead voter's slot",
         ),
         (3, "a1v* b2v c3v! d4~", "abc", "but not before it is steady"),
-        (3, "a1v* b2v c3v? d4", "abc", "who restarts finds its seat"),
+        (
+            3,
+            "a1v* b2v c3v? d4",
+            "abc",
+            "a restarting voter keeps its slot",
+        ),
         (1, "a1v* b2v c3v!", "a", "fewer are wanted"),
-        // Those that vote stay, the one that leads first of all.
+        // Current voters stay, above all the leader.
         (
             3,
             "a1 b2 c3v d4v e5v*",
             "ecd",
-            "longer members change nothing",
+            "older members do not displace voters",
         ),
         (
             1,
@@ -105,7 +109,7 @@ fn voters_are_chosen_as_the_table_says() {
             3,
             "a1v b2v c3v d4v e5v*",
             "eab",
-            "and the longest members with it",
+            "and so are the longest-serving members",
         ),
         (
             3,
@@ -114,7 +118,7 @@ fn voters_are_chosen_as_the_table_says() {
             "those that answer before others",
         ),
         (1, "a1v~ b2v~", "a", "without a coordinator, too"),
-        // Only steady ones are taken anew; a voter that does not answer stays.
+        // Only steady members become voters, but an unresponsive voter stays.
         (3, "a1v* b2~ c3 d4", "acd", "b has not been steady"),
         (3, "a1v* b2~ c3~ d4~", "a", "none has"),
         (3, "a1v* b2v~ c3v d4", "abc", "b votes and is not gone"),
@@ -132,19 +136,24 @@ fn voters_are_chosen_as_the_table_says() {
             "abc",
             "as even as can be",
         ),
-        (3, "a[x]1v* b[y]2 c[x]3 d5", "abd", "no zone is a zone"),
+        (
+            3,
+            "a[x]1v* b[y]2 c[x]3 d5",
+            "abd",
+            "having no zone counts as a zone",
+        ),
         (
             5,
             "a[x]1v* b[x]2 c[x]3 d[x]4 e[y]5 f[y]6",
             "abcef",
-            "two of the few",
+            "both from the smaller zone",
         ),
-        // A swap where it makes zones more even, and only there.
+        // Voters are swapped only if that balances the zones.
         (
             3,
             "a[x]1v* b[x]2v c[x]3v d[y]4",
             "abd",
-            "the last of the crowded",
+            "the newest in the crowded zone is swapped",
         ),
         (
             3,
@@ -183,7 +192,7 @@ fn voters_are_chosen_as_the_table_says() {
             "never the coordinator",
         ),
         (1, "a[x]1v* b[y]2", "a", "one is even in any zone"),
-        // An even number comes of dead voters without successors.
+        // Dead voters without replacements can leave an even number.
         (3, "a1v* b2v", "a", "the last but not the coordinator goes"),
         (3, "a1v b2v*", "b", "whatever its name"),
         (5, "a1v b2v c3v* d4v", "cab", "four become three"),
@@ -193,8 +202,7 @@ fn voters_are_chosen_as_the_table_says() {
     }
 }
 
-/// In whatever order the candidates come, the same are chosen, and the choice is at rest: those
-/// that were chosen are chosen again.
+/// The order of the candidates does not matter, and choosing again gives the same voters.
 #[test]
 fn the_choice_does_not_depend_on_the_order_and_stays() {
     let text = "a[x]1v* b[x]2v c[x]3v d[y]4 e[y]5 f[z]6 g7 h[x]8~ i[y]9";

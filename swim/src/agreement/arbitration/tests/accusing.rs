@@ -1,4 +1,4 @@
-//! Who is believed how much, and what a bad accuser costs.
+//! Tests of how much accusers are trusted, and how much work a faulty one can cause.
 
 use super::bench::{Bench, Condition, at, ms, name, number};
 use crate::event::Silence;
@@ -18,15 +18,27 @@ fn one_that_reports_everybody_convicts_nobody_and_costs_little() {
     assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
     let (mine, others): (Vec<_>, Vec<_>) =
         (bench.asked.iter()).partition(|(_, witness, _)| number(witness) == 0);
-    assert!(others.len() <= 9, "one case by its word: {}", others.len());
-    assert!(mine.len() <= 4 * 60 + 2, "looked itself: {}", mine.len());
-    assert!(mine.len() >= 60, "and it did look: {}", mine.len());
+    assert!(
+        others.len() <= 9,
+        "its reports open only one case: {}",
+        others.len()
+    );
+    assert!(
+        mine.len() <= 4 * 60 + 2,
+        "too many coordinator probes: {}",
+        mine.len()
+    );
+    assert!(
+        mine.len() >= 60,
+        "too few coordinator probes: {}",
+        mine.len()
+    );
 }
 
 #[test]
 fn a_burst_of_one_accuser_opens_few_cases() {
     let mut bench = Bench::new(100, 5);
-    // They tell nothing for a while, so that nothing is acquitted meanwhile.
+    // No witness answers, so that no case is cleared in the meantime.
     for number in 0..100 {
         bench.set(number, Condition::Mute);
     }
@@ -44,7 +56,7 @@ fn a_burst_of_one_accuser_opens_few_cases() {
 #[test]
 fn one_faulty_observer_convicts_nobody_however_heavy() {
     let mut bench = Bench::new(10, 3);
-    // Nobody else can tell.
+    // No witness answers.
     for number in 0..10 {
         bench.set(number, Condition::Mute);
     }
@@ -57,13 +69,13 @@ fn one_faulty_observer_convicts_nobody_however_heavy() {
 
 #[test]
 fn a_starved_accuser_among_three_counts_little() {
-    // 20 of 120: nearly all reach it.
+    // The accuser has 20 of 120 in weight, so the member counts as reached.
     let mut bench = Bench::new(3, 3);
     bench.report_in_health(at(0), 1, 2, Silence::CutOff, 8);
     bench.run(at(5_000));
     assert!(bench.cuts.is_empty());
     assert!(bench.arbitration.open_case(&name(2)).is_none());
-    // In good health it is half of the weight. It may look as well, but still finds nothing.
+    // A healthy accuser has half of the weight. As a witness, it fails to reach the member too.
     let mut bench = Bench::new(3, 3);
     bench.set(1, Condition::Liar);
     bench.report(at(0), 1, 2, Silence::CutOff);
@@ -130,7 +142,7 @@ fn a_refuted_accuser_is_heard_when_another_one_joins() {
     bench.report(at(0), 7, 20, Silence::CutOff);
     bench.run(at(1_000));
     let before = bench.asked.len();
-    // This coordinator tells nothing for once.
+    // The coordinator's own probe gives no result.
     bench.set(0, Condition::Mute);
     bench.set(30, Condition::Killed);
     bench.report(at(2_000), 7, 30, Silence::Refused);
@@ -171,7 +183,7 @@ fn those_that_tell_the_truth_of_a_pause_are_not_refuted() {
         bench.arbitration.open_case(&name(20)).is_none(),
         "acquitted"
     );
-    // One of them still opens a case alone.
+    // One of those accusers can still open a case alone.
     let before = bench.asked.len();
     bench.report(at(4_000), 19, 25, Silence::CutOff);
     bench.run(at(4_100));

@@ -1,4 +1,5 @@
-//! A cluster on virtual time around one arbitration: what members find depends on how they are.
+//! A test harness: one arbitration in a simulated cluster. Each member's [`Condition`] determines
+//! the results of probes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,29 +14,29 @@ use crate::time::Time;
 /// How long a failed probe round takes.
 const ROUND: Duration = Duration::from_millis(450);
 
-/// How a member is.
+/// A member's simulated fault, if any.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Condition {
     Well,
-    /// Its process is gone, its host lives.
+    /// Its process has exited, but its host is up.
     Killed,
-    /// Its host is gone.
+    /// Its host is unreachable.
     CutOff,
-    /// Its process pauses until then.
+    /// Its process is paused until the given time.
     Stalled(Time),
-    /// Nothing reaches it; what it sends arrives.
+    /// It receives nothing, but can send.
     Deaf,
-    /// Members with odd numbers do not reach it.
+    /// Members with odd numbers cannot reach it.
     Gray,
-    /// It answers the others; asked as a witness it tells nothing.
+    /// It answers probes, but never reports as a witness.
     Mute,
-    /// As a witness it finds nobody.
+    /// As a witness, it reports every member as cut off.
     Liar,
-    /// As a witness it reads every answer too late.
+    /// As a witness, it reads every answer too late.
     Slow,
 }
 
-/// What happens later.
+/// A scheduled event.
 enum Event {
     Report(Report),
     Testimony {
@@ -57,9 +58,9 @@ pub(super) struct Bench {
     conditions: BTreeMap<Name, Condition>,
     agenda: BTreeMap<(Time, u64), Event>,
     posted: u64,
-    /// Whether rulings are committed, 5 ms later.
+    /// Whether convictions are committed, which takes 5 ms.
     pub(super) commits: bool,
-    /// Who was asked about whom, and when.
+    /// Every witness request: time, witness and subject.
     pub(super) asked: Vec<(Time, Name, Name)>,
     pub(super) planned: Vec<(Time, Name)>,
     pub(super) cuts: Vec<(Time, Vec<Ruling>)>,
@@ -82,11 +83,11 @@ pub(super) fn name(number: usize) -> Name {
     Name::new(&format!("n{number:04}")).expect("a valid name")
 }
 
-/// All have lived once.
+/// The instance that every member starts with.
 pub(super) const LIFE: Instance = Instance(1);
 
 impl Bench {
-    /// Members `n0000` and up, the first of them this coordinator, the first `voters` voters.
+    /// Creates members from `n0000` up. The first is the coordinator, and the first `voters` vote.
     pub(super) fn new(members: usize, voters: usize) -> Bench {
         Bench {
             arbitration: Arbitration::new(&Config::lan(), &name(0), Time::ZERO),
@@ -121,7 +122,7 @@ impl Bench {
         self.post(when, Event::Condition(name(number), condition));
     }
 
-    /// A member reports another at a point in time.
+    /// Schedules a report by one member about another.
     pub(super) fn report(&mut self, when: Time, by: usize, subject: usize, silence: Silence) {
         self.report_in_health(when, by, subject, silence, 0);
     }
@@ -144,7 +145,7 @@ impl Bench {
         self.post(when, Event::Report(report));
     }
 
-    /// Its buddies report it, one after the other, if they can.
+    /// Schedules a report from each buddy that is able to send one, `step` apart.
     pub(super) fn buddies_report(
         &mut self,
         when: Time,
@@ -188,7 +189,7 @@ impl Bench {
         buddies.into_iter().collect()
     }
 
-    /// Whom the owner would name.
+    /// The witnesses that a real coordinator would choose.
     pub(super) fn plan(&self, subject: &Name) -> ProbePlan {
         let mut witnesses = self.buddies(subject);
         let others: Vec<&Name> = self
@@ -209,7 +210,7 @@ impl Bench {
         }
     }
 
-    /// Goes on until a point in time.
+    /// Runs until the given time.
     pub(super) fn run(&mut self, until: Time) {
         let mut steps_now = 0;
         loop {
@@ -220,7 +221,7 @@ impl Bench {
                 break;
             };
             steps_now = if next > self.now { 0 } else { steps_now + 1 };
-            assert!(steps_now < 20_000, "time goes on: {next:?}");
+            assert!(steps_now < 20_000, "time does not advance: {next:?}");
             self.now = self.now.max(next);
             match self.agenda.first_entry() {
                 Some(entry) if entry.key().0 <= self.now => {
@@ -269,20 +270,20 @@ impl Bench {
         self.drain();
     }
 
-    /// There was no lease for a moment; the voters are the same.
+    /// Simulates a brief gap in the lease, with the same voters afterwards.
     pub(super) fn hear_again(&mut self, now: Time) {
         let voters: Vec<Name> = (0..self.voters).map(name).collect();
         self.arbitration.hear_again(&voters, now);
         self.drain();
     }
 
-    /// The view says that it is degraded.
+    /// Simulates a view that marks the member as degraded.
     pub(super) fn degraded_in_view(&mut self, number: usize) {
         self.arbitration.on_degraded(&name(number), LIFE, self.now);
         self.drain();
     }
 
-    /// It answers again after a removal, as a new life.
+    /// Simulates a removed member that responds again as a new instance.
     pub(super) fn candidate(&mut self, number: usize, removals: u8) {
         let life = Instance(LIFE.0 + u64::from(removals));
         if self
@@ -322,7 +323,7 @@ impl Bench {
         let Some((finding, after)) = self.find(&witness, &subject, asked) else {
             return;
         };
-        // A deaf coordinator hears no witness.
+        // A deaf coordinator receives no witness reports.
         if !mine && self.is(&name(0)) == Condition::Deaf {
             return;
         }
@@ -335,7 +336,7 @@ impl Bench {
         self.post(after + transit, event);
     }
 
-    /// What a member finds that begins to look then, and when it knows.
+    /// The result of a probe that a witness starts at `when`, and the time at which it finishes.
     fn find(&self, witness: &Name, subject: &Name, when: Time) -> Option<(Finding, Time)> {
         let mine = *witness == name(0);
         let lost = Some((Finding::Unreached(Silence::CutOff), when + ROUND));
@@ -363,7 +364,7 @@ impl Bench {
     }
 
     fn on_decide(&mut self, rulings: Vec<Ruling>) {
-        assert!(!rulings.is_empty(), "a cut says something");
+        assert!(!rulings.is_empty(), "a decision is never empty");
         for ruling in &rulings {
             if let Ruling::Convict { name, instance, .. } = ruling
                 && self.commits
@@ -374,7 +375,7 @@ impl Bench {
         self.cuts.push((self.now, rulings));
     }
 
-    /// Who was convicted when and why, in order.
+    /// The time, member and reason of each conviction, in order.
     pub(super) fn convicted(&self) -> Vec<(Time, usize, Reason)> {
         let mut convicted = Vec::new();
         for (when, rulings) in &self.cuts {
@@ -387,13 +388,13 @@ impl Bench {
         convicted
     }
 
-    /// The numbers of the convicted, in order.
+    /// The numbers of the convicted members, in order.
     pub(super) fn gone(&self) -> Vec<usize> {
         let convicted = self.convicted().into_iter();
         convicted.map(|(_, number, _)| number).collect()
     }
 
-    /// Who was found degraded when.
+    /// The time and member of each ruling that marks a member as degraded.
     pub(super) fn degraded(&self) -> Vec<(Time, usize)> {
         let mut degraded = Vec::new();
         for (when, rulings) in &self.cuts {
@@ -406,7 +407,7 @@ impl Bench {
         degraded
     }
 
-    /// Who was restored when.
+    /// The time and member of each ruling that restores a member.
     pub(super) fn restored(&self) -> Vec<(Time, usize)> {
         let mut restored = Vec::new();
         for (when, rulings) in &self.cuts {
@@ -421,5 +422,5 @@ impl Bench {
 }
 
 pub(super) fn number(name: &Name) -> usize {
-    name.as_str()[1..].parse().expect("names are numbers here")
+    name.as_str()[1..].parse().expect("test names are numbered")
 }

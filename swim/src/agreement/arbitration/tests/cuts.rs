@@ -1,4 +1,5 @@
-//! What belongs together is decided as one cut, and nothing waits for long.
+//! Tests that simultaneous failures are removed in one cut, and that no conviction is held for
+//! long.
 
 use super::bench::{Bench, Condition, at, ms};
 use crate::event::Silence;
@@ -52,7 +53,7 @@ fn ten_cut_off_hosts_are_one_or_two_cuts_within_three_seconds() {
             bench.set(50 + turn * 90, Condition::CutOff);
         }
         for turn in 0..10 {
-            // The first round that fails ends at another time for each.
+            // Each host's first failed round ends at a different time.
             let first = at(500 + turn as u64 * 37);
             bench.buddies_report(first, 50 + turn * 90, Silence::CutOff, ms(step));
         }
@@ -69,7 +70,7 @@ fn a_lone_conviction_leaves_at_once() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.report(at(0), 19, 20, Silence::Refused);
-    // Another case rests on one word: nothing is in flux.
+    // Another case rests on a single report, so it does not hold this one.
     bench.report(at(0), 33, 30, Silence::CutOff);
     bench.set(31, Condition::Mute);
     bench.run(at(30));
@@ -81,7 +82,7 @@ fn a_lone_cut_off_host_waits_for_nobody() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
     bench.report(at(0), 19, 20, Silence::CutOff);
-    // Its last witness has told after a round, on the way there and back.
+    // The last witness answers after one probe round plus a round trip.
     bench.run(at(455));
     assert_eq!(bench.gone(), [20]);
 }
@@ -101,8 +102,8 @@ fn a_cut_off_host_waits_for_a_inquiry_that_rests_on_one_word() {
 #[test]
 fn after_a_first_removal_the_next_inquiry_is_waited_for() {
     let mut bench = Bench::new(50, 5);
-    // The first is decided after 452 ms; the others are found one after the other, and the next
-    // inquiry begins when that of the one before is over.
+    // The first is decided after 452 ms. The others are detected one by one, and each inquiry
+    // starts after the previous one has ended.
     for (turn, subject) in [10, 20, 30].into_iter().enumerate() {
         bench.set(subject, Condition::CutOff);
         let when = at(600 * turn as u64);
@@ -113,7 +114,7 @@ fn after_a_first_removal_the_next_inquiry_is_waited_for() {
     bench.run(at(5_000));
     assert_eq!(bench.gone(), [10, 20, 30]);
     assert_eq!(bench.cuts.len(), 2);
-    // One that goes when others went long ago is decided at once.
+    // A failure long after the last removal is decided immediately.
     bench.set(40, Condition::CutOff);
     bench.report(at(5_000), 39, 40, Silence::CutOff);
     bench.run(at(5_455));
@@ -125,7 +126,7 @@ fn what_was_heard_for_long_is_held_no_longer_than_two_seconds_after_its_first_re
     let mut bench = Bench::new(50, 5);
     for (subject, when) in [(30, at(0)), (10, at(1_200))] {
         bench.set(subject, Condition::CutOff);
-        // A witness takes all the time there is.
+        // One witness never answers, so the inquiry runs until its deadline.
         bench.set(subject + 2, Condition::Mute);
         bench.report(when, subject - 1, subject, Silence::CutOff);
     }
@@ -141,7 +142,7 @@ fn refusals_wait_no_longer_than_300_ms_for_others() {
     bench.set(30, Condition::CutOff);
     bench.report(at(0), 29, 30, Silence::CutOff);
     bench.report(at(1), 31, 30, Silence::CutOff);
-    // A witness of it takes all the time there is.
+    // One witness never answers, so the inquiry runs until its deadline.
     bench.set(32, Condition::Mute);
     bench.set(10, Condition::Killed);
     bench.report(at(5), 9, 10, Silence::Refused);
@@ -158,7 +159,7 @@ fn what_is_cut_off_waits_no_longer_than_a_second_for_others() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
     bench.report(at(0), 29, 30, Silence::CutOff);
-    // Others follow, each in flux when the last one is decided, for ever.
+    // More failures keep coming, so that another case is always close to a decision.
     for turn in 0..6 {
         let subject = 5 + turn * 4;
         bench.set(subject, Condition::CutOff);

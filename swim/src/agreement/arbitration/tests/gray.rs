@@ -1,11 +1,12 @@
-//! Members that some reach and some do not.
+//! Tests of gray failures: members that only some observers can reach.
 
 use super::bench::{Bench, Condition, LIFE, at, ms, name};
 use crate::agreement::Reason;
 use crate::event::Silence;
 use crate::time::Time;
 
-/// Half of the members do not reach 20 for a while, and those of its buddies say so every 4 s.
+/// Until `until_ms`, half of the members cannot reach member 20. Those that monitor it report every
+/// 4 s.
 fn gray(bench: &mut Bench, until_ms: u64) {
     bench.set(20, Condition::Gray);
     bench.set_at(at(until_ms), 20, Condition::Well);
@@ -25,7 +26,7 @@ fn a_member_that_half_of_them_reach_is_degraded_and_then_removed_once() {
     gray(&mut bench, 60_000);
     bench.run(at(90_000));
     let degraded = bench.degraded();
-    assert_eq!(degraded.len(), 1, "told once");
+    assert_eq!(degraded.len(), 1, "reported once");
     let (since, _) = degraded[0];
     assert!(since >= at(1_000) && since <= at(2_500), "{since:?}");
     let convicted = bench.convicted();
@@ -61,7 +62,7 @@ fn a_dispute_of_a_moment_is_none() {
 
 #[test]
 fn a_broken_link_between_two_of_three_removes_nobody() {
-    // 0 reaches both, 1 and 2 do not reach each other.
+    // Member 0 reaches both others, but 1 and 2 cannot reach each other.
     let mut bench = Bench::new(3, 3);
     bench.set(2, Condition::Gray);
     for round in 0..30 {
@@ -134,7 +135,7 @@ fn who_took_over_restores_what_was_degraded_before() {
     let mut bench = Bench::new(50, 5);
     bench.degraded_in_view(20);
     bench.degraded_in_view(20);
-    assert_eq!(bench.planned.len(), 1, "it is taken up once");
+    assert_eq!(bench.planned.len(), 1, "only one case is opened");
     bench.run(at(9_900));
     assert!(bench.cuts.is_empty());
     bench.run(at(13_000));
@@ -143,7 +144,7 @@ fn who_took_over_restores_what_was_degraded_before() {
 
 #[test]
 fn what_was_ruled_in_one_term_and_committed_in_the_next_is_taken_back() {
-    // The new term began before the view said so, and has a case of its own or not.
+    // The new term starts before the commit, with or without a case of its own for the member.
     for accusers in 0..3 {
         let mut bench = Bench::new(50, 5);
         for by in 0..accusers {
@@ -152,7 +153,7 @@ fn what_was_ruled_in_one_term_and_committed_in_the_next_is_taken_back() {
         bench.run(at(1));
         bench.degraded_in_view(20);
         bench.run(at(60_000));
-        assert_eq!(bench.restored().len(), 1, "{accusers} accuse it");
+        assert_eq!(bench.restored().len(), 1, "{accusers} accusers");
         assert!(bench.arbitration.open_case(&name(20)).is_none());
         assert!(bench.gone().is_empty());
     }
@@ -181,7 +182,7 @@ fn that_a_member_is_degraded_outlives_a_moment_without_a_lease() {
     let mut other = begin();
     other.run(at(10_000));
     let (when, _) = other.degraded()[0];
-    // The inquiry ends when 19 is given up; before that is handed out, there is no lease.
+    // The inquiry ends when witness 19 times out. The lease lapses before the ruling is taken.
     let mut bench = begin();
     bench.run(at(when.since(Time::ZERO).as_millis() as u64 - 1));
     assert_eq!(bench.degraded(), []);

@@ -1,9 +1,9 @@
-//! More than a minority is removed with the voters' own witness only.
+//! Tests that removing more than a minority needs the voters' confirmation.
 
 use super::bench::{Bench, Condition, at, ms, name, secs};
 use crate::event::Silence;
 
-/// Members from `first` on are cut off; all that see it report.
+/// Cuts off the members in `gone`, and schedules the reports about them.
 fn cut_off(bench: &mut Bench, gone: &[usize]) {
     for subject in gone {
         bench.set(*subject, Condition::CutOff);
@@ -11,7 +11,7 @@ fn cut_off(bench: &mut Bench, gone: &[usize]) {
     for (turn, subject) in gone.iter().enumerate() {
         let when = at(500 + turn as u64 * 13);
         bench.buddies_report(when, *subject, Silence::CutOff, ms(40));
-        // A random probe of one that is left finds it too.
+        // A random probe by a remaining member detects it too.
         bench.report(when + ms(100), 0, *subject, Silence::CutOff);
     }
 }
@@ -51,12 +51,12 @@ fn large_clusters_lose_half_and_go_on() {
 
 #[test]
 fn a_minority_after_the_other_is_more_than_one() {
-    // Four of nine at once are fine; a fifth within the minute is not.
+    // Four of nine can be removed at once, but not a fifth within the same minute.
     let mut bench = Bench::new(9, 3);
     cut_off(&mut bench, &[5, 6, 7, 8]);
     bench.run(at(10_000));
     assert_eq!(bench.gone().len(), 4);
-    // The voters say nothing, the others do.
+    // The other voters do not answer, but the remaining witnesses do.
     bench.set(1, Condition::Mute);
     bench.set(2, Condition::Mute);
     bench.set(4, Condition::CutOff);
@@ -67,7 +67,7 @@ fn a_minority_after_the_other_is_more_than_one() {
         bench.arbitration.open_case(&name(4)).is_some(),
         "it is held"
     );
-    // A minute after the others it is a minority of its own.
+    // A minute later, the earlier removals no longer count.
     bench.run(at(75_000));
     assert_eq!(bench.gone().len(), 5);
 }
@@ -80,7 +80,7 @@ fn the_voters_are_asked_and_their_witness_frees_what_is_held() {
     bench.set(1, Condition::Mute);
     bench.set(4, Condition::CutOff);
     bench.report(at(11_000), 3, 4, Silence::CutOff);
-    // Voter 2 and this coordinator are a majority.
+    // Voter 2 and the coordinator are a majority.
     bench.run(at(14_000));
     assert_eq!(bench.gone().len(), 5);
 }
@@ -116,7 +116,7 @@ fn a_deaf_coordinator_convicts_nobody() {
     }
     bench.run(at(120_000));
     assert!(bench.cuts.is_empty(), "{:?}", bench.cuts);
-    // It asks about a few of them, more and more seldom.
+    // It asks about only a few members, and backs off.
     let asked = bench.asked.len() as u64;
     let most = 8 * 14 * (secs(120).as_secs() / 4 + 4);
     assert!(asked <= most, "{asked} of {most}");

@@ -1,4 +1,4 @@
-//! Nothing grows without bound.
+//! Tests that the arbitration's state is bounded.
 
 use super::bench::{Bench, LIFE, at, name};
 use crate::agreement::arbitration::{Order, ProbePlan, Report, Ruling};
@@ -20,7 +20,7 @@ fn report(by: usize, subject: usize) -> Report {
 fn cases_have_a_maximum() {
     let mut bench = Bench::new(9_999, 5);
     assert!(bench.arbitration.on_report(report(5_000, 1), at(0)));
-    // A report costs the more the more cases there are: most are made like the first.
+    // Reports get slower as cases accumulate, so most cases are cloned from the first.
     let first = bench.arbitration.cases[&name(1)].clone();
     let like_it = (2..=limits::CASES - 50).map(|subject| (name(subject), first.clone()));
     bench.arbitration.cases.extend(like_it);
@@ -60,7 +60,7 @@ fn witnesses_observers_and_testimonies_have_maxima() {
     assert_eq!(file.testimonies.len(), limits::TESTIMONIES);
     let accusers = file.testimonies.iter().filter(|word| !word.asked).count();
     let most = limits::OBSERVERS - limits::WITNESSES - limits::VOTERS;
-    assert_eq!(accusers, most, "what is most telling is kept");
+    assert_eq!(accusers, most, "failure reports are kept first");
 }
 
 #[test]

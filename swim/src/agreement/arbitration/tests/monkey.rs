@@ -1,4 +1,4 @@
-//! Whatever comes in, in whatever order: the arbitration stays whole and comes to rest.
+//! Feeds the arbitration random input. It must keep its invariants, and eventually close all cases.
 
 use std::time::Duration;
 
@@ -34,7 +34,7 @@ enum Step {
         finding: Finding,
         health: u8,
     },
-    /// The last so many questions are answered.
+    /// Answers the last `many` witness requests.
     Answer {
         many: usize,
         finding: Finding,
@@ -64,11 +64,11 @@ enum Step {
     Wait {
         millis: u64,
     },
-    /// Nobody wakes it for a while.
+    /// Lets time pass without firing timers.
     Sleep {
         millis: u64,
     },
-    /// It had no lease for a moment.
+    /// Simulates a brief gap in the lease.
     HearAgain,
 }
 
@@ -141,9 +141,10 @@ struct Monkey {
     arbitration: Arbitration,
     now: Time,
     asked: Vec<(usize, usize, Instance)>,
-    /// Names the witnesses it is asked for.
+    /// Whether it supplies witnesses when the arbitration asks for them.
     helpful: bool,
-    /// Members of the view as the arbitration was last told, and the fewest since it last ruled.
+    /// The view size last passed to the arbitration, and the smallest since its orders were
+    /// drained.
     members: usize,
     fewest: usize,
 }
@@ -163,7 +164,7 @@ impl Monkey {
         self.arbitration.plan_probes(subject, plan, self.now);
     }
 
-    /// Names witnesses as an owner would.
+    /// Supplies witnesses, as a real coordinator would.
     fn help(&mut self, subject: &Name) {
         self.plan_probes(subject, plan(&[0, 1, 2, 3, 4, 5], &[0, 1, 2], 12));
     }
@@ -265,7 +266,7 @@ impl Monkey {
         let mut steps = 0;
         while let Some(due) = self.arbitration.poll_timeout().filter(|due| *due <= until) {
             steps = if due > self.now { 0 } else { steps + 1 };
-            assert!(steps < 100, "time goes on");
+            assert!(steps < 100, "time does not advance");
             self.now = self.now.max(due);
             self.arbitration.handle_timeout(self.now);
             self.drain();
@@ -302,7 +303,7 @@ impl Monkey {
         self.arbitration.check_invariants();
     }
 
-    /// A ruling says on what it rests.
+    /// Checks that a ruling's evidence is well-formed and sufficient.
     fn check(&self, ruling: &Ruling) {
         let (Ruling::Convict { name, evidence, .. } | Ruling::Degrade { name, evidence, .. }) =
             ruling
@@ -349,7 +350,7 @@ proptest! {
         for step in &steps {
             monkey.take(step);
         }
-        // Two others do not reach a case that is never settled; all are reached now.
+        // From now on every probe succeeds, so all cases must close.
         for _ in 0..200 {
             monkey.take(&Step::Answer { many: usize::MAX, finding: Finding::Reached });
             monkey.take(&Step::Wait { millis: 400 });
@@ -363,7 +364,7 @@ proptest! {
             }
         }
         for at in 0..12 {
-            prop_assert!(monkey.arbitration.open_case(&name(at)).is_none(), "{at} is settled");
+            prop_assert!(monkey.arbitration.open_case(&name(at)).is_none(), "the case of {at} is still open");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! When removed members may be members again.
+//! Tests of the readmission of removed members.
 
 use super::bench::{Bench, Condition, LIFE, at, ms, name, secs};
 use crate::agreement::arbitration::readmit::wait;
@@ -52,7 +52,7 @@ fn who_answers_all_the_time_is_readmitted_when_the_wait_is_over() {
         let readmitted: Vec<_> = bench.readmitted.iter().map(|(_, name)| name).collect();
         assert_eq!(readmitted, [&name(20)], "{removals} removals");
         bench.run(at(seconds * 3_000));
-        assert_eq!(bench.readmitted.len(), 1, "told once");
+        assert_eq!(bench.readmitted.len(), 1, "reported once");
     }
 }
 
@@ -76,14 +76,14 @@ fn a_link_that_flaps_each_20_s_comes_back_once_only() {
         bench.set_at(at(flap * 40_000), 20, Condition::Deaf);
         bench.set_at(at(flap * 40_000 + 20_000), 20, Condition::Well);
     }
-    // It is out since its first lapse, and asks to be in all the time: what it sends arrives.
+    // It was removed in its first outage. It can still send, so it keeps asking for readmission.
     let mut removals = 1;
     for second in 1..800 {
         bench.run(at(second * 1_000));
         if bench.readmitted.len() == usize::from(removals) {
             let back = bench.now;
             bench.arbitration.on_admitted(&name(20), back);
-            // It is removed again in the next lapse.
+            // It is removed again in the next outage.
             let next = (back.as_nanos() / 40_000_000_000 + 1) * 40_000 + 3_000;
             bench.run(at(next));
             removals += 1;
@@ -114,7 +114,7 @@ fn one_faulty_observer_keeps_nobody_out() {
         );
         bench.candidate(20, 1);
     }
-    // The last look begins when the wait is over, or the one before it ends.
+    // The last check starts when the wait is over, or when the previous check ends.
     bench.run(at(6_000));
     assert_eq!(bench.readmitted.len(), 1);
 }
@@ -150,7 +150,7 @@ fn a_candidate_that_nobody_reaches_and_that_is_silent_is_forgotten() {
     bench.run(at(40_000));
     assert_eq!(bench.arbitration.poll_timeout(), None);
     assert!(bench.readmitted.is_empty());
-    // When it answers again it is a new one.
+    // When it responds again, it is a new candidate.
     bench.set(20, Condition::Well);
     bench.candidate(20, 1);
     bench.run(at(45_100));

@@ -1,4 +1,4 @@
-//! Refused, cut off and stalled, each with its patience, and what a subject says for itself.
+//! Tests of the three kinds of failure (refused, cut off and stalled), and of refutations.
 
 use super::bench::{Bench, Condition, LIFE, at, ms, name};
 use crate::agreement::arbitration::Ruling;
@@ -66,11 +66,11 @@ fn the_file_says_who_found_what_and_when() {
         (&name(19), false, 0)
     );
     assert_eq!(first.finding, Finding::Unreached(Silence::Refused));
-    // Nobody else saw its links end: others are asked after 20 ms, and one of them is enough.
+    // No other buddy reported the exit, so witnesses are asked after 20 ms. One of them is enough.
     let told = |word: &&Testimony| word.asked && word.weight == 100;
     let witness = evidence.testimonies.iter().find(told);
     assert_eq!(witness.expect("one was asked").after_ms, 21);
-    let mute = evidence.testimonies.last().expect("there are some");
+    let mute = evidence.testimonies.last().expect("there are testimonies");
     assert_eq!(
         (&mute.by, mute.finding, mute.weight),
         (&name(23), Finding::NoTestimony, 0)
@@ -85,7 +85,7 @@ fn a_cut_off_host_is_convicted_by_the_rounds_of_witnesses() {
     bench.report(at(0), 19, 20, Silence::CutOff);
     bench.report(at(10), 21, 20, Silence::CutOff);
     bench.run(at(400));
-    assert!(bench.cuts.is_empty(), "the witnesses look first");
+    assert!(bench.cuts.is_empty(), "the witnesses probe first");
     bench.run(at(10_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
@@ -99,7 +99,7 @@ fn witnesses_that_tell_nothing_are_given_up_and_others_named() {
     for witness in bench.buddies(&name(30)) {
         bench.set(super::bench::number(&witness), Condition::CutOff);
     }
-    // Only one that is no buddy noticed; all that are asked but few are gone as well.
+    // The only accuser is not a buddy, and most of the witnesses are cut off too.
     bench.report(at(0), 10, 30, Silence::CutOff);
     bench.run(at(20_000));
     assert!(
@@ -128,7 +128,7 @@ fn the_file_of_a_long_case_still_says_who_began_it() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.report(at(0), 19, 20, Silence::Stalled);
-    // By the end it stands elsewhere and tells another time.
+    // The first accuser later reports a different finding.
     bench.report(at(4_000), 19, 20, Silence::CutOff);
     bench.run(at(30_000));
     let rulings = bench.cuts.iter().flat_map(|(_, rulings)| rulings);
@@ -183,8 +183,7 @@ fn a_process_that_stays_stalled_is_convicted_by_second_answers() {
     bench.run(at(30_000));
     let convicted = bench.convicted();
     assert_eq!(convicted.len(), 1);
-    // The ping that it did not answer went out a quarter of a second before the first report, at
-    // least.
+    // The unanswered ping was sent at least a quarter of a second before the first report.
     assert!(convicted[0].0 >= at(5_750), "{:?}", convicted[0].0);
     assert!(convicted[0].0 <= at(6_350), "{:?}", convicted[0].0);
     let mut asked = bench.asked.iter().filter(|(when, _, _)| *when >= at(5_750));
@@ -210,7 +209,7 @@ fn what_was_decided_or_held_is_heard_again_after_a_moment_without_a_lease() {
     bench.buddies_report(at(0), 20, Silence::Refused, ms(1));
     bench.run(at(500));
     assert_eq!(bench.gone(), [20]);
-    // It was there again before that could be committed.
+    // It responds again before the ruling is committed.
     bench.set(20, Condition::Well);
     bench.hear_again(at(600));
     bench.run(at(3_000));
@@ -223,11 +222,11 @@ fn who_was_given_up_before_a_moment_without_a_lease_is_not_waited_for_after_it()
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::CutOff);
-    // It is gone as well, and nobody knows.
+    // This witness has failed too, which nobody has noticed.
     bench.set(21, Condition::Mute);
     bench.report(at(0), 19, 20, Silence::CutOff);
     bench.run(at(1_400));
-    assert_eq!(bench.convicted().len(), 1, "after all the time there is");
+    assert_eq!(bench.convicted().len(), 1, "after the full timeout");
     bench.hear_again(at(1_400));
     bench.run(at(1_910));
     assert_eq!(bench.convicted().len(), 2, "two rounds are enough");
@@ -242,14 +241,14 @@ fn who_has_time_left_before_a_moment_without_a_lease_has_it_after_it() {
     bench.run(at(200));
     bench.hear_again(at(200));
     bench.run(at(1_250));
-    assert_eq!(bench.gone(), [], "one has not told");
+    assert_eq!(bench.gone(), [], "one witness has not answered");
     bench.run(at(1_350));
     assert_eq!(bench.gone(), [20]);
 }
 
 #[test]
 fn words_are_told_in_the_order_in_which_they_came() {
-    // Who is degraded is looked at before anybody accuses it.
+    // Witnesses probe a degraded member before anyone accuses it.
     let mut bench = Bench::new(50, 5);
     bench.set(21, Condition::Mute);
     bench.degraded_in_view(20);
@@ -270,7 +269,7 @@ fn words_are_told_in_the_order_in_which_they_came() {
 
 #[test]
 fn pauses_that_follow_each_other_are_none_long_one() {
-    // 2 s of every 2.5 s; only the first refutation gets through.
+    // It stalls for 2 s in every 2.5 s, and only one refutation arrives.
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(2_000)));
     for cycle in 1..20 {
@@ -304,7 +303,7 @@ fn nobody_is_convicted_in_the_inquiry_in_which_it_spoke_for_itself() {
     bench.refute(at(100), 20);
     bench.run(at(1_000));
     assert!(bench.gone().is_empty());
-    // It is asked again, and found gone.
+    // A second inquiry confirms the failure.
     bench.run(at(3_000));
     assert_eq!(bench.gone(), [20]);
 }
@@ -312,7 +311,7 @@ fn nobody_is_convicted_in_the_inquiry_in_which_it_spoke_for_itself() {
 #[test]
 fn a_refutation_takes_back_a_conviction_that_is_held() {
     let mut bench = Bench::new(50, 5);
-    // Another one in flux holds it: its witnesses take their time.
+    // Another case, whose witnesses are slow, holds the conviction.
     bench.set(40, Condition::CutOff);
     bench.report(at(0), 39, 40, Silence::CutOff);
     bench.report(at(0), 41, 40, Silence::CutOff);
@@ -370,7 +369,7 @@ fn what_is_said_of_another_life_does_not_count() {
         .open_case(&name(4))
         .map(|file| file.testimonies);
     assert_eq!(before, after);
-    // Nor of a life that was removed.
+    // Reports about a removed instance do not count either.
     bench.arbitration.on_removed(&name(4), LIFE, bench.now);
     bench.report(at(10), 3, 4, Silence::Refused);
     bench.run(at(20));
@@ -399,7 +398,7 @@ fn a_ruling_that_is_never_committed_is_looked_at_again() {
     assert_eq!(bench.gone(), [20]);
     bench.run(at(10_200));
     assert_eq!(bench.gone(), [20, 20]);
-    // It may have come back.
+    // The member may have recovered in the meantime.
     bench.set(20, Condition::Well);
     bench.run(at(60_000));
     assert_eq!(bench.gone(), [20, 20]);
@@ -412,7 +411,7 @@ fn among_two_members_the_own_finding_decides() {
     bench.report(at(0), 0, 1, Silence::Refused);
     bench.run(at(2_000));
     assert_eq!(bench.gone(), [1]);
-    // A stalled one has its time here too.
+    // The stall timeout applies with two members too.
     let mut bench = Bench::new(2, 1);
     bench.set(1, Condition::Stalled(at(4_000)));
     bench.report(at(0), 0, 1, Silence::Stalled);

@@ -1,4 +1,4 @@
-//! The pure rules.
+//! Tests of the pure rules for weights and outcomes.
 
 use std::time::Duration;
 
@@ -50,7 +50,7 @@ fn an_observer_regains_its_weight_evenly() {
     }
 }
 
-/// A tally of so much weight by so many that are cut off from it, and so much that reach it.
+/// A tally in which `by` observers with the weight `unreached` find the member cut off.
 fn tally(unreached: u32, by: usize, reached: u32) -> Tally {
     Tally {
         cut_off: unreached,
@@ -91,7 +91,7 @@ fn accusers_alone_do_not_find_a_host_cut_off() {
     let mut tally = tally(300, 3, 0);
     tally.witnesses = 0;
     assert_eq!(judge(&tally, 10), Outcome::Unclear);
-    // A refusal is the host's own word.
+    // A refusal comes from the host itself, so it needs no witness.
     (tally.cut_off, tally.refused) = (0, 300);
     assert_eq!(judge(&tally, 10), Outcome::Unreached);
     (tally.refused, tally.stalled) = (0, 300);

@@ -1,4 +1,4 @@
-//! One configuration ends, the next begins.
+//! Tests of changing from one configuration to the next.
 
 use super::*;
 use crate::wire::DropReason;
@@ -13,7 +13,7 @@ fn the_last_cut_ends_a_configuration_for_all() {
     let now = table.now;
     assert!(
         !table.consensus(leader).leads(now),
-        "its lease is of no use any more"
+        "the configuration has ended"
     );
     assert!(table.consensus(leader).propose(cut(2), now).is_err());
     table.until(ms(10_000), |table| {
@@ -22,7 +22,7 @@ fn the_last_cut_ends_a_configuration_for_all() {
             .all(|number| table.committed(number).last() == Some(&last))
     });
     table.run_for(ms(100));
-    assert_eq!(table.next(), None, "they have nothing to say any more");
+    assert_eq!(table.next(), None, "no timers or messages are left");
     assert_eq!(table.leader(), None);
 }
 
@@ -45,7 +45,7 @@ fn messages_of_another_configuration_are_refused() {
     let mut table = Table::new(3);
     let mut next = Table::with(voters(2, 3));
     next.loses = Box::new(|_, _, message| matches!(message, ConsensusMessage::Beat(_)));
-    // Those of an election fit anywhere: what they carry is a ballot, in the answer.
+    // Drop heartbeats: a request has no ballot, so it is valid in any configuration.
     table.loses = Box::new(|_, _, message| matches!(message, ConsensusMessage::Beat(_)));
     for table in [&mut table, &mut next] {
         table.campaign(3);
@@ -79,7 +79,7 @@ fn a_voter_that_restarts_in_a_configuration_that_has_ended_tells_of_it_and_no_mo
         table.restart(number);
         assert_eq!(table.committed(number), [cut(1), last.clone()]);
     }
-    // What a voter says before it has read its log is heard by nobody.
+    // Anything that a voter sent before it replayed its log gets no response.
     table.run_for(ms(100));
     assert_eq!(table.next(), None);
 }
@@ -89,7 +89,7 @@ fn a_voter_of_an_older_configuration_brings_nobody_back_into_it() {
     let mut table = Table::new(3);
     let leader = table.elect();
     let last = last_cut(2, 3);
-    // It was away when the last cut was decided, and restarts with what it had.
+    // One voter is down when the last cut is decided, and restarts with its old log.
     let away = if leader == 1 { 2 } else { 1 };
     table.crash(away);
     table.commit(leader, last, &[leader]);
@@ -108,7 +108,7 @@ fn one_that_votes_alone_commits_at_once_and_after_it_was_saved() {
     assert_eq!(table.committed(1), [cut(1)]);
     table.seat(1).hangs = true;
     table.propose(1, cut(2));
-    assert_eq!(table.committed(1), [cut(1)], "its disk has not said so yet");
+    assert_eq!(table.committed(1), [cut(1)], "the save has not completed");
     table.seat(1).hangs = false;
     table.restart(1);
     assert_eq!(table.committed(1), [cut(1)]);

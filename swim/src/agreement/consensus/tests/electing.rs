@@ -1,9 +1,9 @@
-//! Who leads, what is committed, what a restart leaves of it.
+//! Tests of elections, commits and restarts.
 
 use super::*;
 use crate::agreement::consensus::StoredError;
 
-/// Takes the lead in the epoch after the last one that it knows.
+/// Commits the epoch after the last one that this voter knows.
 fn take_the_lead(table: &mut Table, number: u64) -> Epoch {
     let last = table
         .committed(number)
@@ -56,13 +56,13 @@ fn each_that_leads_takes_office_in_an_epoch_of_its_own() {
         table.until(ms(20_000), |table| {
             table.leader().is_some_and(|new| new != leader)
         });
-        let next = table.leader().expect("one leads");
+        let next = table.leader().expect("there is a leader");
         assert!(epochs.insert(take_the_lead(&mut table, next)));
         table.restart(leader);
         let known = table.committed(next).to_vec();
         table.until(ms(20_000), |table| table.committed(leader) == known);
     }
-    assert_eq!(epochs.last(), Some(&Epoch(16)), "dense");
+    assert_eq!(epochs.last(), Some(&Epoch(16)), "epochs are consecutive");
 }
 
 #[test]
@@ -77,11 +77,11 @@ fn a_minority_neither_leads_nor_commits() {
     });
     let now = table.now;
     assert!(table.consensus(leader).propose(cut(2), now).is_err());
-    let new = table.leader().expect("one leads");
+    let new = table.leader().expect("there is a leader");
     table.commit(new, cut(3), &others[1..]);
     assert_eq!(table.committed(leader), []);
     assert_eq!(table.committed(others[0]), []);
-    // What the minority had in its log and nobody else gives way.
+    // The entry that only the minority had in its log is overwritten.
     table.apart.clear();
     table.until(ms(20_000), |table| {
         table.numbers().all(|of| table.committed(of) == [cut(3)])
@@ -99,7 +99,7 @@ fn nothing_committed_is_lost_with_a_minority_of_the_disks() {
         for number in &all {
             table.crash(*number);
         }
-        // Those never come back: another voter would be one of another configuration.
+        // The lost voters never return. Their replacements would belong to another configuration.
         for number in all.iter().filter(|number| !lost.contains(number)) {
             table.start(*number, true);
         }
@@ -130,7 +130,7 @@ fn what_is_not_saved_is_neither_said_nor_committed() {
     assert_eq!(
         table.committed(leader),
         [cut(2)],
-        "the first one was nowhere"
+        "the first cut was never saved by a majority"
     );
 }
 
@@ -182,6 +182,6 @@ fn a_voter_that_is_not_among_them_has_no_part() {
     assert_eq!(
         refused.err(),
         Some(StoredError),
-        "the same name with another memory"
+        "the same name with another voter id"
     );
 }

@@ -1,4 +1,4 @@
-//! The leases of two never overlap: the table checks it at every step, these bring it about.
+//! Tests that try to make two leases overlap. The harness checks for that at every step.
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -20,18 +20,18 @@ fn ballot(n: u32, pid: u64) -> Ballot {
     Ballot::with(1, n, 0, pid)
 }
 
-/// One goes for it as soon as it may, until it decides.
+/// Makes a voter campaign as early as it may, until it can decide.
 fn campaign(table: &mut Table, number: u64) {
     campaign_among(table, number, &[number]);
 }
 
-/// The same, until one of its side does.
+/// Makes a voter campaign until any voter of `side` can decide.
 fn campaign_among(table: &mut Table, number: u64, side: &[u64]) {
     let end = table.now + 2 * LEASE;
     while !table.leader().is_some_and(|leader| side.contains(&leader)) {
-        assert!(table.now < end, "{number} is not let");
+        assert!(table.now < end, "{number} never became the leader");
         table.campaign(number);
-        // Two exchanges: the promises, and the grants.
+        // Allow two exchanges: the promises, and the grants.
         let next = table.now + 6 * WAY;
         while table.next().is_some_and(|at| at <= next) {
             table.step();
@@ -52,10 +52,13 @@ fn a_grant_keeps_others_away_until_it_ends() {
     );
     assert_eq!(leases.on_ask((promised, LIFE), true, now), Some(LEASE));
     let last = Time::from_nanos(end.as_nanos() - 1);
-    assert!(!leases.lets(ballot(6, 3), promised, last), "another one's");
+    assert!(
+        !leases.lets(ballot(6, 3), promised, last),
+        "another voter's ballot"
+    );
     assert!(
         leases.lets(ballot(6, 2), promised, last),
-        "a higher one of the same"
+        "a higher ballot of the same voter"
     );
     assert!(leases.lets(promised, promised, last), "the same");
     assert_eq!(leases.holder(last), Some(2));
@@ -72,17 +75,19 @@ fn a_grant_ends_with_the_process_that_it_was_given_to() {
     let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
     assert_eq!(leases.on_ask((promised, newer), true, now), Some(LEASE));
     let soon = now + ms(5);
-    assert!(!leases.release(2, LIFE, soon), "a newer life asked for it");
+    assert!(
+        !leases.release(2, LIFE, soon),
+        "a newer instance holds the grant"
+    );
     assert!(!leases.release(3, newer, soon), "another voter");
     assert!(!leases.lets(ballot(6, 3), promised, soon));
     assert!(leases.release(2, newer, soon));
     let late = leases.on_ask((promised, newer), true, soon + ms(1));
-    assert_eq!(late, None, "it was on its way");
+    assert_eq!(late, None, "a delayed request of the dead process");
     assert!(leases.lets(ballot(6, 3), promised, soon));
     assert_eq!(leases.holder(soon), None);
 }
 
-/// A grant that is given for a shorter time than the one before takes nothing back of that.
 #[test]
 fn shorter_leases_end_no_longer_one_early() {
     let now = Time::from_nanos(1_000_000_000);
@@ -112,7 +117,7 @@ fn the_others_elect_at_once_when_the_process_that_leads_is_gone() {
     }
 }
 
-/// It may hear nobody's answer: each of its questions would keep the others from electing.
+/// Such a candidate may be unable to receive answers, and its requests would block all elections.
 #[test]
 fn who_holds_no_lease_is_granted_it_once_and_then_others_have_their_turn() {
     let now = Time::from_nanos(1_000_000_000);
@@ -122,7 +127,7 @@ fn who_holds_no_lease_is_granted_it_once_and_then_others_have_their_turn() {
     assert_eq!(
         ask(false, now + LEASE / 4),
         Some(LEASE / 4 * 3),
-        "no longer"
+        "the grant is not extended"
     );
     assert_eq!(ask(false, now + LEASE), None);
     assert_eq!(ask(false, now + LEASE + LEASE / 4), None);
@@ -132,11 +137,11 @@ fn who_holds_no_lease_is_granted_it_once_and_then_others_have_their_turn() {
         "nobody else wants it"
     );
     let held = now + LEASE * 2 + ms(100);
-    assert_eq!(ask(true, held), Some(LEASE), "it has it");
+    assert_eq!(ask(true, held), Some(LEASE), "it holds the lease");
     assert_eq!(ask(false, held + ms(100)), None, "it has lost it");
 }
 
-/// Each begins to count when it hears of the ballot.
+/// Each voter starts timing when it first sees the ballot.
 #[test]
 fn voters_that_count_apart_grant_a_lease_at_one_time_all_the_same() {
     let (now, step) = (Time::from_nanos(1_000_000_000), LEASE / 16);
@@ -166,13 +171,14 @@ fn a_leader_that_hears_nobody_is_replaced() {
         table.apart = others.map(|other| (other, deaf)).collect();
         let replaced = |table: &Table| table.leader().is_some_and(|leader| leader != deaf);
         table.until(LEASE * 3, replaced);
-        // It goes on trying, and must not bring down its successor.
+        // The old leader keeps trying, and must not depose its successor.
         table.run_for(LEASE * 10);
         assert!(replaced(&table), "{count} voters");
     }
 }
 
-/// Two voters that are restarted soon after each other must not cost a coordinator its lease.
+/// It still grants to the promised voter, so that two restarts in quick succession do not cost a
+/// coordinator its lease.
 #[test]
 fn whoever_may_have_granted_in_a_former_life_prefers_nobody_else() {
     let now = Time::from_nanos(1_000_000_000);
@@ -187,7 +193,7 @@ fn whoever_may_have_granted_in_a_former_life_prefers_nobody_else() {
     );
     assert!(
         leases.lets(ballot(7, 2), promised, last),
-        "a higher one of the same"
+        "a higher ballot of the same voter"
     );
     assert_eq!(leases.on_ask((promised, LIFE), true, now), Some(LEASE));
 }
@@ -211,11 +217,11 @@ fn a_lease_counts_from_when_it_was_asked_for_and_lasts_as_long_as_the_shortest_g
     assert_eq!(leases.left(later), None);
 }
 
-/// The promise is what keeps two apart when the messages of an election are old.
+/// Withholding the promise is what prevents two leaders when election messages are delayed.
 #[test]
 fn a_voter_promises_nothing_while_its_grant_to_another_one_lasts() {
     let mut table = Table::new(3);
-    // 1 goes for it; its messages to 2 stay on the way, and 3 does not hear of it at all.
+    // Voter 1 campaigns. Its messages to 2 are held back, and 3 receives none.
     table.separate(&[1], &[3]);
     table.delays = Box::new(|from, _, message| from == 1 && is_prepare(message));
     for _ in 0..3 {
@@ -224,7 +230,7 @@ fn a_voter_promises_nothing_while_its_grant_to_another_one_lasts() {
     }
     assert!(!table.late.is_empty());
     table.separate(&[1], &[2]);
-    // 3 leads with a lower ballot, by the grant of 2.
+    // Voter 3 leads with a lower ballot and the grant of 2.
     table.until(ms(20_000), |table| table.leader() == Some(3));
     table.apart.clear();
     table.separate(&[1], &[3]);
@@ -235,7 +241,7 @@ fn a_voter_promises_nothing_while_its_grant_to_another_one_lasts() {
 
 #[test]
 fn clocks_that_differ_by_one_percent_do_not_let_two_decide() {
-    // Whoever leads is slow, the others are fast, and go for it at once.
+    // The leader's clock is slow. The others' clocks are fast, and they campaign immediately.
     for after in 0..40 {
         let mut table = Table::new(3);
         assert_eq!(table.elect(), 3, "the highest number");
@@ -244,7 +250,7 @@ fn clocks_that_differ_by_one_percent_do_not_let_two_decide() {
         table.seat(2).rate = 1010;
         table.run_for(3 * LEASE + ms(after * 20));
         table.until(ms(20_000), |table| table.leader().is_some());
-        let old = table.leader().expect("one leads");
+        let old = table.leader().expect("there is a leader");
         let others: Vec<u64> = table.numbers().filter(|number| *number != old).collect();
         table.separate(&[old], &others);
         campaign(&mut table, others[0]);
@@ -260,7 +266,7 @@ fn voters_that_restart_let_an_old_lease_run_out() {
         let others: Vec<u64> = table.numbers().filter(|number| *number != old).collect();
         table.separate(&[old], &others);
         for number in &others {
-            // Also when they are set to shorter leases now, and restart once more.
+            // This must hold even if they restart twice, with a shorter `lease` setting.
             table.seat(*number).lease = LEASE / 4;
             table.restart(*number);
             table.restart(*number);
@@ -282,15 +288,19 @@ fn voters_that_are_set_to_leases_of_different_length_let_nobody_decide_beside_an
         let end = table.now + 2 * LEASE + ms(after * 20);
         while table.now < end {
             table.step();
-            assert_eq!(table.leader(), Some(3), "it asks as often as theirs need");
+            assert_eq!(
+                table.leader(),
+                Some(3),
+                "it renews in time for the shorter leases"
+            );
         }
         table.separate(&[3], &[1, 2]);
         campaign(&mut table, 1);
     }
 }
 
-/// 2 decides something that 1 has in its log and 3 has not heard of, and is not heard any more.
-/// Then 3 leads again with the help of 1.
+/// A second leader decides a cut and crashes. The remaining follower has the cut in its log without
+/// knowing that it is decided, and voter 3, which now reconnects, has never seen it.
 fn led_again(cut: &Cut) -> Table {
     let mut table = Table::new(3);
     assert_eq!(table.elect(), 3, "the highest number");
@@ -298,13 +308,13 @@ fn led_again(cut: &Cut) -> Table {
     table.until(ms(20_000), |table| {
         table.leader().is_some_and(|new| new != 3)
     });
-    let new = table.leader().expect("one leads");
+    let new = table.leader().expect("there is a leader");
     table.loses =
         Box::new(|_, _, message| matches!(message, ConsensusMessage::Log(PaxosMsg::Decide(_))));
     table.commit(new, cut.clone(), &[new]);
     table.crash(new);
     table.apart.clear();
-    // What 3 finds cannot be decided.
+    // The next leader cannot get the inherited cut decided.
     table.loses =
         Box::new(|_, _, message| matches!(message, ConsensusMessage::Log(PaxosMsg::Accepted(_))));
     table
@@ -312,7 +322,7 @@ fn led_again(cut: &Cut) -> Table {
 
 #[test]
 fn what_another_one_may_have_decided_is_taken_before_the_next_one_decides() {
-    // The last cut of a configuration, too: those of the next one may be led by somebody already.
+    // This includes a configuration's last cut, because the next configuration may have a leader.
     for cut in [cut(9), last_cut(2, 3)] {
         let mut table = led_again(&cut);
         let old = table
@@ -373,7 +383,7 @@ fn one_that_is_outbid_by_a_voter_goes_on_with_a_higher_ballot() {
     let mut table = Table::new(3);
     assert_eq!(table.elect(), 3);
     table.run_for(LEASE);
-    // 1 was away, and went for it again and again; nobody followed.
+    // Voter 1 is cut off, and raises its ballot repeatedly without any support.
     table.separate(&[1], &[2, 3]);
     table.until(ms(20_000), |table| {
         let consensus = table.seats[0].consensus.as_ref();
@@ -391,7 +401,7 @@ fn one_that_is_outbid_by_a_voter_goes_on_with_a_higher_ballot() {
     }
     assert_eq!(table.leader(), Some(3));
     table.apart.clear();
-    // Step by step, for nobody else is let by 2.
+    // Voter 3 raises its ballot step by step, while the grant of 2 blocks other candidates.
     table.until(ms(20_000), |table| {
         let consensus = table.seats[0].consensus.as_ref();
         let paxos = consensus.and_then(|consensus| consensus.paxos.as_ref());
@@ -402,7 +412,7 @@ fn one_that_is_outbid_by_a_voter_goes_on_with_a_higher_ballot() {
     table.commit(3, cut(1), &[1, 2, 3]);
 }
 
-/// Who is asked for the lease from now on; of the first `lost` requests to `deaf` none arrives.
+/// Records the recipients of lease requests from now on, and drops the first `lost` to `deaf`.
 fn watch_requests(table: &mut Table, deaf: u64, lost: usize) -> Rc<RefCell<Vec<u64>>> {
     let asked = Rc::new(RefCell::new(Vec::new()));
     let seen = Rc::clone(&asked);
@@ -442,15 +452,15 @@ fn a_request_is_repeated_soon_to_whom_it_was_lost() {
     table.run_for(LEASE / 4);
     let repeated = asked.borrow()[4..].to_vec();
     assert_eq!(repeated, [deaf, deaf], "until it arrives");
-    // Who never answers costs no more than that.
+    // A voter that never answers gets a bounded number of requests.
     let asked = watch_requests(&mut table, deaf, usize::MAX);
     table.run_for(10 * LEASE);
     let asked = asked.borrow().iter().filter(|of| **of == deaf).count();
     assert!((72..=88).contains(&asked), "{asked} requests to one");
 }
 
-/// The next one has heard nothing of the loans itself, and leads as soon as it may: at once when
-/// the process is known to be gone.
+/// The next leader has not seen the old leader's requests itself. It leads as early as it may,
+/// which is immediately if the old process is known to have exited.
 #[test]
 fn whoever_leads_next_knows_when_all_is_back_that_was_lent() {
     for after in 0..40 {

@@ -1,4 +1,4 @@
-//! What no correct voter writes is refused, and nothing that anybody writes makes a voter panic.
+//! Tests that invalid messages are rejected, and that no message makes a voter panic.
 
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::messages::ballot_leader_election::{HeartbeatMsg, HeartbeatReply, HeartbeatRequest};
@@ -112,7 +112,7 @@ fn of_the_log() -> impl Strategy<Value = PaxosMsg<Cut>> {
     ]
 }
 
-/// A message's place among those of a life that began after all others.
+/// A message id from an instance that is newer than all others.
 fn written(number: u64) -> MessageId {
     MessageId {
         instance: Instance(u64::MAX),
@@ -162,7 +162,7 @@ fn message() -> impl Strategy<Value = ConsensusMessage> {
     ]
 }
 
-/// What a voter does once it has heard something, until it is heard no more.
+/// Takes all of a voter's outputs. Saves complete immediately, and messages are discarded.
 fn drain(consensus: &mut Consensus, now: Time) {
     while let Some(output) = consensus.poll_output() {
         if let Output::Save { ticket, .. } = output {
@@ -195,7 +195,7 @@ proptest! {
             drain(consensus, now);
         }
         let first = consensus.log.lock().cuts.first().cloned();
-        prop_assert_eq!(first, Some(cut(1)), "decided for good");
+        prop_assert_eq!(first, Some(cut(1)), "a decided cut never changes");
     }
 
     #[test]
@@ -221,7 +221,7 @@ fn what_no_correct_voter_writes_is_refused() {
         decided: 0,
     };
     let wrong = [
-        // Of another configuration, of a third one, with a rank, too far, of nobody.
+        // Ballots: wrong configuration, wrong voter, non-zero priority, too high, and unset.
         ask(Ballot {
             config_id: 2,
             ..theirs

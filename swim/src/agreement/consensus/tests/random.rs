@@ -1,29 +1,30 @@
-//! One configuration of voters alone, on links and disks that are drawn: late, overtaken, lost,
-//! different each way. Thousands of runs a second when they are optimised:
+//! Runs one configuration of voters on random links and disks, with delays, reordering, loss and
+//! asymmetry. An optimised build does thousands of runs per second.
 //!
-//! `tests/swarm --consensus` runs as many seeds as asked; `MUSTER_SIM_SEED=7` one, `7..900` many.
+//! `tests/swarm --consensus` runs any number of seeds. `MUSTER_SIM_SEED=7` selects one seed, and
+//! `7..900` a range.
 
 use std::env;
 
 use super::*;
 use crate::rng::Rng;
 
-/// What a run's links and disks are like.
+/// The random behaviour of a run's links and disks.
 pub(super) struct Weather {
     rng: Rng,
-    /// By link, a row for each sender.
+    /// One entry per link, with a row for each sender.
     links: Vec<Link>,
-    /// How long a save takes at most, by voter.
+    /// The maximum duration of a save, by voter.
     disks: Vec<Duration>,
 }
 
 #[derive(Clone, Copy)]
 struct Link {
-    /// How long a message takes at most, and one in `rarely` that is late.
+    /// The usual maximum latency. One message in `rarely` takes up to `late` instead.
     usual: Duration,
     late: Duration,
     rarely: usize,
-    /// Lost in a hundred.
+    /// The loss rate, in percent.
     loss: usize,
 }
 
@@ -36,7 +37,7 @@ impl Weather {
         let (rarely, loss) = ([5, 30, 200][rng.below(3)], [0, 2, 20][rng.below(3)]);
         let mut links = Vec::new();
         for _ in 0..MOST_VOTERS * MOST_VOTERS {
-            // One in five is its own kind of bad, one way.
+            // One link in five is worse, in one direction only.
             let worse = if rng.below(5) == 0 { 5 } else { 1 };
             links.push(Link {
                 usual: ms(usual * worse),
@@ -74,8 +75,8 @@ impl Weather {
     }
 }
 
-/// Voters that are restarted and cut off now and then, while who leads proposes all the time. Then
-/// the faults end, and they go on.
+/// Restarts and partitions voters at random while the leader keeps proposing. Then the faults end,
+/// and the voters must commit again.
 fn run(seed: u64) {
     let mut rng = Rng::new(seed);
     let count = [2, 3, 3, 5][rng.below(4)];
@@ -91,7 +92,7 @@ fn run(seed: u64) {
             let gone = Instance(table.seat(number).life);
             table.restart(number);
             for other in table.numbers().filter(|other| *other != number) {
-                // Some are told by their kernel that the old process is gone.
+                // Some voters learn from their kernel that the old process has exited.
                 if news.below(2) == 0 {
                     table.tell_gone(other, (number, gone));
                 }
@@ -124,7 +125,7 @@ impl Table {
         let leader = self.numbers().find(|number| self.leads(*number));
         if let Some(leader) = leader {
             let now = self.clock(leader);
-            // Another one may be under way.
+            // This fails if another proposal is in flight.
             let _ = self.consensus(leader).propose(cut, now);
             self.drain(leader);
         }
@@ -139,16 +140,16 @@ impl Table {
         }
     }
 
-    /// Whether this one leads, and has nothing under way.
+    /// Whether this voter leads and has no proposal in flight.
     fn is_calm(&self, number: u64) -> bool {
         let consensus = self.seats[place(number)].consensus.as_ref();
         self.leads(number) && consensus.is_some_and(Consensus::is_idle)
     }
 }
 
-/// A promise to a former life of the one who leads was taken for a forgery; three outbid each other
-/// for ever; who led was outbid, and could not go on with a higher ballot beside a voter that had
-/// just been restarted.
+/// These seeds cover: a promise to the leader's previous instance, which is not a forgery; three
+/// voters that could outbid each other forever; and an outbid leader that must raise its ballot
+/// while another voter has just restarted.
 #[test]
 fn seeds_that_found_something_stay_green() {
     for seed in [35_257, 39_972, 433_952, 637_882, 686_999, 748_418, 905_420] {

@@ -1,4 +1,4 @@
-//! What is saved is all that there is to know.
+//! Tests that the saved state reproduces the whole log.
 
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Storage, StorageOp};
@@ -25,7 +25,7 @@ fn load(disk: &Disk) -> Result<Log, StoredError> {
     Log::load(&stored)
 }
 
-/// All that the consensus reads of a log.
+/// Everything that the consensus reads from a log.
 fn read(log: &Log) -> (Option<Ballot>, Option<Ballot>, usize, Vec<Cut>, Duration) {
     (
         log.get_promise().expect("in memory"),
@@ -41,14 +41,14 @@ enum Step {
     Promise(u32),
     Accepted(u32),
     Append(usize),
-    /// From so much of the log on, so many.
+    /// Replaces the log from an index on with a number of new cuts.
     Replace(usize, usize),
     Decide(usize),
-    /// As a leader's log is taken over, in one go.
+    /// Adopts a leader's log in one atomic write.
     Sync(u32, usize, usize),
     Lease(u64),
     Trim,
-    /// What was noted until now is saved.
+    /// Saves the changes so far.
     Save,
 }
 
@@ -110,17 +110,17 @@ proptest! {
             if matches!(step, Step::Save) {
                 save(&mut disk, log.lock().take_writes());
                 let stored = load(&disk);
-                prop_assert_eq!(read(&stored.expect("it is whole")), read(&log));
+                prop_assert_eq!(read(&stored.expect("it is valid")), read(&log));
             }
         }
         save(&mut disk, log.lock().take_writes());
-        // A life that begins with what is stored notes its changes as well.
-        let mut stored = load(&disk).expect("it is whole");
+        // A log that was loaded from storage tracks its changes too.
+        let mut stored = load(&disk).expect("it is valid");
         for step in &steps {
             take(&mut stored, step, &mut next);
         }
         save(&mut disk, stored.lock().take_writes());
-        prop_assert_eq!(read(&load(&disk).expect("it is whole")), read(&stored));
+        prop_assert_eq!(read(&load(&disk).expect("it is valid")), read(&stored));
         prop_assert!(stored.lock().take_writes().is_empty());
     }
 
