@@ -169,7 +169,7 @@ impl Default for Parts {
 /// assert!(config.check()[0].to_string().starts_with("period is 0"));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{setting} is {given}, allowed is {allowed}")]
+#[error("{setting} is {given}, but must be {allowed}")]
 pub struct ConfigError {
     /// The name of the field.
     pub setting: &'static str,
@@ -305,7 +305,7 @@ impl Config {
             errors.push(ConfigError {
                 setting: "voters",
                 given: self.voters.to_string(),
-                allowed: "0 (as suits the cluster), 1, 3, 5 or 7".to_owned(),
+                allowed: "0 (automatic), 1, 3, 5 or 7".to_owned(),
             });
         }
         errors

@@ -191,41 +191,41 @@ counters! {
     ///
     /// let dropped = Dropped { key: 2, ..Dropped::default() };
     /// assert!(dropped.each().any(|each| each == ("key", 2)));
-    /// assert!(dropped.in_words().any(|each| each == ("sealed with another key", 2)));
+    /// assert!(dropped.in_words().any(|each| each == ("encrypted with an unknown key", 2)));
     /// assert!(Dropped::LABEL.starts_with("reason: malformed, version"));
     /// ```
     Dropped as "reason" {
         /// Not a datagram or frame of ours.
         malformed "malformed",
         /// Another protocol version.
-        version "of another version",
+        version "with a different version",
         /// Another cluster.
-        cluster "of another cluster",
+        cluster "from another cluster",
         /// Longer than its limit.
         too_long "too long",
         /// A frame that does not belong there.
         unexpected "unexpected",
         /// A member beyond the table's maximum.
-        members "beyond the member limit",
+        members "over the member limit",
         /// A stream, probe, relay or datagram beyond its maximum.
         busy "while busy",
         /// From an instance that a newer one replaced.
         stale "from replaced instances",
         /// Not sealed, where all must be.
-        unsealed "not sealed",
+        unsealed "not encrypted",
         /// Sealed with a key that this node does not have.
-        key "sealed with another key",
+        key "encrypted with an unknown key",
         /// Sealed, and does not open: damaged, forged, for another member, or of another cluster
         /// with the same key. Or what only a voter can say, without its signature.
         forged "forged or damaged",
         /// Sealed, and heard before, or of a former life of its sender.
-        replayed "heard before",
+        replayed "replayed",
         /// Asked more often than one peer may.
-        rate "asked too often",
+        rate "rate-limited",
         /// A member beyond those that may be at one address.
-        crowded "beyond the members of one address",
+        crowded "over the member limit of one address",
         /// An instance, incarnation or view that no member gets to.
-        absurd "absurd",
+        absurd "implausible",
     }
 }
 

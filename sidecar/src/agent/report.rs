@@ -354,7 +354,7 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "WARN waits reason=\"for m3, which votes: too few voters are here to decide anything\"\n",
+                "WARN waits reason=\"for voter m3: too few voters are reachable for a quorum\"\n",
                 "INFO waits-no-more\n",
             ]
         );

@@ -224,10 +224,7 @@ fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
             status["seeds"][0]["last_error"].as_str().map(str::to_owned)
         });
         let error = error.await;
-        assert!(
-            error.contains("it has not the key of this member"),
-            "{error}"
-        );
+        assert!(error.contains("it uses a different key"), "{error}");
         let new = ["--name", "d", "--join", &seed, "--key-file", &keys_path];
         let new = agents.start("d.sock", &new);
         new.sees("a", "alive").await;

@@ -170,7 +170,7 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
         (Some(125), 0),
         "{stderr}"
     );
-    assert!(stderr.contains("\"web\" is attached already"), "{stderr}");
+    assert!(stderr.contains("\"web\" is already attached"), "{stderr}");
     agent.wait_until_up("web");
     // Nobody is left to say how it ended.
     signal(first.pid(), Signal::KILL);

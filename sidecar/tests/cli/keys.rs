@@ -73,7 +73,7 @@ fn a_key_is_added_from_standard_input_used_and_removed_and_the_file_follows() {
     let (old, new) = (id(&keys, 0), id(&keys, 1));
     stdout(&mut agent.ask(&["keys", "use", &new]));
     let refusal = refused(&output(&mut agent.ask(&["keys", "remove", &new])));
-    assert!(refusal.contains("is the primary one"), "{refusal}");
+    assert!(refusal.contains("is the primary key"), "{refusal}");
     stdout(&mut agent.ask(&["keys", "remove", &old, "--grace", "1h"]));
     assert_eq!(states(&list(&agent)), ["primary", "retired"]);
     let text = fs::read_to_string(&file).expect("a key file");

@@ -102,31 +102,31 @@ pub struct NewCall {
 /// use muster_swim::{CallError, Name};
 ///
 /// let error = CallError::NoSuchMember(Name::new("bert")?);
-/// assert_eq!(error.to_string(), r#"no member "bert" is known here"#);
+/// assert_eq!(error.to_string(), r#"no member named "bert" is known to this agent"#);
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The body is too long.
-    #[error("a call has at most {max} bytes, this one has {0}", max = limits::CALL_BYTES)]
+    #[error("the body of the call is {0} bytes; the limit is {max}", max = limits::CALL_BYTES)]
     TooLong(usize),
     /// No such member is known.
-    #[error("no member {0:?} is known here")]
+    #[error("no member named {0:?} is known to this agent")]
     NoSuchMember(Name),
     /// Nobody has that tag.
     #[error("no member has the tag {0}={1}")]
     Nobody(String, String),
     /// Nobody decides now.
-    #[error("there is no coordinator now: try again in a moment")]
+    #[error("there is currently no coordinator: try again in a moment")]
     NoCoordinator,
     /// Too many calls wait already.
-    #[error("{max} calls wait for an outcome already: try again in a moment", max = limits::OPEN_CALLS)]
+    #[error("{max} calls are already in progress: try again in a moment", max = limits::OPEN_CALLS)]
     TooMany,
     /// This member is leaving.
     #[error("this member is leaving")]
     Stopped,
     /// The topic is one of the members themselves.
-    #[error("topics that begin with {own:?} belong to Muster itself", own = limits::OWN_TOPICS)]
+    #[error("topics that start with {own:?} are reserved: choose another topic", own = limits::OWN_TOPICS)]
     Reserved,
 }
 
@@ -301,13 +301,13 @@ pub enum CallNews {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OfferError {
     /// It is not this consumer's, or not any more.
-    #[error("no such call is offered here now: it expired, or another consumer has it")]
+    #[error("this call is not available: it expired, or another consumer has taken it")]
     Gone,
     /// It has to begin first, so that its outcome is exact.
     #[error("the call has not begun: begin it before you answer it")]
     NotBegun,
     /// The answer is too long.
-    #[error("an answer has at most {max} bytes", max = limits::CALL_BYTES)]
+    #[error("the answer exceeds the limit of {max} bytes", max = limits::CALL_BYTES)]
     TooLong,
 }
 

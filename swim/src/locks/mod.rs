@@ -188,8 +188,8 @@ pub struct LockHolder {
 ///
 /// fn line(lock: &LockInfo) -> String {
 ///     match &lock.holder {
-///         Some(holder) => format!("{} is held beside {}", lock.name, holder.member),
-///         None => format!("{} is free, and {} wait", lock.name, lock.waiting),
+///         Some(holder) => format!("{} is held on {}", lock.name, holder.member),
+///         None => format!("{} is free, with {} waiters", lock.name, lock.waiting),
 ///     }
 /// }
 /// ```
@@ -246,15 +246,15 @@ pub enum LockAnswer {
 /// use muster_swim::LockError;
 ///
 /// let error = LockError::TooLong(300);
-/// assert_eq!(error.to_string(), "a lock publishes at most 256 bytes, not 300");
+/// assert_eq!(error.to_string(), "the lock's value is 300 bytes; the limit is 256");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
     /// What is to be published is too long.
-    #[error("a lock publishes at most {max} bytes, not {0}", max = limits::LOCK_VALUE_BYTES)]
+    #[error("the lock's value is {0} bytes; the limit is {max}", max = limits::LOCK_VALUE_BYTES)]
     TooLong(usize),
     /// Somebody else has it, and the time to wait is over.
-    #[error("{name:?} is held beside {holder}, and the time to wait for it is over")]
+    #[error("lock {name:?} is held on {holder}, and was not released within the timeout")]
     Held {
         /// Which lock.
         name: Name,
@@ -263,36 +263,36 @@ pub enum LockError {
     },
     /// Nobody is known to have it.
     #[error(
-        "the time to wait for {0:?} is over. The coordinator is new and waits until whoever had \
-         the lock before is known, or has lost it: that takes some seconds"
+        "timed out waiting for lock {0:?}: the coordinator is new, and waits until the previous \
+         holder reports or its lease expires; try again in a few seconds"
     )]
     Unsure(Name),
     /// There are too many locks.
-    #[error("{max} locks are held or waited for already: give some back", max = limits::LOCKS)]
+    #[error("{max} locks are already held or awaited in the cluster: release some first", max = limits::LOCKS)]
     TooManyLocks,
     /// Too many wait for this one.
-    #[error("{max} wait for {0:?} already: try again later", max = limits::LOCK_WAITERS)]
+    #[error("lock {0:?} already has {max} waiters: try again later", max = limits::LOCK_WAITERS)]
     TooManyWait(Name),
     /// Nobody decides.
     #[error(
-        "no coordinator answers: no majority of the voters works, or it is just being elected; \
-         `muster status` tells more"
+        "no coordinator answers: a majority of the voters is unavailable, or an election is in \
+         progress; see `muster status`"
     )]
     NoCoordinator,
     /// A voter does not know locks.
-    #[error("{0} is of an earlier release, which knows no locks: upgrade it first")]
+    #[error("{0} runs an earlier release that does not support locks: upgrade it first")]
     TooOld(Name),
     /// Another token counts.
-    #[error("this token of {0:?} counts no more: somebody else has the lock, or nobody")]
+    #[error("the fencing token for {0:?} is stale: the lock has another holder, or is free")]
     Stale(Name),
     /// Nobody has it.
-    #[error("nobody holds {0:?}")]
+    #[error("lock {0:?} is not held")]
     Free(Name),
     /// This member is leaving.
     #[error("this member is leaving")]
     Stopped,
     /// Too many programs want one here.
-    #[error("{max} programs beside this member want locks already", max = limits::LOCKS_WANTED)]
+    #[error("this member already has {max} open lock requests: close some first", max = limits::LOCKS_WANTED)]
     Busy,
 }
 

@@ -42,7 +42,7 @@ pub struct LockSecret {
 
 /// A text is not a [`LockSecret`]; see its example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is not the `secret` of a `held` line")]
+#[error("invalid lock secret: pass the `secret` of a `held` line")]
 pub struct InvalidLockSecret;
 
 impl fmt::Display for LockSecret {

@@ -185,25 +185,25 @@ pub struct Apps(Option<Arc<BTreeMap<Arc<str>, App>>>);
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppError {
     /// An empty, overlong or unprintable name.
-    #[error("an app's name has 1 to {max} bytes of printable characters without '='", max = limits::TAG_KEY_BYTES)]
+    #[error("an app name must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
     Name,
     /// An overlong or unprintable note.
-    #[error("a note to an app's health has at most {max} bytes of printable characters", max = limits::APP_NOTE_BYTES)]
+    #[error("an app's health note must be at most {max} bytes of printable characters", max = limits::APP_NOTE_BYTES)]
     Note,
     /// It runs already.
-    #[error("{0:?} is attached already: end that one first, or take another name")]
+    #[error("{0:?} is already attached: stop that app first, or choose another name")]
     Attached(String),
     /// It does not run.
     #[error("{0:?} is not attached")]
     NotAttached(String),
     /// More than [`limits::APPS`] that run.
-    #[error("a member has at most {max} apps at a time", max = limits::APPS)]
+    #[error("a member can have at most {max} apps at a time", max = limits::APPS)]
     TooMany,
     /// Names and notes of all that run need more than [`limits::APPS_BYTES`].
-    #[error("the names and notes of a member's apps are too long together: shorten them")]
+    #[error("the combined names and health notes of this member's apps are too long: shorten them")]
     TooLarge,
     /// The member says goodbye: nothing can be attached any more.
-    #[error("this member is leaving: nothing can be attached to it any more")]
+    #[error("this member is leaving, so no app can attach to it")]
     Leaving,
 }
 
@@ -517,7 +517,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for AppsRef<'a> {
         }
         if !apps.is_sorted_by(|one, next| one.name < next.name) {
             return Err(Error::custom(
-                "apps stand in the order of their names, each once",
+                "apps must be sorted by name, without duplicates",
             ));
         }
         Ok(AppsRef(apps))

@@ -31,18 +31,18 @@ pub struct Name(SmolStr);
 ///
 /// let error = Name::new("").unwrap_err();
 /// assert_eq!(error, NameError::Empty);
-/// assert_eq!(error.to_string(), "a name needs at least one character");
+/// assert_eq!(error.to_string(), "a name must not be empty");
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
     /// Nothing was given.
-    #[error("a name needs at least one character")]
+    #[error("a name must not be empty")]
     Empty,
     /// More than [`limits::NAME_BYTES`].
-    #[error("a name has at most {max} bytes, this one has {0}", max = limits::NAME_BYTES)]
+    #[error("the name is {0} bytes long; the limit is {max}", max = limits::NAME_BYTES)]
     TooLong(usize),
     /// A control character or white space at either end.
-    #[error("a name has printable characters only and no space at its ends")]
+    #[error("a name must consist of printable characters, and must not start or end with a space")]
     Unprintable,
 }
 

@@ -33,21 +33,21 @@ pub struct Tags(Option<Arc<BTreeMap<Box<str>, Box<str>>>>);
 ///
 /// let error = Tags::new([("zone", "a\n")]).unwrap_err();
 /// assert_eq!(error, TagError::Value("zone".to_owned()));
-/// assert_eq!(error.to_string(), r#"the value of tag "zone" has a control character"#);
+/// assert_eq!(error.to_string(), r#"the value of tag "zone" must not contain control characters"#);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagError {
     /// An empty, overlong or unprintable key.
-    #[error("a tag's key has 1 to {max} bytes of printable characters without '='", max = limits::TAG_KEY_BYTES)]
+    #[error("a tag key must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
     Key,
     /// A control character in a value.
-    #[error("the value of tag {0:?} has a control character")]
+    #[error("the value of tag {0:?} must not contain control characters")]
     Value(String),
     /// More than [`limits::TAGS_BYTES`] together.
-    #[error("the tags of a member have at most {max} bytes together, these would have {0}", max = limits::TAGS_BYTES)]
+    #[error("the member's tags would total {0} bytes; the limit is {max}", max = limits::TAGS_BYTES)]
     TooLarge(usize),
     /// More than [`limits::TAGS`].
-    #[error("a member has at most {max} tags", max = limits::TAGS)]
+    #[error("a member can have at most {max} tags", max = limits::TAGS)]
     TooMany,
 }
 

@@ -44,10 +44,10 @@ pub struct SeedInfo {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SeedError {
     /// Not `host:port`.
-    #[error("{0:?} is not host:port; write for instance 10.0.0.1:7946 or [::1]:7946")]
+    #[error("{0:?} is not host:port; use a form such as 10.0.0.1:7946 or [::1]:7946")]
     Malformed(String),
     /// More than [`limits::SEEDS`].
-    #[error("at most {max} seeds are kept", max = limits::SEEDS)]
+    #[error("too many seeds: the limit is {max}", max = limits::SEEDS)]
     TooMany,
     /// The node is leaving or has left.
     #[error("this member is leaving")]
@@ -63,26 +63,27 @@ pub enum SeedError {
     Unanswered,
     /// It let this node speak, and then nothing came.
     #[error(
-        "it took the connection, and its answer does not come: it hangs, or large packets are lost on \
-         the way: let those of 1,280 bytes pass"
+        "it accepted the connection but did not answer: either it hangs, or the network drops \
+         large packets; make sure that packets of 1,280 bytes get through"
     )]
     Stalled,
     /// It, or voters of its cluster, listen at addresses of a kind to which this host has no way.
     #[error(
-        "it, or voters of its cluster, listen at addresses of a kind (IPv4, IPv6) to which this host \
-         has no way: give it one, bind to [::] for both, or have them --advertise what it can reach"
+        "this host has no route to the address family (IPv4 or IPv6) of the seed or of its \
+         voters: add a route, bind to [::] to use both families, or have them --advertise an \
+         address that this host can reach"
     )]
     NoWay,
     /// It has no way to the address that this node tells others.
     #[error(
-        "it has no way to the address that this member tells others, which is of another kind (IPv4, \
-         IPv6): --advertise one that it can reach, or have both --bind to [::]"
+        "it has no route to the address family (IPv4 or IPv6) that this member advertises: \
+         --advertise an address that it can reach, or --bind both members to [::]"
     )]
     NoWayBack,
     /// It cannot tell whose the name of this node is.
     #[error(
-        "it is of an earlier release, which cannot tell whether another member has the name of this \
-         one: upgrade it, or restart this member if it is to have the name"
+        "it runs an earlier release, which cannot check whether this member's name is in use: \
+         upgrade it, or restart this member to take over the name"
     )]
     Earlier,
     /// It belongs to another cluster.
@@ -90,13 +91,15 @@ pub enum SeedError {
     OtherCluster,
     /// It cannot open what this node says, or all is sealed there and nothing here.
     #[error(
-        "it has not the key of this member, or another --cluster: compare that, `muster keys list` \
-         here and there, and whether both have a --key-file; if this member was away while the key \
-         changed, and longer than --key-grace, give it the key file of another member"
+        "it uses a different key or --cluster name: on both hosts, compare --cluster, the output \
+         of `muster keys list`, and whether --key-file is set; if this member missed a key \
+         rotation by more than --key-grace, copy the key file from another member"
     )]
     OtherKey,
     /// It takes nobody in.
-    #[error("its table is full, it was asked too often, or it is leaving")]
+    #[error(
+        "it is not accepting members: its member table is full, it has received too many requests, or it is leaving"
+    )]
     Full,
 }
 

@@ -14,7 +14,7 @@ use crate::time::Time;
 /// use muster_swim::{Awaited, Name};
 ///
 /// let awaited = Awaited::Voters(vec![Name::new("bert")?]);
-/// assert!(awaited.to_string().starts_with("for bert, which votes"));
+/// assert!(awaited.to_string().starts_with("for voter bert"));
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -41,7 +41,7 @@ impl fmt::Display for Awaited {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Awaited::Members { more, silent } => {
-                formatter.write_str("for a cluster that runs")?;
+                formatter.write_str("for a running cluster")?;
                 match more {
                     Some(1) => formatter.write_str(", or 1 more member to form one with")?,
                     Some(more) => write!(formatter, ", or {more} more members to form one with")?,
@@ -53,26 +53,26 @@ impl fmt::Display for Awaited {
                 Ok(())
             }
             Awaited::SameSeeds => formatter.write_str(
-                "for members with the same list of seeds, to form a cluster with: those that are \
-                 here have another one, or cannot look up all of its names. Give all the same list, \
-                 or tell them with --expect how many form it",
+                "for members with the same seed list to form a cluster with: the members found so \
+                 far have a different list, or cannot resolve all of its names. Give all members \
+                 the same list, or set --expect to the number of members that form the cluster",
             ),
             Awaited::Expected => formatter.write_str(
-                "to be told how many members form the cluster: several hosts stand behind one of its \
-                 seeds. Start all with --expect and that number",
+                "for the size of the new cluster: one of the seeds resolves to several hosts. \
+                 Start all members with --expect set to their number",
             ),
             Awaited::Name(holder) => {
                 write!(
                     formatter,
-                    "for its own name: another member has it, and answers at {holder}"
+                    "for its name to become free: another member is using it at {holder}"
                 )
             }
             Awaited::Voters(names) => {
                 let names: Vec<&str> = names.iter().map(Name::as_str).collect();
-                let votes = if names.len() == 1 { "votes" } else { "vote" };
+                let voters = if names.len() == 1 { "voter" } else { "voters" };
                 write!(
                     formatter,
-                    "for {}, which {votes}: too few voters are here to decide anything",
+                    "for {voters} {}: too few voters are reachable for a quorum",
                     names.join(", ")
                 )
             }

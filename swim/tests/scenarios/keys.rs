@@ -418,7 +418,7 @@ fn who_comes_back_after_the_grace_is_refused_and_both_sides_can_tell() {
         let error = cluster.node(late).seeds()[0].last_error.clone();
         assert_eq!(error, Some(SeedError::OtherKey));
         let text = error.expect("there is one").to_string();
-        assert!(text.contains("away while the key changed"), "{text}");
+        assert!(text.contains("missed a key rotation"), "{text}");
         assert!(cluster.node(at).stats().dropped.key > before);
         cluster.check();
     }

@@ -142,10 +142,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         let error = status["seeds"][0]["last_error"]
             .as_str()
             .unwrap_or_default();
-        is(
-            error.contains("away while the key changed"),
-            status.to_string(),
-        )?;
+        is(error.contains("missed a key rotation"), status.to_string())?;
         let log = |number| cluster.host(number).log_text();
         is(log(5).contains("seed-failed"), "n5 logs nothing")?;
         let warned = (1..=3).any(|number| log(number).contains("stranger-refused"));

@@ -58,10 +58,10 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
     };
     let good = Key::new([1; 32]).reveal().to_string();
     assert!(said(&good, 0o644).starts_with("the key file FILE can be read by everybody"));
-    assert!(said("", 0o600).starts_with("FILE:0: a keyring has at least one key"));
+    assert!(said("", 0o600).starts_with("FILE:0: a keyring must have at least one key"));
     let wrong = said("# ours\nsecret-but-wrong\n", 0o600);
     assert!(
-        wrong.starts_with("FILE:2: a key is 32 bytes in base64"),
+        wrong.starts_with("FILE:2: a key must be 32 bytes in base64"),
         "{wrong}"
     );
     assert!(!wrong.contains("secret-but"));
@@ -93,7 +93,7 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
         twice.starts_with("FILE:2: behind `# generation`"),
         "{twice}"
     );
-    assert!(said(&format!("{good}\n{good}"), 0o600).contains("is in the ring already"));
+    assert!(said(&format!("{good}\n{good}"), 0o600).contains("is already in the keyring"));
     fs::remove_file(&path).expect("it was there");
     let missing = read(&path, &clock).expect_err("nothing is there");
     assert!(

@@ -154,7 +154,7 @@ fn what_cannot_be_done_to_a_ring_is_refused_with_the_reason() {
             format!("/v1/keys/{first}"),
             409,
             "key-needed",
-            "is the last one",
+            "is the only key",
         ),
         (
             "DELETE",
@@ -206,7 +206,7 @@ fn what_cannot_be_done_to_a_ring_is_refused_with_the_reason() {
         assert_eq!((status, kind.as_str()), (409, "keys-full"));
         assert!(detail.contains("at most 8 keys"), "{detail}");
         let reply = ask(&world.path, "DELETE", &format!("/v1/keys/{first}"), "", b"").await;
-        assert!(refused(&reply).2.contains("is the primary one"));
+        assert!(refused(&reply).2.contains("is the primary key"));
     });
 }
 

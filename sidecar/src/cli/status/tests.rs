@@ -37,7 +37,7 @@ fn the_card_says_who_it_is_and_how_it_fares() {
             "  received    10 datagrams, 2 kB",
             "  sent        0 datagrams, 0 kB",
             "  probes      7 answered, 0 failed, 0 void; 0 suspicions of this member refuted",
-            "  dropped     3 of another cluster",
+            "  dropped     3 from another cluster",
         ]
     );
 }

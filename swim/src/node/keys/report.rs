@@ -93,28 +93,27 @@ pub enum KeyRefusal {
     #[error(transparent)]
     Key(#[from] KeyError),
     /// This member has no key.
-    #[error(
-        "this member has no key, so that there is nothing to change: its traffic is not sealed"
-    )]
+    #[error("this member has no key to change: its traffic is not encrypted")]
     NoKeys,
     /// Another change is under way here.
-    #[error("another change of keys is under way here: try again when it is done")]
+    #[error("another key change is in progress on this member: try again when it has finished")]
     Busy,
     /// It could not be kept here.
     #[error(
-        "the key file could not be written: nothing was changed; the log of this agent says why"
+        "the key file could not be written, so nothing was changed; see this agent's log for the \
+         cause"
     )]
     NotKept,
     /// These have not the key, or did not answer.
     #[error(
-        "cannot open what is sealed with it, or did not answer: {}. Nothing was changed; add it \
-         again, or wait until they answer", list(.0)
+        "these members do not have the key, or did not answer: {}. Nothing was changed; add the \
+         key again, or wait until they answer", list(.0)
     )]
     Lacking(Vec<Name>),
     /// These seal with the key, or did not answer.
     #[error(
-        "may need it still, for they seal with it or did not answer: {}. Nothing was changed; use \
-         another key first, wait until they answer, or force it", list(.0)
+        "these members still encrypt with the key, or did not answer: {}. Nothing was changed; \
+         switch to another key first, wait until they answer, or force the removal", list(.0)
     )]
     Needed(Vec<Name>),
 }

@@ -50,33 +50,35 @@ pub struct KeyId([u8; 8]);
 ///
 /// let error = Key::parse("too short").unwrap_err();
 /// assert_eq!(error, KeyError::Malformed);
-/// assert!(error.to_string().starts_with("a key is 32 bytes in base64"));
+/// assert!(error.to_string().starts_with("a key must be 32 bytes in base64"));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// Not 32 bytes in base64.
-    #[error("a key is 32 bytes in base64, 44 characters; `muster keys generate` makes one")]
+    #[error(
+        "a key must be 32 bytes in base64 (44 characters); create one with `muster keys generate`"
+    )]
     Malformed,
     /// Not sixteen hexadecimal digits.
-    #[error("a key's id is 16 hexadecimal digits; `muster keys list` shows those of this cluster")]
+    #[error("a key id must be 16 hexadecimal digits; `muster keys list` shows this cluster's ids")]
     MalformedId,
     /// A ring without a key.
-    #[error("a keyring has at least one key")]
+    #[error("a keyring must have at least one key")]
     Empty,
     /// More than [`limits::KEYS`].
-    #[error("a keyring has at most {max} keys; remove one first", max = limits::KEYS)]
+    #[error("a keyring can have at most {max} keys; remove one first", max = limits::KEYS)]
     TooMany,
     /// It is in the ring already.
-    #[error("the key {0} is in the ring already")]
+    #[error("key {0} is already in the keyring")]
     Known(KeyId),
     /// It is not in the ring.
-    #[error("no key {0} is in the ring; `muster keys list` shows those that are")]
+    #[error("key {0} is not in the keyring; `muster keys list` shows the installed keys")]
     Unknown(KeyId),
     /// It seals what is sent.
-    #[error("the key {0} is the primary one, which seals: use another one first")]
+    #[error("key {0} is the primary key, which encrypts traffic: switch to another key first")]
     IsPrimary(KeyId),
     /// It is the only one.
-    #[error("the key {0} is the last one: add another one and use that first")]
+    #[error("key {0} is the only key: add another key and switch to it first")]
     Last(KeyId),
 }
 
