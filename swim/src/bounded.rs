@@ -1,4 +1,5 @@
-//! Decoding within limits: what claims or holds more than it may is refused before it is stored.
+//! Bounded decoding: input that declares or contains too many elements is rejected before it is
+//! stored.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -6,7 +7,8 @@ use std::marker::PhantomData;
 use serde::Deserialize;
 use serde::de::{Deserializer, Error, SeqAccess, Visitor};
 
-/// A list of at most `MOST`. Room is made for what the input can hold, whatever it claims.
+/// Decodes a list of at most `MOST` elements. It never allocates for more elements than the input
+/// can contain, whatever length the input declares.
 pub(crate) fn at_most<'de, const MOST: usize, T, D>(deserializer: D) -> Result<Vec<T>, D::Error>
 where
     T: Deserialize<'de>,
@@ -22,7 +24,8 @@ where
         }
 
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<T>, A::Error> {
-            // `None` when the input is too short for what it claims: then it ends in an error.
+            // The hint is `None` if the input is too short for the declared length. Decoding then
+            // fails below.
             let claimed = list.size_hint().unwrap_or(0);
             if claimed > MOST {
                 return Err(A::Error::invalid_length(claimed, &self));
@@ -41,7 +44,7 @@ where
     deserializer.deserialize_seq(Few::<T, MOST>(PhantomData))
 }
 
-/// Bytes, in the same form as a list of numbers, copied at once.
+/// Encodes a `Vec<u8>` in the same format as a sequence, but with a single copy.
 pub(crate) mod bytes {
     use serde::{Deserialize, Deserializer, Serializer};
 

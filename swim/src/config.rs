@@ -1,4 +1,4 @@
-//! Settings of the protocol.
+//! Protocol settings.
 
 use std::time::Duration;
 
@@ -6,10 +6,10 @@ use crate::limits;
 
 mod papers;
 
-/// Settings of the protocol, each with unit, range and why.
+/// The protocol settings.
 ///
-/// Start from a preset and change what must be changed; [`Config::check`] names what is out of
-/// range.
+/// Start from a preset such as [`Config::lan`] and change individual fields. [`Config::check`]
+/// reports values that are out of range.
 ///
 /// ```
 /// use std::time::Duration;
@@ -24,63 +24,68 @@ mod papers;
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct Config {
-    /// A member pings each of its successors and one random member once in this time.
-    /// 100 ms to 60 s. Shorter finds failures sooner and costs more packets.
+    /// A member pings each of its ring successors and one random member once per period. 100 ms to
+    /// 60 s. A shorter period detects failures sooner and costs more packets.
     pub period: Duration,
-    /// Pseudo-random rings over all members. 0 to 8. Each adds two buddies to every member; with
-    /// none there are random probes only (SWIM section 3.1).
+    /// The number of pseudo-random rings, 0 to 8. Each ring gives every member two buddies. With 0,
+    /// there are only random probes (SWIM section 3.1).
     pub rings: usize,
-    /// Shortest wait for an ack, however fast the member usually answers. 1 ms to 10 s.
+    /// The minimum time to wait for an ack, however fast the member usually answers. 1 ms to 10 s.
     pub probe_timeout_min: Duration,
-    /// Longest wait for an ack, and the wait while no round-trip time is known. Up to 30 s.
+    /// The maximum time to wait for an ack, also used while the round-trip time is unknown. Up to
+    /// 30 s.
     pub probe_timeout_max: Duration,
-    /// Relays asked when an ack does not come. 0 to 16 (SWIM section 3.1).
+    /// The number of relays to ask when an ack does not arrive. 0 to 16 (SWIM section 3.1).
     pub indirect_probes: usize,
-    /// A suspicion that enough members confirm lasts this long in a cluster of 10, and
-    /// log10(members) times as long in a larger one. 0 to 5 min (Lifeguard section IV-B); with 0
-    /// a member whose round failed is unreachable at once (SWIM section 3).
+    /// The duration of a fully confirmed suspicion in a cluster of up to 10 members. In a larger
+    /// cluster it is multiplied by log10(members). 0 to 5 min (Lifeguard section IV-B). With 0, a
+    /// failed probe round makes the member unreachable immediately (SWIM section 3).
     pub suspicion: Duration,
-    /// An unconfirmed suspicion lasts so many times as long. 1 to 20 (Lifeguard's beta).
+    /// An unconfirmed suspicion lasts this many times as long as a confirmed one. 1 to 20
+    /// (Lifeguard's beta).
     pub suspicion_max_factor: u32,
-    /// Independent confirmations that bring a suspicion down to its shortest time. 0 to 16
-    /// (Lifeguard's K).
+    /// The number of independent confirmations that reduce a suspicion to its minimum duration. 0
+    /// to 16 (Lifeguard's K).
     pub confirmations: u32,
-    /// Time between two pushes of fresh updates; the first one goes at once. 1 ms to 10 s.
+    /// The time between two pushes of new updates. The first push is immediate. 1 ms to 10 s.
     pub gossip_interval: Duration,
-    /// Random members that a push goes to, beside the successors. 0 to 16.
+    /// The number of random members that receive a push, in addition to the ring successors. 0 to
+    /// 16.
     pub gossip_fanout: usize,
-    /// An update is passed on this many times log2(members). 1 to 16 (SWIM section 4.1: lambda).
+    /// Each update is sent this many times log2(members). 1 to 16 (lambda in SWIM section 4.1).
     pub gossip_multiplier: u32,
-    /// Time between two contacts to lost members or seeds. 1 s to 1 h.
+    /// The time between two attempts to contact lost members or seeds. 1 s to 1 h.
     pub reconnect_interval: Duration,
-    /// How long a leaving member waits for its buddies to hear of it. 100 ms to 60 s.
+    /// How long a leaving member waits for its buddies to acknowledge its leave message. 100 ms to
+    /// 60 s.
     pub leave_timeout: Duration,
     /// How long an unreachable member is remembered and contacted. 1 min to 1 year.
     pub forget_after: Duration,
-    /// A fresh cluster forms when so many members have found each other. 1 to 1000; with 1 a
-    /// member without seeds forms one alone (Consul's bootstrap-expect).
+    /// A new cluster forms when this many members have found each other, as with Consul's
+    /// `bootstrap-expect`. 1 to 1000. With 1, a member without seeds forms a cluster alone.
     pub expect: usize,
-    /// How many members vote: 1, 3, 5 or 7; 0 for as many as suit the size of the cluster.
+    /// The number of voters: 1, 3, 5 or 7, or 0 to choose it from the size of the cluster.
     pub voters: usize,
-    /// How long a voter that confirmed the coordinator grants no other one, at most: less where
-    /// messages come soon and in time. 500 ms to 60 s.
+    /// The maximum duration of the coordinator's lease, during which a voter that granted it
+    /// supports no other coordinator. Leases are shorter while messages are fast and punctual. 500
+    /// ms to 60 s.
     pub lease: Duration,
-    /// How long a process may not answer while its host does before it is convicted. 100 ms to
-    /// 10 min.
+    /// How long a process may be unresponsive, while its host still answers, before it is declared
+    /// dead. 100 ms to 10 min.
     pub stall_timeout: Duration,
-    /// How long a removed member must be reachable until it is a member again, the first time;
-    /// 6, 24 and 60 times as long the next times. 100 ms to 10 min.
+    /// How long a removed member must be reachable before it is readmitted for the first time.
+    /// Later readmissions take 6, 24 and 60 times as long. 100 ms to 10 min.
     pub readmission: Duration,
-    /// Which protocol this member speaks: 5, or 1 as the first release did. What is newer it
-    /// neither says nor understands.
+    /// The protocol version of this member, from 1 (the first release) to [`limits::PROTOCOL`]. It
+    /// neither sends nor accepts messages of a later version.
     pub protocol: usize,
-    /// The parts of the protocol that can be taken away, to compare with those who lack them.
+    /// Parts of the protocol that can be disabled for comparison with other protocols.
     pub parts: Parts,
 }
 
-/// What distinguishes Muster's watching and gossip from SWIM's, each part on its own.
+/// Switches for each feature that distinguishes Muster's failure detection and gossip from SWIM's.
 ///
-/// Agents have all of it; the simulator takes parts away to run what the papers ran
+/// Agents always use the defaults. The simulator changes them to run the protocols of the papers
 /// ([`Config::swim`], [`Config::lifeguard`]).
 ///
 /// ```
@@ -92,37 +97,36 @@ pub struct Config {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Parts {
-    /// Suspicions are escalated to a coordinator and members are removed by its verdicts; without,
-    /// every member has opinions only.
+    /// Suspicions are reported to a coordinator, whose verdicts remove members. If disabled,
+    /// members have only their own hints.
     pub verdicts: bool,
-    /// Local health stretches this node's timeouts, and relays answer with nacks (Lifeguard
-    /// section IV-A).
+    /// Local health lengthens this node's timeouts, and relays send nacks (Lifeguard section IV-A).
     pub local_health: bool,
-    /// Local health stretches the period as well, as Lifeguard does. Muster's buddies count on
-    /// being pinged.
+    /// Local health also lengthens the period, as in Lifeguard. Off by default, because buddies
+    /// expect regular pings.
     pub stretch_period: bool,
-    /// What tells a suspect that it is suspected.
+    /// Which messages notify a member that it is suspected.
     pub tell_suspects: Tell,
-    /// A stream is tried beside the relays.
+    /// A stream probe runs in parallel with the indirect probes.
     pub stream_probe: bool,
-    /// Buddies hold idle streams, whose end makes them look at once.
+    /// Buddies keep links: idle streams whose closing triggers an immediate probe.
     pub links: bool,
-    /// What a host says of a datagram to a port where nobody listens is heard.
+    /// ICMP "port unreachable" errors count as evidence.
     pub refusals: bool,
-    /// Tables are compared with a random member once in this time instead of whenever a ping or
-    /// ack shows another digest (memberlist's push-pull).
+    /// If set, the member table is compared with a random member's at this interval (memberlist's
+    /// push-pull), instead of whenever a ping or ack carries a different digest.
     pub push_pull: Option<Duration>,
-    /// How often an update is passed on, whatever the number of members, instead of
+    /// If set, the fixed number of times that an update is sent. Overrides
     /// [`Config::gossip_multiplier`].
     pub sends: Option<u32>,
-    /// The first push of an update goes at once instead of with the next beat of
+    /// The first push of an update is immediate, instead of waiting for the next
     /// [`Config::gossip_interval`].
     pub eager: bool,
-    /// How often in a row an update is pushed before it waits for pings and acks to carry it.
+    /// How many times an update is pushed. After that, it is only piggybacked on pings and acks.
     pub pushes: u32,
 }
 
-/// Which messages first tell their receiver that it is suspected, if it is.
+/// Which messages notify their receiver that it is suspected, ahead of any other update.
 ///
 /// ```
 /// use muster_swim::{Config, Tell};
@@ -133,11 +137,11 @@ pub struct Parts {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Tell {
-    /// None: it hears of it by gossip (SWIM section 4.2).
+    /// None: the suspect learns of the suspicion through gossip (SWIM section 4.2).
     Nothing,
-    /// Pings (Lifeguard section IV-C: the buddy system).
+    /// Pings (the buddy system of Lifeguard section IV-C).
     Pings,
-    /// Pings, acks, and a ping of its own when a round has failed.
+    /// Pings, acks, and an extra ping after a failed probe round.
     Everything,
 }
 
@@ -159,7 +163,7 @@ impl Default for Parts {
     }
 }
 
-/// A setting out of its range. The caller is at fault; no node was made.
+/// A setting is out of range. No node was created.
 ///
 /// ```
 /// use muster_swim::Config;
@@ -173,9 +177,9 @@ impl Default for Parts {
 pub struct ConfigError {
     /// The name of the field.
     pub setting: &'static str,
-    /// The value it has.
+    /// The value that was given.
     pub given: String,
-    /// The values it may have.
+    /// The allowed values.
     pub allowed: String,
 }
 
@@ -186,7 +190,7 @@ impl Default for Config {
 }
 
 impl Config {
-    /// Hosts in one data centre.
+    /// The preset for hosts in one data centre.
     pub fn lan() -> Config {
         Config {
             period: Duration::from_millis(4400),
@@ -213,7 +217,7 @@ impl Config {
         }
     }
 
-    /// Hosts far apart: longer round trips, more patience.
+    /// The preset for distant hosts, with longer timeouts for their longer round trips.
     ///
     /// ```
     /// use muster_swim::Config;
@@ -234,7 +238,7 @@ impl Config {
         }
     }
 
-    /// Processes on one host; see the example of [`Config::wan`].
+    /// The preset for processes on one host; see the example of [`Config::wan`].
     pub fn local() -> Config {
         Config {
             period: Duration::from_secs(1),
@@ -247,7 +251,7 @@ impl Config {
         }
     }
 
-    /// Every setting that is out of its range, in the order of the fields.
+    /// Returns an error for each setting that is out of range.
     pub fn check(&self) -> Vec<ConfigError> {
         let mut errors = Vec::new();
         let mut range = |setting, value: Duration, low: Duration, high: Duration| {
@@ -268,7 +272,7 @@ impl Config {
             self.probe_timeout_min,
             s(30),
         );
-        // Only what papers lack can do without rings and suspicion.
+        // Only the protocols of the papers may run without rings or suspicion.
         let is_whole = self.parts == Parts::default();
         let suspicion_min = if is_whole { ms(50) } else { ms(0) };
         range("suspicion", self.suspicion, suspicion_min, s(300));

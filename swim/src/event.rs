@@ -1,4 +1,4 @@
-//! What a node tells its users.
+//! The events that a node reports, and the member information that they carry.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -11,7 +11,7 @@ use crate::agreement::{Epoch, Evidence, Verdict, View};
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
 use crate::time::Time;
 
-/// The state of a member as this node believes it now.
+/// The state of a member, as this node currently sees it.
 ///
 /// ```
 /// use muster_swim::State;
@@ -20,22 +20,22 @@ use crate::time::Time;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum State {
-    /// It answers, to us or to others.
+    /// The member answers this node or others.
     Alive,
-    /// Somebody could not reach it; it may still refute that.
+    /// Another member could not reach it. It can still refute the suspicion.
     Suspect,
-    /// The coordinator found that some reach it and some do not.
+    /// The coordinator found that some members reach it and others do not.
     Degraded,
-    /// Nobody reaches it.
+    /// It did not refute a suspicion in time. This is a hint: it may come back.
     Unreachable,
-    /// It said goodbye.
+    /// It left the cluster gracefully.
     Left,
-    /// The verdict is that it is gone.
+    /// A verdict declared it dead.
     Dead,
 }
 
 impl State {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             State::Alive => "alive",
@@ -54,7 +54,7 @@ impl fmt::Display for State {
     }
 }
 
-/// A member as it stands in the table, copied out.
+/// A snapshot of one entry of the member table.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -87,35 +87,35 @@ impl fmt::Display for State {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberInfo {
-    /// Unique in the cluster.
+    /// The member's name, which is unique in the cluster.
     pub name: Name,
-    /// Where it listens.
+    /// The address at which it listens.
     pub addr: SocketAddr,
-    /// Its present life.
+    /// Its current instance.
     pub instance: Instance,
-    /// Its version within that life.
+    /// Its incarnation within that instance.
     pub incarnation: Incarnation,
-    /// What this node believes of it.
+    /// Its state, as this node sees it.
     pub state: State,
-    /// Since when it has that state here.
+    /// When it entered that state on this node.
     pub since: Time,
-    /// What it publishes.
+    /// The tags that it publishes.
     pub tags: Tags,
-    /// What lives beside it, and what did.
+    /// Its apps, both running and recently ended.
     pub apps: Apps,
-    /// Whether it is this node.
+    /// Whether this entry describes this node.
     pub is_self: bool,
-    /// Smoothed round-trip time, once it was measured.
+    /// The smoothed round-trip time, once it has been measured.
     pub rtt: Option<Duration>,
-    /// What was agreed about its present life.
+    /// The verdict on its current instance, if there is one.
     pub verdict: Option<Verdict>,
-    /// The view in which that was agreed; 0 without a verdict.
+    /// The view of that verdict; 0 without a verdict.
     pub view: View,
-    /// Whether it votes.
+    /// Whether it is a voter.
     pub voter: bool,
 }
 
-/// What an unanswered probe met, from weakest to strongest evidence.
+/// How a probe failed, ordered from the weakest to the strongest evidence.
 ///
 /// ```
 /// use muster_swim::Silence;
@@ -125,18 +125,18 @@ pub struct MemberInfo {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Silence {
-    /// The host accepts connections, the process does not answer.
+    /// The host accepts connections, but the process does not answer.
     Stalled,
-    /// Not even the host answers.
+    /// The host itself does not answer.
     CutOff,
-    /// The host says that the process is gone.
+    /// The host refuses traffic, so the process is gone.
     Refused,
-    /// Another process answers at its address.
+    /// A different process answers at the member's address.
     Replaced,
 }
 
 impl Silence {
-    /// The word used in events and JSON.
+    /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Silence::Stalled => "stalled",
@@ -153,7 +153,7 @@ impl fmt::Display for Silence {
     }
 }
 
-/// Something happened. `time` is the `now` of the call in which it did.
+/// An event about a member or the cluster.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -185,19 +185,19 @@ impl fmt::Display for Silence {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
-    /// When, on the caller's clock.
+    /// The `now` of the call that produced the event, on the caller's clock.
     pub time: Time,
-    /// The member it is about, as it was right after.
+    /// The member that the event is about, as it was immediately afterwards.
     pub member: MemberInfo,
-    /// What.
+    /// What happened.
     pub kind: EventKind,
-    /// The last view that this node knew.
+    /// The latest view that this node knew.
     pub view: View,
-    /// The coordinator's term in that view.
+    /// The epoch of that view.
     pub epoch: Epoch,
 }
 
-/// The kinds of event; [`EventKind::as_str`] is the `type` in logs and JSON.
+/// The kinds of event. [`EventKind::as_str`] returns the `type` used in logs and JSON.
 ///
 /// ```
 /// use muster_swim::EventKind;
@@ -210,79 +210,81 @@ pub struct Event {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// A member was heard of first, or answers again, or came back as a new instance.
+    /// Hint: the member is new to this node, answers again, or came back as a new instance.
     Reachable,
-    /// `by` could not reach the member. `silence` is what the probe met, when it was our own.
+    /// Hint: a member could not reach this member.
     Suspect {
-        /// Who says so.
+        /// The accuser.
         by: Name,
-        /// What its probe met, known only for our own.
+        /// How the probe failed. Known only if this node is the accuser.
         silence: Option<Silence>,
     },
-    /// The member did not refute the suspicion in time, or another instance took its place.
+    /// Hint: the member did not refute a suspicion in time, or its instance has ended.
     Unreachable {
-        /// Why.
+        /// Why it is unreachable.
         cause: UnreachableCause,
     },
-    /// The coordinator found that some reach the member and some do not.
+    /// The coordinator found that some members reach this member and others do not.
     Degraded {
-        /// Who found what; `None`: this node was behind and learned only the outcome.
+        /// The observers' findings, or `None` if this node was behind and learned only the outcome.
         evidence: Option<Arc<Evidence>>,
     },
-    /// Verdict: this life is a member.
+    /// Verdict: this instance is a member.
     Up,
-    /// Verdict: this life is gone.
+    /// Verdict: this instance is dead.
     Dead {
-        /// Why.
+        /// Why it was declared dead.
         cause: DeadCause,
     },
-    /// Verdict: this life said goodbye.
+    /// Verdict: this instance left gracefully.
     Left,
-    /// The member has new tags or a new address.
+    /// The member's tags or address changed.
     Updated,
-    /// An app of the member runs.
+    /// An app attached to the member.
     AppUp {
-        /// Its name.
+        /// The app's name.
         app: Arc<str>,
-        /// Its attachment, as it was then.
+        /// The app at the time when it attached.
         as_was: App,
     },
-    /// An app of the member runs no more.
+    /// An app of the member ended.
     AppDown {
-        /// Its name.
+        /// The app's name.
         app: Arc<str>,
-        /// Which attachment ended.
+        /// The attachment that ended.
         attachment: Attachment,
-        /// Why.
+        /// Why it ended.
         cause: AppDownCause,
     },
-    /// An app of the member reports another health.
+    /// The health of one of the member's apps changed.
     AppHealth {
-        /// Its name.
+        /// The app's name.
         app: Arc<str>,
-        /// How it is now.
+        /// The app with its new health.
         is_now: App,
     },
-    /// The member is the coordinator from now on. Of this node itself: it decides from now on, also
-    /// when it is again in the same epoch, after its lease was missing for a while.
+    /// The member has become the coordinator. For this node itself, the event means that it may
+    /// make decisions from now on. It is repeated within one epoch if the node regains a lease that
+    /// had lapsed.
     CoordinatorChanged,
-    /// No majority of the voters is known to work: nothing is decided until it is.
+    /// No majority of the voters is known to be working. Nothing is decided until the quorum is
+    /// regained.
     QuorumLost,
-    /// A majority of the voters works.
+    /// A majority of the voters is working again.
     QuorumRegained {
-        /// Whether an operator rebuilt it ([`Node::recover`](crate::Node::recover)).
+        /// Whether an operator rebuilt the quorum with [`Node::recover`](crate::Node::recover).
         recovered: bool,
     },
-    /// This node is no longer a member: see the cause.
+    /// This node was removed from the cluster.
     SelfRemoved {
-        /// Why.
+        /// Why it was removed.
         cause: RemovedCause,
     },
-    /// This node is a member again.
+    /// This node was readmitted to the cluster.
     SelfReadmitted,
 }
 
-/// Why an app runs no more.
+/// Why an app is no longer running.
 ///
 /// ```
 /// use muster_swim::{AppDownCause, Ending};
@@ -292,23 +294,23 @@ pub enum EventKind {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AppDownCause {
-    /// It ended.
+    /// The app itself ended.
     Ended(Ending),
-    /// It ended, and something else has taken its place since: how is not known any more.
+    /// The app ended, and its entry was replaced before this node learned how.
     Unknown,
-    /// The verdict is that its member is gone.
+    /// Its member was declared dead.
     MemberDead,
-    /// Its member said goodbye.
+    /// Its member left the cluster.
     MemberLeft,
-    /// A newer life of its member took the place of the one it lived beside.
+    /// Its member was replaced by a newer instance.
     MemberReplaced {
-        /// The newer one.
+        /// The newer instance.
         instance: Instance,
     },
 }
 
 impl AppDownCause {
-    /// The word used in events and JSON.
+    /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             AppDownCause::Ended(ending) => ending.as_str(),
@@ -336,14 +338,14 @@ impl AppDownCause {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeadCause {
-    /// The coordinator convicted it.
+    /// The coordinator decided to remove it.
     Convicted {
-        /// On what grounds.
+        /// The evidence for that decision.
         evidence: Arc<Evidence>,
     },
-    /// A newer life of the same name is a member.
+    /// A newer instance with the same name became a member.
     Replaced {
-        /// The newer one.
+        /// The newer instance.
         instance: Instance,
     },
     /// This node was behind and learned only the outcome.
@@ -355,7 +357,7 @@ pub enum DeadCause {
 /// ```
 /// use muster_swim::{Name, UnreachableCause};
 ///
-/// /// Whose word it is, where it is somebody's.
+/// /// The members that reported it, if any.
 /// fn sources(cause: &UnreachableCause) -> &[Name] {
 ///     match cause {
 ///         UnreachableCause::Timeout { accusers } => accusers,
@@ -366,28 +368,28 @@ pub enum DeadCause {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UnreachableCause {
-    /// This node's own timer of the suspicion ended.
+    /// The suspicion timed out on this node.
     Timeout {
-        /// Who suspected it, first accuser first.
+        /// The members that suspected it, starting with the first accuser.
         accusers: Vec<Name>,
     },
-    /// Another node said so.
+    /// Another member reported it as unreachable.
     Told {
-        /// Who did.
+        /// The member that reported it.
         by: Name,
     },
     /// A newer instance took its name.
     Superseded {
-        /// The newer one.
+        /// The newer instance.
         instance: Instance,
     },
-    /// It said goodbye.
+    /// It sent a leave message.
     Goodbye,
-    /// It was agreed that it is gone, while this node still held it for present.
+    /// A verdict removed it while this node still considered it alive or suspect.
     Verdict,
 }
 
-/// Why this node is no member any more.
+/// Why this node is no longer a member.
 ///
 /// ```
 /// use muster_swim::{RemovedCause, View};
@@ -399,22 +401,22 @@ pub enum UnreachableCause {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RemovedCause {
-    /// It was agreed that its life is gone. It goes on as a new life by itself.
+    /// A verdict removed this instance. The node automatically continues as a new instance.
     Verdict {
-        /// In which view.
+        /// The view that removed it.
         view: View,
     },
-    /// It must stop: a newer instance with this name is alive elsewhere.
+    /// A newer instance with the same name is alive elsewhere, so this node must stop.
     NameTaken {
-        /// Where it listens.
+        /// The address of the other instance.
         addr: SocketAddr,
-        /// Its life.
+        /// The other instance.
         instance: Instance,
     },
 }
 
 impl EventKind {
-    /// The event's type as the interfaces name it.
+    /// The event's type, as used in logs and JSON.
     pub fn as_str(&self) -> &'static str {
         match self {
             EventKind::Reachable => "member-reachable",

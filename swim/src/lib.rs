@@ -1,10 +1,12 @@
-//! The membership protocol of Muster: SWIM with ring buddies, sans-IO.
+//! Muster's membership and failure detection protocol: SWIM with ring buddies and agreed views, as
+//! a sans-IO state machine.
 //!
-//! [`Node`] is one member's whole protocol. It has no clock, socket, thread or randomness of its
-//! own: the caller hands in time, datagrams and streams, and carries out what the node asks for.
-//! The sidecar, the embedded agent and the simulator drive the same few calls.
+//! A [`Node`] runs the whole protocol for one member. It has no clock, socket, thread or source of
+//! randomness: the caller passes in the time, datagrams and stream data, and performs the actions
+//! that the node returns. The sidecar, the embedded agent and the simulator all drive it through
+//! the same calls.
 //!
-//! A member alone forms a cluster of its own, as soon as its time has come:
+//! A node without seeds forms a cluster by itself when its timers fire:
 //!
 //! ```
 //! use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -20,7 +22,7 @@
 //! let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
 //! while let Some(deadline) = node.poll_timeout().filter(|_| node.mark().is_none()) {
 //!     node.handle_timeout(deadline.at);
-//!     // A program sends these, does those, and tells its users of the events.
+//!     // A real program would send the datagrams, perform the actions and publish the events.
 //!     let mut datagram = Vec::new();
 //!     while node.poll_transmit(&mut datagram).is_some() {}
 //!     while node.poll_action().is_some() {}
@@ -33,9 +35,9 @@
 //! ```
 //!
 //! - Two nodes that find each other in memory: `examples/two_nodes.rs`.
-//! - What a caller does: [`Node`], [`Action`], [`Event`].
-//! - What all members agree on: [`Agreement`], [`View`], [`Verdict`].
-//! - Settings and their ranges: [`Config`], [`limits`].
+//! - Driving a node: [`Node`], [`Action`], [`Event`].
+//! - The agreed state: [`Agreement`], [`View`], [`Verdict`].
+//! - Settings and limits: [`Config`], [`limits`].
 
 #![cfg_attr(
     test,

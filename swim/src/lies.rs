@@ -1,23 +1,23 @@
-//! What somebody who has the key of a cluster can say against one of its members, for tests of what
-//! becomes of it.
+//! False messages that a holder of the cluster key can send about a member. Tests use them to check
+//! that the member survives.
 
 use crate::agreement::{Change, Cut, Finding, Lineage, Said, View, VoterKey};
 use crate::event::Silence;
 use crate::members::{Incarnation, Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Message, Update};
 
-/// A life of a member, as others know it.
+/// One instance of a member, as other members know it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Person {
-    /// Its name.
+    /// The member's name.
     pub name: Name,
-    /// Its life.
+    /// Its instance.
     pub instance: Instance,
-    /// How often it refuted something.
+    /// Its incarnation.
     pub incarnation: Incarnation,
 }
 
-/// Something that is said, by somebody or in its name.
+/// A message with its claimed sender, which may be forged.
 #[derive(Clone, Debug)]
 pub(crate) struct Word<'a> {
     pub(crate) by: &'a Person,
@@ -36,8 +36,8 @@ fn claim(of: &Person, incarnation: Incarnation, status: Status, by: &Name) -> Up
     }
 }
 
-/// Everything that it can say against another: by itself and in the other's name, and as a view
-/// that removes it, after this one of this history.
+/// Returns every message that `liar` can send against `victim`: under its own name, under the
+/// victim's name, and as a cut after `view` that removes the victim.
 pub(crate) fn slander<'a>(
     liar: &'a Person,
     victim: &'a Person,
@@ -73,7 +73,7 @@ pub(crate) fn slander<'a>(
         }],
         ..Cut::default()
     };
-    // Signed as well as it can.
+    // The liar has no voter's key, so it signs with a key of its own.
     let (view, cut) = (view.next(), removal.encoded().to_vec());
     let signature = VoterKey::from_seed(&[66; 32]).sign(&Said::cut(lineage, view, &cut));
     let cut = CoordinatorMessage::Cut {

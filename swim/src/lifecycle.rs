@@ -1,6 +1,6 @@
-//! How far a member is in its life.
+//! The lifecycle of a member.
 
-/// How far a node is in its life.
+/// The stage of a node's lifecycle.
 ///
 /// ```
 /// use muster_swim::Lifecycle;
@@ -9,21 +9,21 @@
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifecycle {
-    /// It has seeds and none has answered yet.
+    /// The node has seeds, and none has answered yet.
     Joining,
-    /// It takes part.
+    /// It takes part in the cluster.
     Member,
-    /// It says goodbye.
+    /// It is announcing that it leaves.
     Leaving,
-    /// It said goodbye.
+    /// It has left.
     Left,
-    /// Another member has its name: it ends, or waits for that
+    /// Another member has its name. The node stops, or waits for the name to become free
     /// ([`Node::lost_name`](crate::Node::lost_name)).
     Removed,
 }
 
 impl Lifecycle {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Lifecycle::Joining => "joining",
@@ -34,7 +34,7 @@ impl Lifecycle {
         }
     }
 
-    /// Whether it still speaks to others.
+    /// Whether the node still exchanges messages with others.
     pub(crate) fn is_active(self) -> bool {
         match self {
             Lifecycle::Joining | Lifecycle::Member | Lifecycle::Leaving => true,
@@ -42,7 +42,7 @@ impl Lifecycle {
         }
     }
 
-    /// Whether it takes part, or is about to.
+    /// Whether the node is a member or is joining.
     pub(crate) fn stays(self) -> bool {
         match self {
             Lifecycle::Joining | Lifecycle::Member => true,

@@ -1,6 +1,6 @@
-//! Every maximum of the protocol, in one place.
+//! All limits of the protocol.
 //!
-//! Reaching one is counted in [`Stats`](crate::Stats) and never a panic.
+//! Reaching a limit never causes a panic, and is counted in [`Stats`](crate::Stats).
 //!
 //! ```
 //! use muster_swim::{Name, NameError, limits};
@@ -16,358 +16,361 @@ use std::time::Duration;
 #[allow(deprecated, reason = "programs may still use them")]
 pub use earlier::*;
 
-/// The newest protocol: each release that says something new has a higher one.
+/// The latest protocol version. Each release that adds a message increments it.
 pub const PROTOCOL: u8 = 5;
 
-/// Longest name of a member or a cluster, in bytes of UTF-8.
+/// Maximum length of a member or cluster name, in bytes of UTF-8.
 pub const NAME_BYTES: usize = 128;
 
-/// All keys and values of one member's tags together, in bytes.
+/// Maximum combined size of the keys and values of one member's tags, in bytes.
 pub const TAGS_BYTES: usize = 1024;
 
-/// Tags of one member.
+/// Maximum number of tags per member.
 pub const TAGS: usize = 64;
 
-/// Longest tag key, in bytes of UTF-8.
+/// Maximum length of a tag key, in bytes of UTF-8.
 pub const TAG_KEY_BYTES: usize = 128;
 
-/// So many observers whom the host told that the process is gone end a suspicion (design: Watching,
-/// never a single one).
+/// A suspicion ends early once the suspect's host has refused this many observers. One is never
+/// enough (design: Watching).
 pub const REFUSED: usize = 2;
 
-/// Apps of one member: those that run, and the last that ended.
+/// Maximum number of apps per member, counting both running and recently ended ones.
 pub const APPS: usize = 8;
 
-/// All apps of one member in a message, in bytes.
+/// Maximum encoded size of all apps of one member, in bytes.
 pub const APPS_BYTES: usize = 512;
 
-/// Longest note of an app to its health, in bytes of UTF-8.
+/// Maximum length of an app's health note, in bytes of UTF-8.
 pub const APP_NOTE_BYTES: usize = 128;
 
-/// Largest datagram on the wire. Below the smallest IPv6 MTU (1280) less IP and UDP headers.
+/// Maximum size of a datagram. It is below the minimum IPv6 MTU (1280) minus the IP and UDP
+/// headers.
 pub const DATAGRAM_BYTES: usize = 1200;
 
-/// What sealing a datagram adds: a 24-byte nonce, a 16-byte tag and a key number. Left free in
-/// plain ones too, so that whatever fits without a key fits with one.
+/// The overhead of encrypting a datagram: a 24-byte nonce, a 16-byte tag and a key number.
+/// Plaintext datagrams reserve it too, so whatever fits without a key also fits with one.
 pub const SEAL_BYTES: usize = 41;
 
-/// What a datagram may hold before it is sealed.
+/// Maximum size of a datagram before encryption.
 pub const PLAIN_DATAGRAM_BYTES: usize = DATAGRAM_BYTES - SEAL_BYTES;
 
-/// Longest header and message of a datagram that tells of members: version, cluster, a name, what
-/// is known of the views, message with an IPv6 address.
+/// Maximum size of the part of a datagram that precedes its updates: the version, the cluster, the
+/// sender's name and view, and a message with an IPv6 address.
 pub const DATAGRAM_HEAD_BYTES: usize = 224;
 
-/// The longest update that fits into any datagram. A longer record travels by stream only.
+/// Maximum size of an update that fits into any datagram. Longer records are sent only on streams.
 pub const UPDATE_BYTES: usize = PLAIN_DATAGRAM_BYTES - DATAGRAM_HEAD_BYTES;
 
-/// A signature of a voter, with its public key.
+/// The size of a voter's signature, including its public key.
 pub const SIGNATURE_BYTES: usize = 96;
 
-/// What says which message of a voter it is, at most.
+/// Maximum size of the id of a consensus message.
 pub const MESSAGE_ID_BYTES: usize = 21;
 
-/// Largest message of the consensus that goes by datagram; a longer one goes by stream.
+/// Maximum size of a consensus message in a datagram. Longer ones are sent on a stream.
 pub const DATAGRAM_CONSENSUS_BYTES: usize = UPDATE_BYTES - MESSAGE_ID_BYTES - SIGNATURE_BYTES;
 
-/// Largest cut that is pushed by datagram; a longer one is announced and pulled.
+/// Maximum size of a cut that is pushed in a datagram. Longer ones are announced, and then pulled.
 pub const DATAGRAM_CUT_BYTES: usize = UPDATE_BYTES - SIGNATURE_BYTES;
 
-/// Most updates decoded from one datagram: as many as fit, the smallest has 8 bytes.
+/// Maximum number of updates decoded from one datagram. The smallest update has 8 bytes.
 pub const DATAGRAM_UPDATES: usize = DATAGRAM_BYTES / 8;
 
-/// Largest body of a stream frame that carries members.
+/// Maximum body size of a stream frame that carries members.
 pub const FRAME_STATE_BYTES: usize = 64 * 1024;
 
-/// A state frame is closed once it has this many bytes: one more entry always fits.
+/// A state frame is finished once it reaches this size, which leaves room for one more entry.
 pub const FRAME_STATE_FILL: usize = FRAME_STATE_BYTES - 4 * 1024;
 
-/// Largest body of a pull frame: a record and the bucket digests.
+/// Maximum body size of a pull frame, which carries a record and the bucket digests.
 pub const FRAME_PULL_BYTES: usize = 8 * 1024;
 
-/// Largest body of any other stream frame.
+/// Maximum body size of a stream frame that has no limit of its own.
 pub const FRAME_SMALL_BYTES: usize = 1024;
 
-/// Links that others may have to one member: its predecessors, voters, and those that will hear
-/// soon that they are neither.
+/// Maximum number of incoming links: from predecessors, from voters, and from members that have not
+/// yet learned that they are neither.
 pub const LINKS: usize = 64;
 
-/// Buddies of which it is kept what came of datagrams: two on each ring, and as many that were.
+/// Maximum number of buddies whose datagram exchanges are tracked: two per ring, and as many former
+/// ones.
 pub const CONTACTS: usize = 4 * RINGS;
 
-/// Members in the table, lost and departed ones included.
+/// Maximum number of members in the table, including unreachable and departed ones.
 pub const MEMBERS: usize = 65_536;
 
-/// Of them, those at one IP address that are there, this node not counted: as many as it has ports.
+/// Maximum number of other alive or suspect members at one IP address: one per port.
 pub const MEMBERS_AT_ADDRESS: usize = u16::MAX as usize;
 
-/// The last instance there may be: what a JSON number holds exactly, microseconds until the year
-/// 2255. A member whose clock shows more does not start.
+/// The highest instance number. It is the largest integer that JSON represents exactly, and
+/// corresponds to the year 2255 in microseconds. A member whose clock is later does not start.
 pub const INSTANCES: u64 = 1 << 53;
 
-/// Versions of one life that nobody here has heard of: two years of one a second. A word that is
-/// further ahead is no member's own.
+/// How far an incarnation may be ahead of the known one: two years at one per second. A statement
+/// that is further ahead cannot come from the member itself.
 pub const INCARNATIONS_AHEAD: u32 = 1 << 26;
 
-/// Views by which a member of the same history can be ahead: a hundred years of one a second.
+/// How many views a member of the same history may be ahead: a hundred years at one per second.
 pub const VIEWS_AHEAD: u64 = 1 << 32;
 
-/// Pushes in a second that do not wait for the beat of gossip, as changes of apps ask for.
+/// Maximum number of pushes per second that skip the gossip interval, as changes of apps do.
 pub const HURRIED_PUSHES: u32 = 16;
 
-/// What is believed of others is pushed so often in half a minute where a verdict is to be
-/// expected; more than that rides along.
+/// Maximum number of pushes per 30 s for hints about other members while a verdict is expected.
+/// Further hints are only piggybacked.
 pub const PUSHED_BELIEFS: u32 = 6;
 
-/// Buckets into which the table is divided for a pull. A power of two.
+/// The number of buckets into which the table is divided for a pull. A power of two.
 pub const DIGEST_BUCKETS: usize = 256;
 
-/// What one address may ask for on streams, to join, to pull, to catch up: so many at once, and so
-/// many in each second after that. A whole cluster may join from behind one address.
+/// Rate limit per IP address for stream requests (join, pull, catch-up), as (burst, per second). A
+/// whole cluster may join from behind one address.
 pub const REQUESTS: (u32, u32) = (4096, 256);
 
-/// How often one member may pull: at once, and in a second. It does so eight times a period at
-/// most, of all others together.
+/// Rate limit per member for pulls, as (burst, per second). A correct member pulls at most eight
+/// times per period, from all others combined.
 pub const PULLS: (u32, u32) = (256, 32);
 
-/// Questions of one member to the coordinator, asked for its clients: at once, and in a second.
+/// Rate limit per member for the requests that it sends to the coordinator for its clients, as
+/// (burst, per second).
 pub const CALLS: (u32, u32) = (2048, 1024);
 
-/// How often one address is asked for views that it shows: at once, and in a second.
+/// Rate limit for fetching the views that one IP address advertises, as (burst, per second).
 pub const SHOWN_VIEWS: (u32, u32) = (64, 8);
 
-/// Of so many it is remembered that they asked lately. One more, and the one that asked least is
-/// forgotten.
+/// Maximum number of rate-limit buckets. Beyond it, the least used one is dropped.
 pub const SHARES: usize = 4096;
 
-/// Keys in one ring.
+/// Maximum number of keys in a keyring.
 pub const KEYS: usize = 8;
 
-/// Highest generation of a ring, out of reach for any cluster.
+/// The highest generation of a keyring. No real cluster reaches it.
 pub const KEY_CHANGES: u64 = 1 << 53;
 
-/// A ring that is so many changes ahead of ours comes from no cluster of ours, and is refused.
+/// A keyring that is this many generations ahead cannot come from this cluster, and is rejected.
 pub const KEY_CHANGES_AHEAD: u64 = 1 << 20;
 
-/// Senders of which it is remembered which of their datagrams were heard.
+/// Maximum number of senders for which replay windows are kept.
 pub const SENDERS: usize = 2 * MEMBERS;
 
-/// Streams from others that have not yet shown anything that only a member could say. One more, and
-/// the oldest is closed: whoever means it shows that within a round trip.
+/// Maximum number of incoming streams that have not yet authenticated. Beyond it, the oldest is
+/// closed: a real member authenticates within one round trip.
 pub const STRANGERS: usize = 512;
 
-/// How long such a stream may take.
+/// How long an incoming stream may take to authenticate.
 pub const STRANGER: Duration = Duration::from_secs(3);
 
-/// How long a member may take to say which keys it has.
+/// How long a member may take to report which keys it has.
 pub const KEY_PATIENCE: Duration = Duration::from_secs(3);
 
-/// How long the member that has a name may take to answer for it, before a newcomer gets the name.
+/// How long the holder of a name may take to answer before a new member gets the name.
 pub const HOLDER_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Members that are told of a change of keys at one time.
+/// Maximum number of members that are sent a key change concurrently.
 pub const KEY_STREAMS: usize = 32;
 
-/// Open streams, incoming and outgoing together.
+/// Maximum number of open streams, incoming and outgoing combined.
 pub const STREAMS: usize = 1024;
 
-/// Probe rounds at one time.
+/// Maximum number of concurrent probe rounds.
 pub const PROBES: usize = 256;
 
-/// Indirect probes run for others at one time.
+/// Maximum number of concurrent indirect probes on behalf of other members.
 pub const RELAYS: usize = 1024;
 
-/// Datagrams queued between two drains.
+/// Maximum number of datagrams queued until the caller drains them.
 pub const TRANSMITS: usize = 4096;
 
-/// Seeds that one member keeps.
+/// Maximum number of seeds per member.
 pub const SEEDS: usize = 64;
 
-/// Longest seed, `host:port`.
+/// Maximum length of a seed (`host:port`), in bytes.
 pub const SEED_BYTES: usize = 300;
 
-/// Addresses used of one resolved seed.
+/// Maximum number of addresses that are used for one seed.
 pub const SEED_ADDRESSES: usize = 64;
 
-/// Rings a cluster may be configured with.
+/// Maximum number of rings.
 pub const RINGS: usize = 8;
 
-/// Highest local health score (Lifeguard section IV-A: S = 8).
+/// The worst local health score (S = 8 in Lifeguard section IV-A).
 pub const HEALTH: u8 = 8;
 
-/// How long a stream may take, by progress: after this long without a byte it is closed.
+/// A stream that makes no progress for this long is closed.
 pub const STREAM_IDLE: Duration = Duration::from_secs(10);
 
-/// How long a departed member is remembered, so that old gossip does not bring it back.
+/// How long a departed member is remembered, so that old gossip cannot revive it.
 pub const TOMBSTONE: Duration = Duration::from_secs(24 * 3600);
 
-/// Voters of one cluster at most.
+/// Maximum number of voters in a cluster.
 pub const VOTERS: usize = 7;
 
-/// Lives that were removed and are remembered in the roster.
+/// Maximum number of removed instances that the roster remembers.
 pub const REMOVALS: usize = 1024;
 
-/// Highest view and epoch: what a JSON number holds exactly, and out of reach for any cluster. A
-/// roster beyond is refused, so that counting on never ends.
+/// The highest view and epoch: the largest integer that JSON represents exactly. No real cluster
+/// reaches it. A roster beyond it is rejected, so the counters never overflow.
 pub const VIEWS: u64 = 1 << 53;
 
-/// Highest number of a configuration of voters, and of a generation, in a roster.
+/// The highest configuration number and generation in a roster.
 pub const CONFIGURATIONS: u32 = 1 << 31;
 
-/// Members of which it is remembered that they showed a view that they did not have.
+/// Maximum number of members remembered for advertising a view that they could not supply.
 pub const DOUBTED: usize = 16;
 
-/// Changes in one cut.
+/// Maximum number of changes in one cut.
 pub const CUT_CHANGES: usize = 1024;
 
-/// Encoded bytes of one cut, at most: a coordinator with more to say says it in several.
+/// Maximum encoded size of one cut. The coordinator splits larger batches into several cuts.
 pub const CUT_BYTES: usize = 48 * 1024;
 
-/// Cuts that every member keeps for those behind.
+/// The number of recent cuts that every member keeps for members that are behind.
 pub const CUTS: usize = 256;
 
-/// Encoded bytes of the cuts that every member keeps.
+/// Maximum encoded size of the cuts that every member keeps.
 pub const CUTS_BYTES: usize = 256 * 1024;
 
-/// Files of cases that every member keeps.
+/// The number of case files that every member keeps.
 pub const FILES: usize = 128;
 
-/// Testimonies that are kept in the file of a case.
+/// Maximum number of testimonies in a case file.
 pub const TESTIMONIES: usize = 24;
 
-/// Cases that a coordinator works on at one time.
+/// Maximum number of cases that the coordinator has open.
 pub const CASES: usize = 4096;
 
-/// Cuts in one configuration of voters: then the same voters begin a new log.
+/// Maximum number of cuts in one voter configuration. The same voters then start a new log.
 pub const LOG_CUTS: usize = 512;
 
-/// Encoded bytes of the cuts in one configuration of voters: then they begin a new log, too.
+/// Maximum encoded size of the cuts in one voter configuration; see [`LOG_CUTS`].
 pub const LOG_BYTES: usize = 256 * 1024;
 
-/// Largest body of a stream frame that carries cuts.
+/// Maximum body size of a stream frame that carries cuts.
 pub const FRAME_CUTS_BYTES: usize = CUTS_BYTES + CUT_BYTES + CUTS * SIGNATURE_BYTES + 1024;
 
-/// Members, or removed lives, in one frame of a roster: with the longest names, and the head, it
-/// keeps [`FRAME_STATE_BYTES`].
+/// Maximum number of members or removed instances in one roster frame. With its head and the
+/// longest names, the frame stays within [`FRAME_STATE_BYTES`].
 pub const ROSTER_PART: usize = FRAME_STATE_FILL / (NAME_BYTES + 32);
 
-/// Largest message of the consensus: a whole log, as a rule far less. Beyond [`LOG_BYTES`] a log
-/// has the cut that went beyond, one that is under way, and one for each coordinator that took
-/// lead and fell before it could end the configuration.
+/// Maximum size of a consensus message, which may carry a whole log. A log can exceed [`LOG_BYTES`]
+/// by the cut that crossed the limit, one cut in flight, and one cut for each coordinator that was
+/// elected and failed before it could end the configuration.
 pub const CONSENSUS_BYTES: usize = 2 * LOG_BYTES;
 
-/// Largest body of a stream frame that carries a message.
+/// Maximum body size of a stream frame that carries a consensus message.
 pub const FRAME_CONSENSUS_BYTES: usize = CONSENSUS_BYTES + 1024;
 
-/// How long a save may take. A voter whose disk does not answer votes no more, and is replaced.
+/// The deadline for saving state. A voter whose disk misses it stops voting and is replaced.
 pub const SAVE_PATIENCE: Duration = Duration::from_secs(5);
 
-/// A voter that has had nothing to save for so long saves something all the same: a disk that
-/// takes nothing any more must be known before it is needed.
+/// A voter that has saved nothing for this long makes a test write, so that a failed disk is
+/// detected before it is needed.
 pub const SAVE_PAUSE: Duration = Duration::from_secs(10);
 
-/// LongMessages of one voter that arrive by streams at one time: with those of all others they hold
-/// 12 MiB. No other stream holds more than a frame of members.
+/// Maximum number of consensus messages that arrive from one voter on streams concurrently. For all
+/// voters together, that bounds the buffers at 12 MiB. No other stream buffers more than
+/// [`FRAME_STATE_BYTES`].
 pub const LONG_MESSAGES_OF_ONE: usize = 4;
 
-/// Messages of the log to one voter that wait until a large one has arrived.
+/// Maximum number of log messages to one voter that are queued behind a large one.
 pub const MESSAGES_WAITING: usize = 64;
 
-/// Reports under way at one time; what comes beyond is reported when its next round fails.
+/// Maximum number of reports in flight. A further suspect is reported when its next probe round
+/// fails.
 pub const REPORTS: usize = 1024;
 
-/// Questions to the coordinator that wait for an answer.
+/// Maximum number of pending requests to the coordinator.
 pub const QUESTIONS: usize = 1024;
 
-/// Unit of the age of the last sign of a quorum on a datagram.
+/// The unit in which a datagram gives the time since the quorum was last confirmed.
 pub const QUORUM_AGE_STEP: Duration = Duration::from_millis(250);
 
-/// Witnesses that are asked about one case, voters that are asked besides not counted.
+/// Maximum number of witnesses per case, not counting the voters that are also asked.
 pub const WITNESSES: usize = 16;
 
-/// Observers whose word about one case is kept: witnesses, voters and accusers.
+/// Maximum number of observers whose findings are kept per case: witnesses, voters and accusers.
 pub const OBSERVERS: usize = 40;
 
-/// Cases that one observer can have opened with nobody else's word. A member has six buddies and
-/// a random probe.
+/// Maximum number of open cases that rest on one observer's report alone. A member monitors six
+/// buddies and one random member.
 pub const CASES_ON_ONE_WORD: usize = 8;
 
-/// Observers of which it is remembered that they were refuted lately.
+/// Maximum number of observers remembered for a recently refuted accusation.
 pub const REFUTED: usize = 1024;
 
-/// Removed members that wait at one time to be members again.
+/// Maximum number of removed members that wait for readmission.
 pub const CANDIDATES: usize = 1024;
 
-/// Witnesses that look at a candidate at one time.
+/// Maximum number of witnesses that probe a candidate for readmission concurrently.
 pub const CANDIDATE_WITNESSES: usize = 4;
 
-/// Largest body of a call, and largest answer.
+/// Maximum size of the body of a call, and of its answer.
 pub const CALL_BYTES: usize = 64 * 1024;
 
-/// Largest body of a frame about a call: members call each other with a ledger and what says whose.
+/// Maximum body size of a call frame. An internal call carries a whole ledger plus its metadata.
 pub const FRAME_CALL_BYTES: usize = CALL_BYTES + 4096;
 
-/// Calls of this member that have no outcome yet, one for each member that is called.
+/// Maximum number of outgoing calls without an outcome, counting one per called member.
 pub const OPEN_CALLS: usize = 65_536;
 
-/// Streams that are open for them at a time.
+/// Maximum number of open streams for outgoing calls.
 pub const CALL_STREAMS: usize = 128;
 
-/// Streams of others that call this member.
+/// Maximum number of open streams for incoming calls.
 pub const CALLERS: usize = 512;
 
-/// How long such a stream stands without a call.
+/// How long a call stream stays open without a call.
 pub const CALL_IDLE: Duration = Duration::from_secs(10);
 
-/// Calls that wait for the consumers of one topic.
+/// Maximum number of queued calls per topic.
 pub const CALLS_QUEUED: usize = 256;
 
-/// Bytes of all calls and answers that the called member holds.
+/// Maximum combined size of the calls and answers that the called member stores.
 pub const CALLS_HELD_BYTES: usize = 32 * 1024 * 1024;
 
-/// How long a caller may take to say whether it still waits.
+/// How long a caller may take to confirm that it is still waiting.
 pub const CALL_ASK: Duration = Duration::from_secs(1);
 
-/// How long the answer to a call with a key is kept.
+/// How long the answer to a call with an idempotency key is kept.
 pub const CALL_KEPT: Duration = Duration::from_secs(600);
 
-/// What the topics begin with by which members call each other themselves: nobody else takes or
-/// calls them.
+/// The prefix of the topics that are reserved for Muster's internal calls.
 pub const OWN_TOPICS: &str = "muster.";
 
-/// Largest ledger.
+/// Maximum size of a ledger.
 pub const LEDGER_BYTES: usize = 64 * 1024;
 
-/// Ledgers that one member writes, by their names.
+/// Maximum number of ledger names that one member writes.
 pub const LEDGERS: usize = 16;
 
-/// Ledgers of one name that a member and its former lives may have left behind.
+/// Maximum number of orphaned ledgers with the same member and name.
 pub const LEDGERS_LEFT: usize = 16;
 
-/// Other members that hold one ledger, at most.
+/// Maximum number of other members that store a copy of one ledger.
 pub const LEDGER_COPIES: usize = 5;
 
-/// Ledgers of others that one member holds, and their bytes, beyond which it takes no new one. What
-/// it holds may still grow: to 256 MiB, if each had the largest size.
+/// A member accepts no new ledgers once it stores this many copies, or [`LEDGERS_HELD_BYTES`]. The
+/// copies that it already stores can still grow, up to 256 MiB in total.
 pub const LEDGERS_HELD: usize = 4096;
 
 /// See [`LEDGERS_HELD`].
 pub const LEDGERS_HELD_BYTES: usize = 96 * 1024 * 1024;
 
-/// How long a ledger is kept when its writer is gone.
+/// How long an orphaned ledger is kept.
 pub const LEDGER_KEPT: Duration = Duration::from_secs(24 * 3600);
 
-/// Writes of ledgers at one member that wait until others hold them.
+/// Maximum number of ledger writes per member that wait for replication.
 pub const LEDGER_WRITES: usize = 1024;
 
-/// Locks that are held or waited for in a cluster.
+/// Maximum number of locks that are held or awaited in a cluster.
 pub const LOCKS: usize = 1024;
 
-/// Programs that wait for one lock.
+/// Maximum number of waiters per lock.
 pub const LOCK_WAITERS: usize = 2048;
 
-/// Largest value that the holder of a lock publishes.
+/// Maximum size of the value that a lock's holder publishes.
 pub const LOCK_VALUE_BYTES: usize = 256;
 
-/// Programs beside one member that want locks, or have them.
+/// Maximum number of lock requests, held or waiting, on one member.
 pub const LOCKS_WANTED: usize = 4096;

@@ -1,7 +1,7 @@
-//! How often one peer may ask for something that costs more to answer than to ask.
+//! Rate limits for requests that cost more to answer than to send.
 //!
-//! A bucket of tokens for each peer, kept as the one time at which it is full again (the generic
-//! cell rate algorithm): a bucket that is full need not be kept.
+//! Each peer has a token bucket, stored as the time at which it is full again (the generic cell
+//! rate algorithm). A full bucket needs no entry.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -13,17 +13,17 @@ use crate::limits;
 use crate::stats::Stats;
 use crate::time::Time;
 
-/// Who asks for what. A name counts with the address from which it is used, so that nobody else can
-/// use up what a member may ask for.
+/// Identifies a token bucket: a kind of request and its sender. A name is combined with the address
+/// that uses it, so that nobody else can exhaust a member's allowance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Share {
-    /// Everything that an address asks on streams: to join, to pull, to catch up.
+    /// All stream requests from an address: join, pull and catch-up.
     Requests(IpAddr),
-    /// The table, by a hash of who asks.
+    /// Pulls of the member table, by a hash of the sender's name.
     Pulls(IpAddr, u64),
-    /// The coordinator's answers, by a hash of who asks.
+    /// Requests to the coordinator, by a hash of the sender's name.
     Calls(IpAddr, u64),
-    /// The views that an address shows: what is asked of it for them.
+    /// This node's fetches of the views that an address advertises.
     Views(IpAddr),
 }
 
@@ -36,7 +36,7 @@ impl Share {
         Share::Calls(at, xxh3_64(of.as_bytes()))
     }
 
-    /// How many at once, and how many in a second.
+    /// The burst size and the rate per second.
     fn bounds(self) -> (u32, u32) {
         match self {
             Share::Requests(_) => limits::REQUESTS,
@@ -51,12 +51,12 @@ impl Share {
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
     full_at: BTreeMap<Share, Time>,
-    /// With so many it is looked which are full again.
+    /// The number of buckets above which the full ones are removed.
     tidy_at: usize,
 }
 
 impl Rates {
-    /// Takes a token; false when there is none.
+    /// Takes a token. Returns false if there is none.
     fn take(&mut self, share: Share, now: Time) -> bool {
         let (burst, per_second) = share.bounds();
         let token = Duration::from_secs(1) / per_second;
@@ -70,7 +70,7 @@ impl Rates {
         true
     }
 
-    /// Whether whoever has this share may ask once more; counts it when not.
+    /// Takes a token. If there is none, counts a dropped request and returns false.
     pub(crate) fn may_ask(&mut self, share: Share, now: Time, stats: &mut Stats) -> bool {
         let may = self.take(share, now);
         stats.dropped.rate += u64::from(!may);
@@ -83,7 +83,7 @@ impl Rates {
         }
         self.full_at.retain(|_, at| *at > now);
         while self.full_at.len() > limits::SHARES {
-            // The one that is full first loses least.
+            // Evict the bucket that is closest to full, because the least information is lost.
             let first = self.full_at.iter().min_by_key(|(_, at)| **at);
             let Some(share) = first.map(|(share, _)| *share) else {
                 return;
@@ -93,7 +93,6 @@ impl Rates {
         self.tidy_at = (2 * self.full_at.len()).min(limits::SHARES);
     }
 
-    /// Asserts what must always hold.
     pub(crate) fn check_invariants(&self) {
         assert!(self.full_at.len() <= limits::SHARES);
         assert!(self.tidy_at <= limits::SHARES, "it will be tidied");
@@ -105,7 +104,7 @@ impl Rates {
     }
 }
 
-/// Fewer buckets are not tidied.
+/// Full buckets are not removed while there are at most this many.
 const TIDY: usize = 16;
 
 #[cfg(test)]
@@ -120,7 +119,7 @@ mod tests {
         std::net::Ipv4Addr::from_bits(number).into()
     }
 
-    /// How many of so many are let through.
+    /// Returns how many of `tries` requests are allowed.
     fn taken(rates: &mut Rates, share: Share, tries: u32, now: Time) -> u32 {
         (0..tries).map(|_| u32::from(rates.take(share, now))).sum()
     }

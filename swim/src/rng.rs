@@ -1,17 +1,17 @@
-//! The node's one source of randomness, seeded from outside.
+//! The node's pseudo-random number generator, which the caller seeds.
 
 use std::time::Duration;
 
 use rand::{RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 
-/// What a node's randomness begins with. All that it keeps secret comes from here: outside of
-/// tests and simulations it must be drawn from the operating system.
+/// The seed of a node's random numbers. All of the node's secrets are derived from it, so outside
+/// tests and simulations it must come from the operating system.
 ///
 /// ```
 /// use muster_swim::Seed;
 ///
-/// // For tests: the same number, the same run.
+/// // For tests: the same number gives the same run.
 /// assert_eq!(Seed::from(1).0, Seed::from(1).0);
 /// ```
 #[derive(Clone)]
@@ -25,7 +25,7 @@ impl Seed {
     }
 }
 
-/// For tests and simulations: easy to guess, easy to repeat.
+/// A predictable seed, for tests and simulations only.
 impl From<u64> for Seed {
     fn from(number: u64) -> Seed {
         let mut bytes = [0; 32];
@@ -34,7 +34,7 @@ impl From<u64> for Seed {
     }
 }
 
-/// A portable generator: the same seed draws the same numbers on every machine.
+/// A portable generator: the same seed gives the same numbers on every machine.
 #[derive(Clone, Debug)]
 pub(crate) struct Rng(Xoshiro256PlusPlus);
 
@@ -49,13 +49,13 @@ impl Rng {
         self.0.random_range(0..end as u64) as usize
     }
 
-    /// A duration from zero to just below `end`.
+    /// A duration in `0..end`.
     pub(crate) fn up_to(&mut self, end: Duration) -> Duration {
         let nanos = u64::try_from(end.as_nanos()).unwrap_or(u64::MAX).max(1);
         Duration::from_nanos(self.0.random_range(0..nanos))
     }
 
-    /// `middle`, up to a tenth shorter or longer: keeps members from falling into step.
+    /// `middle` with up to 10% of jitter either way, which keeps members from synchronizing.
     pub(crate) fn around(&mut self, middle: Duration) -> Duration {
         middle * 9 / 10 + self.up_to(middle / 5)
     }

@@ -1,10 +1,10 @@
-//! Counters of a node, as `GET /v1/status` tells them too.
+//! A node's counters, which `GET /v1/status` also returns.
 
 use serde::{Deserialize, Serialize};
 
 use crate::wire::DropReason;
 
-/// What a counter counts.
+/// The unit of a counter.
 ///
 /// ```
 /// use muster_swim::Stats;
@@ -15,13 +15,13 @@ use crate::wire::DropReason;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Counted {
-    /// Things that happened.
+    /// Occurrences.
     Times,
     /// Bytes.
     Bytes,
 }
 
-/// A counter as a metric tells it.
+/// A counter that is exported as a metric.
 ///
 /// ```
 /// use muster_swim::Stats;
@@ -32,21 +32,21 @@ pub enum Counted {
 /// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Counter {
-    /// The name of the metric, without its unit and ending.
+    /// The name of the metric, without its unit and suffix.
     pub metric: &'static str,
-    /// What it counts.
+    /// Its unit.
     pub counted: Counted,
-    /// The same in a sentence.
+    /// Its help text.
     pub help: &'static str,
-    /// Its value.
+    /// Reads its value.
     pub read: fn(&Stats) -> u64,
 }
 
-/// Each counter with its sentence and, if it is a metric of its own, with the name of that: its
-/// field, its word in JSON, the metric and the line on the page of metrics are made of this.
+/// Defines each counter once. The struct field, the JSON key, the metric and its line in
+/// `docs/metrics.md` all come from here. The doc comment is the help text, and must be one line.
 macro_rules! stats {
     ($( #[doc = $help:literal] $field:ident $(as $counted:ident $metric:literal)?, )*) => {
-        /// Counters since the node was made; they only grow.
+        /// Monotonic counters since the node was created.
         ///
         /// ```
         /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -81,12 +81,12 @@ macro_rules! stats {
         #[serde(default)]
         pub struct Stats {
             $( #[doc = $help] pub $field: u64, )*
-            /// What was dropped, by reason.
+            /// Dropped input, by reason.
             pub dropped: Dropped,
         }
 
         impl Stats {
-            /// Those that are metrics of their own; see the example of [`Counter`].
+            /// The counters that have their own metric; see the example of [`Counter`].
             pub const COUNTERS: &[Counter] = &[$($(
                 Counter {
                     metric: $metric,
@@ -102,53 +102,53 @@ macro_rules! stats {
 stats! {
     /// Datagrams accepted.
     datagrams_received as Times "muster_datagrams_received",
-    /// Datagrams handed to the network.
+    /// Datagrams sent.
     datagrams_sent as Times "muster_datagrams_sent",
-    /// Bytes of the datagrams accepted, without the headers of IP and UDP.
+    /// Bytes of accepted datagrams, excluding IP and UDP headers.
     bytes_received as Bytes "muster_datagrams_received",
-    /// Bytes of the datagrams sent, without the headers of IP and UDP.
+    /// Bytes of sent datagrams, excluding IP and UDP headers.
     bytes_sent as Bytes "muster_datagrams_sent",
     /// Streams opened to other members.
     streams_opened as Times "muster_streams_opened",
     /// Streams accepted from other members.
     streams_accepted as Times "muster_streams_accepted",
-    /// Links that stood and ended without a word.
+    /// Established links that closed without notice.
     links_broken as Times "muster_links_broken",
-    /// Times a host said that nobody listens where a member should.
+    /// Times that a member's host refused traffic to the member's port.
     refusals as Times "muster_refusals",
-    /// Probe rounds that ended with an answer.
+    /// Probe rounds that were answered.
     probes_answered,
-    /// Probe rounds that ended without one.
+    /// Probe rounds that were not answered.
     probes_failed,
-    /// Probe rounds that count for nothing because this node ran late.
+    /// Probe rounds that were discarded because this node ran late.
     probes_void,
     /// Suspicions of this member that it refuted.
     refutations as Times "muster_refutations",
-    /// Times that the agent's own timers ran late: the host is overloaded, or was paused.
+    /// Times that the agent's own timers ran late because the host was overloaded or paused.
     late as Times "muster_late",
-    /// Member tables compared with another member.
+    /// Comparisons of the member table with another member's.
     pulls as Times "muster_pulls",
-    /// Calls to a member that was told or answered.
+    /// Outgoing calls that were answered, or delivered if no answer was requested.
     calls_answered as Times "muster_calls_answered",
-    /// Calls to a member that never began.
+    /// Outgoing calls that never started.
     calls_not_done as Times "muster_calls_not_done",
-    /// Calls to a member of which it is unknown what became.
+    /// Outgoing calls with an unknown outcome.
     calls_unknown as Times "muster_calls_unknown",
-    /// Calls that were begun at this member.
+    /// Incoming calls that started on this member.
     calls_begun as Times "muster_calls_begun",
-    /// Ledgers written here that enough other members hold.
+    /// Ledger writes on this member that were replicated to enough other members.
     ledgers_written as Times "muster_ledgers_written",
-    /// Ledgers found and read from here.
+    /// Successful ledger reads on this member.
     ledgers_read as Times "muster_ledgers_read",
-    /// Questions about ledgers that were refused or could not be answered.
+    /// Ledger requests that were refused or failed.
     ledgers_refused as Times "muster_ledgers_refused",
-    /// Locks that programs beside this node had, and lost before they let go of them.
+    /// Locks that local programs lost before they released them.
     locks_lost as Times "muster_locks_lost",
-    /// Locks that programs beside this node waited for in vain.
+    /// Lock requests of local programs that ended without acquiring the lock.
     locks_refused as Times "muster_locks_refused",
 }
 
-/// Counters of one kind, each with its word in JSON and metrics, and its words for people.
+/// Defines a group of counters, each with a name for JSON and metrics and a description for people.
 macro_rules! counters {
     (
         $(#[$about:meta])* $name:ident as $label:literal {
@@ -165,17 +165,17 @@ macro_rules! counters {
         }
 
         impl $name {
-            /// What tells them apart in a metric, and its words.
+            /// The metric label that distinguishes the counters, and its possible values.
             pub const LABEL: &str =
                 concat!($label, ": ", stringify!($first) $(, ", ", stringify!($field))*);
 
-            /// Each with its word.
+            /// Each counter with its name.
             pub fn each(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
                 let first = (stringify!($first), self.$first);
                 [first, $((stringify!($field), self.$field)),*].into_iter()
             }
 
-            /// Each with what it says to people, after the count.
+            /// Each counter with a description, which reads correctly after the count.
             pub fn in_words(&self) -> impl Iterator<Item = (&'static str, u64)> + use<> {
                 [($first_words, self.$first), $(($words, self.$field)),*].into_iter()
             }
@@ -184,7 +184,7 @@ macro_rules! counters {
 }
 
 counters! {
-    /// Input that was dropped, and work that was refused because a maximum was reached.
+    /// Input that was dropped, and work that was refused because a limit was reached.
     ///
     /// ```
     /// use muster_swim::Dropped;
@@ -195,42 +195,41 @@ counters! {
     /// assert!(Dropped::LABEL.starts_with("reason: malformed, version"));
     /// ```
     Dropped as "reason" {
-        /// Not a datagram or frame of ours.
+        /// Not a valid datagram or frame.
         malformed "malformed",
-        /// Another protocol version.
+        /// A different protocol version.
         version "with a different version",
-        /// Another cluster.
+        /// A different cluster name.
         cluster "from another cluster",
         /// Longer than its limit.
         too_long "too long",
-        /// A frame that does not belong there.
+        /// A frame that is not expected on its stream.
         unexpected "unexpected",
-        /// A member beyond the table's maximum.
+        /// A new member while the table is full.
         members "over the member limit",
-        /// A stream, probe, relay or datagram beyond its maximum.
+        /// A stream, probe, relay or datagram that exceeded a concurrency or queue limit.
         busy "while busy",
-        /// From an instance that a newer one replaced.
+        /// From an instance that has been replaced by a newer one.
         stale "from replaced instances",
-        /// Not sealed, where all must be.
+        /// Not encrypted, although encryption is required.
         unsealed "not encrypted",
-        /// Sealed with a key that this node does not have.
+        /// Encrypted with a key that this node does not have.
         key "encrypted with an unknown key",
-        /// Sealed, and does not open: damaged, forged, for another member, or of another cluster
-        /// with the same key. Or what only a voter can say, without its signature.
+        /// Failed to decrypt: damaged, forged, addressed to another member, or from another cluster
+        /// with the same key. Also counts voter messages without a valid signature.
         forged "forged or damaged",
-        /// Sealed, and heard before, or of a former life of its sender.
+        /// Encrypted, but already received, or from an earlier instance of its sender.
         replayed "replayed",
-        /// Asked more often than one peer may.
+        /// A request that exceeded the peer's rate limit.
         rate "rate-limited",
-        /// A member beyond those that may be at one address.
+        /// A new member at an address that has reached its member limit.
         crowded "over the member limit of one address",
-        /// An instance, incarnation or view that no member gets to.
+        /// An instance, incarnation or view that is implausibly high.
         absurd "implausible",
     }
 }
 
 impl Dropped {
-    /// Counts what was dropped for this reason.
     pub(crate) fn count(&mut self, reason: DropReason) {
         match reason {
             DropReason::Malformed => self.malformed += 1,

@@ -1,11 +1,11 @@
-//! Streams, as a node and its caller speak of them.
+//! Types by which a node and its caller refer to streams.
 
-/// A stream's number, never used twice by one node; see the example of
+/// Identifies a stream. A node never reuses an id. See the example of
 /// [`Node::handle_stream_connected`](crate::Node::handle_stream_connected).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct StreamId(pub u64);
 
-/// How a stream ended, as its caller saw it.
+/// How a stream ended, as the node's caller observed it.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -32,7 +32,7 @@ pub struct StreamId(pub u64);
 /// node.handle_resolved(&seed, &["10.0.0.2:7946".parse()?], now);
 /// let Some(Action::Connect { stream, .. }) = node.poll_action() else { panic!() };
 /// drain(&mut node);
-/// // The host answers that nobody listens there.
+/// // The host refuses the connection.
 /// node.handle_stream_closed(stream, StreamEnd::Refused, now);
 /// drain(&mut node);
 /// assert!(node.seed_errors().eq([(&*seed, Some(&SeedError::Refused))]));
@@ -40,12 +40,12 @@ pub struct StreamId(pub u64);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StreamEnd {
-    /// It was open, and the other side closed it in order, or this side did.
+    /// It was established, and either side closed it cleanly.
     Closed,
-    /// It was open, and was reset or gave out on the way.
+    /// It was established, and then was reset or failed.
     Reset,
-    /// The host refused it: nobody listens there.
+    /// The host refused the connection, because nothing listens on the port.
     Refused,
-    /// It could not be opened: unreachable, timed out, no descriptor left.
+    /// It could not be opened: no route, a timeout, or no file descriptor left.
     Failed,
 }

@@ -1,4 +1,4 @@
-//! Time as the core sees it: a number handed in by the caller.
+//! The core's notion of time: a number that the caller passes in.
 
 use std::fmt;
 use std::ops::{Add, AddAssign, Sub};
@@ -6,8 +6,8 @@ use std::time::Duration;
 
 /// A point on the caller's monotonic clock, in nanoseconds since an origin that the caller chooses.
 ///
-/// A plain number instead of `std::time::Instant`: it prints, replays in the simulator and crosses
-/// the C interface.
+/// Unlike `std::time::Instant`, a plain number can be printed, replayed in the simulator and passed
+/// through the C interface.
 ///
 /// ```
 /// use std::time::Duration;
@@ -44,7 +44,7 @@ impl Time {
         self.0
     }
 
-    /// How long after `earlier` this is; zero when it is not after it.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     pub const fn since(self, earlier: Time) -> Duration {
         Duration::from_nanos(self.0.saturating_sub(earlier.0))
     }
@@ -53,7 +53,7 @@ impl Time {
 impl Add<Duration> for Time {
     type Output = Time;
 
-    /// Saturates at the end of time, 584 years after the origin.
+    /// Saturates 584 years after the origin.
     fn add(self, duration: Duration) -> Time {
         let nanos = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
         Time(self.0.saturating_add(nanos))

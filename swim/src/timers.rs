@@ -1,4 +1,4 @@
-//! Timers, of which their owner shows only the earliest.
+//! A set of timers. Its owner exposes only the earliest deadline.
 
 use std::collections::BTreeSet;
 use std::hash::Hash;
@@ -7,7 +7,7 @@ use hashbrown::HashMap;
 
 use crate::time::Time;
 
-/// Timers in the order of their deadlines, each kind set at most once.
+/// Timers ordered by deadline. Each value of `T` is set at most once.
 #[derive(Clone, Debug)]
 pub(crate) struct Timers<T> {
     order: BTreeSet<(Time, T)>,
@@ -24,7 +24,7 @@ impl<T> Default for Timers<T> {
 }
 
 impl<T: Clone + Ord + Hash> Timers<T> {
-    /// Sets a timer, or moves it.
+    /// Sets a timer, or reschedules it if it is already set.
     pub(crate) fn set(&mut self, timer: T, at: Time) {
         self.cancel(&timer);
         self.deadlines.insert(timer.clone(), at);
@@ -41,7 +41,7 @@ impl<T: Clone + Ord + Hash> Timers<T> {
         self.deadlines.contains_key(timer)
     }
 
-    /// When it is due, if it is set.
+    /// The timer's deadline, if it is set.
     pub(crate) fn due(&self, timer: &T) -> Option<Time> {
         self.deadlines.get(timer).copied()
     }
@@ -50,7 +50,7 @@ impl<T: Clone + Ord + Hash> Timers<T> {
         self.order.first().map(|(at, timer)| (*at, timer))
     }
 
-    /// Takes the earliest timer that is due.
+    /// Removes and returns the earliest timer that is due.
     pub(crate) fn take_due(&mut self, now: Time) -> Option<T> {
         if self.order.first()?.0 > now {
             return None;

@@ -1,4 +1,4 @@
-//! The half that is called: topics, their consumers, and what became of each call.
+//! The receiving side of calls: topics, their consumers, and the state of each incoming call.
 
 mod consumers;
 mod lines;
@@ -17,47 +17,48 @@ use crate::time::Time;
 use crate::timers::Timers;
 use crate::wire::CallMessage;
 
-/// A life of a member that calls.
+/// Identifies a calling process: its member's name and its session.
 pub(super) type Life = (Name, Instance);
 
-/// How old a call may be that is taken as it is: of an older one the caller is asked first.
+/// If a call may be older than this, its caller is first asked whether it is still waiting.
 const FRESH: Duration = Duration::from_millis(100);
 
-/// So long before the deadline nothing begins any more: the caller is to hear of it in time.
+/// No call begins within this time of its deadline, so that the caller learns the outcome in time.
 const SLACK: Duration = Duration::from_millis(10);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
-    /// A call that has not begun can begin no more.
+    /// A call that has not begun expires.
     Expire(OfferId),
     /// A call that is still queued goes back to its caller, which has other candidates.
     Return(OfferId),
-    /// What became of it is forgotten.
+    /// A finished call and its outcome are dropped.
     Forget(OfferId),
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Callee {
-    /// The last number of an offer or a consumer.
+    /// The last id given to an offer or a consumer.
     pub(super) last: u64,
     consumers: BTreeMap<ConsumerId, Consumer>,
     topics: BTreeMap<Name, Topic>,
     offers: BTreeMap<OfferId, Incoming>,
-    /// By who calls, and the caller's number.
+    /// Offers by caller and call number.
     numbers: BTreeMap<(Life, u64), OfferId>,
-    /// The highest number of each caller, and when it came: what was forgotten is not begun again.
+    /// The highest call number of each caller, and when it arrived. This keeps a call from running
+    /// again after it has been forgotten.
     highest: BTreeMap<Life, (u64, Time)>,
-    /// By topic and key.
+    /// Offers by topic and idempotency key.
     keys: BTreeMap<(Name, Name), OfferId>,
-    /// The streams of those that call.
+    /// The stream of each caller.
     lines: BTreeMap<Life, StreamId>,
-    /// This member, which may call itself.
+    /// This member's own identity as a caller, for calls to itself.
     pub(super) own: Option<Life>,
-    /// Nothing begins any more.
+    /// Once set, no further call begins.
     is_leaving: bool,
-    /// Calls that are about to come, and are only for who has a lock.
+    /// The lock that an announced call requires. The call itself follows immediately.
     for_holders: BTreeMap<(Life, u64), (Name, Token)>,
-    /// Bytes of all bodies and answers that are held.
+    /// The combined size of all stored bodies and answers.
     bytes: usize,
     timers: Timers<Timer>,
 }
@@ -65,7 +66,7 @@ pub(super) struct Callee {
 #[derive(Debug)]
 struct Consumer {
     topic: Name,
-    /// How many more calls it takes at a time.
+    /// How many more concurrent calls it accepts.
     room: usize,
 }
 
@@ -77,21 +78,22 @@ struct Topic {
 
 #[derive(Debug)]
 struct Incoming {
-    /// Who called first.
+    /// The first caller.
     from: Name,
-    /// Who waits for it, with the numbers that they gave it: more than one only by its key.
+    /// The waiting callers, with their call numbers. There are several only if they used the same
+    /// idempotency key.
     callers: Vec<(Life, u64)>,
     topic: Name,
     key: Option<Name>,
     redeliver: bool,
-    /// Whether its callers hear more than that it is taken.
+    /// Whether the callers want an answer, or only a confirmation of delivery.
     answers: bool,
     body: Vec<u8>,
-    /// Until then somebody waits for it for sure.
+    /// A caller is certain to be waiting until this time.
     until: Time,
     /// How long it may wait for a consumer, if that is limited.
     wait: Option<Duration>,
-    /// It is only for who has this lock.
+    /// The lock and token that a local program must hold for the call to run.
     holder: Option<(Name, Token)>,
     /// Whether a consumer has ever begun it.
     has_begun: bool,
@@ -100,18 +102,19 @@ struct Incoming {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Stage {
-    /// It may be old: its caller is asked whether it still waits, and nobody gets it before.
+    /// The call may be old. It is not queued until its caller confirms that it is still waiting.
     Unsure,
     Queued,
     Offered(ConsumerId),
-    /// Its consumer wants to begin, and the caller is asked whether it still waits.
+    /// A consumer wants to begin, and the caller has been asked whether it is still waiting.
     Asking(ConsumerId),
     Begun(ConsumerId),
     Done(CallOutcome),
 }
 
 impl Incoming {
-    /// Whether another call with its key is the same: not when this one never began.
+    /// Whether a later call with the same key is a duplicate of this one. It is not if this one
+    /// ended without beginning.
     fn stands(&self) -> bool {
         !matches!(self.stage, Stage::Done(CallOutcome::NotDone(_)))
     }
@@ -128,7 +131,7 @@ impl Stage {
     }
 }
 
-/// What a caller asks for.
+/// The parameters of an incoming call.
 struct Wanted {
     topic: Name,
     key: Option<Name>,
@@ -137,7 +140,7 @@ struct Wanted {
     body: Vec<u8>,
     until: Time,
     wait: Option<Duration>,
-    /// Whether the caller is asked first whether it still waits.
+    /// Whether the caller must first confirm that it is still waiting.
     is_old: bool,
 }
 
@@ -150,7 +153,7 @@ impl Callee {
         self.timers.first().map(|(at, _)| at)
     }
 
-    /// The member itself begins what it is asked; gives the topic and the body.
+    /// Begins an internal call, which this member serves itself. Returns its topic and body.
     pub(super) fn begin_inner(&mut self, id: OfferId) -> Option<(Name, Vec<u8>)> {
         let offer = self.offers.get_mut(&id)?;
         offer.stage = Stage::Begun(inner::ITSELF);
@@ -161,12 +164,13 @@ impl Callee {
 }
 
 impl Calls {
-    /// A call has its outcome, which is kept until its caller has it; of one with a key for longer.
+    /// Records the outcome of a call and sends it to the callers. The outcome is kept until they
+    /// acknowledge it, or for longer if the call has an idempotency key.
     pub(super) fn close(&mut self, id: OfferId, outcome: CallOutcome, now: Time) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
-        // An earlier consumer may have done it.
+        // An earlier consumer may have executed it.
         let outcome = if offer.has_begun && matches!(outcome, CallOutcome::NotDone(_)) {
             CallOutcome::Unknown(Unknown::ConsumerGone)
         } else {
@@ -235,7 +239,7 @@ impl Calls {
         }
     }
 
-    /// A caller speaks on its stream.
+    /// Handles a message on a caller's stream.
     pub(crate) fn on_caller_line(&mut self, stream: StreamId, message: CallMessage, now: Time) {
         let mut lines = self.callee.lines.iter();
         let life = lines.find(|(_, known)| **known == stream);
@@ -246,7 +250,8 @@ impl Calls {
 
     pub(super) fn on_caller_says(&mut self, life: &Life, message: CallMessage, now: Time) {
         let until = |echo: u64, left_ms: u32| {
-            // What it echoes it heard before it wrote: it waits for so long after that at least.
+            // The caller received the echoed timestamp before it sent this message, so it waits for
+            // at least `left_ms` after that timestamp.
             let heard = Time::from_nanos(echo.min(now.as_nanos()));
             heard + Duration::from_millis(left_ms.into())
         };
@@ -271,7 +276,7 @@ impl Calls {
                     }) => (topic, body, Some(Duration::from_millis(wait_ms.into()))),
                     None => (topic, body, None),
                 };
-                // What members want of each other does no harm late.
+                // An internal call does no harm if it runs late.
                 let is_old = now.since(heard) > FRESH && !is_inner(&topic);
                 let wanted = Wanted {
                     topic,
@@ -299,7 +304,7 @@ impl Calls {
                 lock,
                 token,
             } => {
-                // One of each caller: the call follows.
+                // Keep one entry per caller: the call follows immediately.
                 let for_holders = &mut self.callee.for_holders;
                 for_holders.retain(|(caller, _), _| caller != life);
                 for_holders.insert((life.clone(), number), (lock, token));
@@ -316,7 +321,7 @@ impl Calls {
         let caller = (life.clone(), number);
         let holder = self.callee.for_holders.remove(&caller);
         if let Some(id) = self.callee.numbers.get(&caller) {
-            // The stream broke: it is said again, and so is what became of it.
+            // The call was resent after a broken stream, so resend its state.
             let stage = self.callee.offers.get(id).map(|offer| offer.stage.clone());
             let stamp = now.as_nanos();
             match stage {
@@ -335,7 +340,7 @@ impl Calls {
             .get(life)
             .is_some_and(|(highest, _)| number <= *highest)
         {
-            // What became of it was known, and is forgotten.
+            // The call has finished, and its outcome has been forgotten.
             return;
         }
         let key = wanted.key.clone().map(|key| (wanted.topic.clone(), key));
@@ -413,7 +418,7 @@ impl Calls {
         }
     }
 
-    /// Somebody waits for a call for sure: consumers may have it.
+    /// Queues a call for the consumers. Its caller must be known to be waiting.
     fn enqueue(&mut self, id: OfferId, now: Time) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
@@ -438,7 +443,7 @@ impl Calls {
             self.callee.timers.set(Timer::Return(id), now + wait);
         }
         if !offer.answers {
-            // Who wants no answer is told now, and waits for nothing.
+            // Callers that want no answer get their outcome now.
             for caller in std::mem::take(&mut offer.callers) {
                 self.callee.numbers.remove(&caller);
                 self.refuse(&caller.0, caller.1, CallOutcome::Told, now);
@@ -455,7 +460,7 @@ impl Calls {
         }
     }
 
-    /// What was done long ago makes room for what is to be done.
+    /// Drops the oldest finished calls until `bytes` more fit.
     fn make_room(&mut self, bytes: usize) {
         while self.callee.bytes + bytes > limits::CALLS_HELD_BYTES {
             let done = |offer: &Incoming| matches!(offer.stage, Stage::Done(_));
@@ -467,8 +472,7 @@ impl Calls {
         }
     }
 
-    /// Tells a caller an outcome that is known now.
-    /// Whether a program here has the lock, if one is needed.
+    /// Whether a local program holds `lock`. True if no lock is required.
     pub(super) fn holds(&self, lock: Option<&(Name, Token)>, now: Time) -> bool {
         lock.is_none_or(|lock| self.held.get(lock).is_some_and(|until| now < *until))
     }
@@ -506,7 +510,7 @@ impl Calls {
         }
     }
 
-    /// A caller still waits.
+    /// A caller confirms that it is still waiting.
     fn on_waits(&mut self, life: &Life, number: u64, until: Time, now: Time) {
         let Some(id) = self.callee.numbers.get(&(life.clone(), number)).copied() else {
             return;
@@ -527,7 +531,7 @@ impl Calls {
         }
     }
 
-    /// A caller waits no more, or has its outcome.
+    /// A caller has stopped waiting, or has received the outcome.
     fn on_forget(&mut self, life: &Life, number: u64, now: Time) {
         let caller = (life.clone(), number);
         let Some(id) = self.callee.numbers.remove(&caller) else {
@@ -549,7 +553,7 @@ impl Calls {
         }
     }
 
-    /// A call that has not begun never will.
+    /// Ends a call as expired, unless it has begun.
     fn expire(&mut self, id: OfferId, now: Time) {
         let Some(offer) = self.callee.offers.get(&id) else {
             return;
@@ -571,7 +575,7 @@ impl Calls {
         self.turn_away(&topic, now);
     }
 
-    /// What has not begun never will.
+    /// Refuses all calls that have not begun, and all future ones.
     pub(super) fn stop_answering(&mut self, now: Time) {
         self.callee.is_leaving = true;
         let waits = |offer: &Incoming| !matches!(offer.stage, Stage::Begun(_) | Stage::Done(_));
@@ -598,14 +602,14 @@ impl Calls {
         }
     }
 
-    /// A life that called is over: nobody waits for what it wanted.
+    /// Expires the calls of an instance that has ended, and closes its streams.
     pub(crate) fn on_caller_gone(&mut self, name: &Name, gone: Instance, now: Time) {
         let is_gone = |life: &Life| life.0 == *name && life.1 <= gone;
         let numbers = self.callee.numbers.iter();
         let numbers = numbers.filter(|((life, _), _)| is_gone(life));
         let offers: Vec<OfferId> = numbers.map(|(_, offer)| *offer).collect();
         for offer in offers {
-            // The caller may be there after all: then it hears that nothing was done.
+            // If the caller is in fact still running, it learns that the call was not done.
             let held = self.callee.offers.get(&offer);
             if held.is_some_and(|held| held.callers.len() == 1) {
                 self.expire(offer, now);
@@ -620,7 +624,7 @@ impl Calls {
     }
 }
 
-/// When a call ends that has not begun: its caller is to hear of it in time.
+/// When a call that has not begun expires: early enough for its caller to learn of it in time.
 fn early(until: Time) -> Time {
     Time::from_nanos(until.as_nanos().saturating_sub(SLACK.as_nanos() as u64))
 }

@@ -1,4 +1,4 @@
-//! The half that calls: numbers, deadlines, and a line to each member that is called.
+//! The calling side: call numbers, deadlines, and one connection to each called member.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -20,9 +20,9 @@ mod lines;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
-    /// The time of a call is over.
+    /// The deadline of a call.
     Deadline(u64),
-    /// A line is tried again, or was idle for long.
+    /// A connection is retried, or closed because it is idle.
     Line(Name),
 }
 
@@ -30,12 +30,12 @@ enum Timer {
 pub(super) struct Caller {
     last_call: u64,
     last_number: u64,
-    /// Calls to one member each, by their numbers.
+    /// The pending calls by number, with one entry per called member.
     open: BTreeMap<u64, Open>,
-    /// How many members have no outcome yet.
+    /// For each call, the number of members that have no outcome yet.
     calls: BTreeMap<CallId, usize>,
     lines: BTreeMap<Name, Line>,
-    /// Members to whom a line is wanted, until there is room for one more.
+    /// Members that wait for a connection until one more stream may be opened.
     waiting: BTreeSet<Name>,
     timers: Timers<Timer>,
 }
@@ -47,12 +47,13 @@ struct Open {
     to: Name,
     what: Arc<NewCall>,
     until: Time,
-    /// To which life it was said, and on which stream last; `None` for this member itself.
+    /// The instance to which it was sent, and the last stream used. The stream is `None` for a call
+    /// to this member itself.
     said: Option<(Instance, Option<StreamId>)>,
     begun: bool,
     /// How long it may wait there for a consumer; `None`: until the deadline.
     wait: Option<Duration>,
-    /// The members that may be called instead, as long as nothing was done.
+    /// The members to try next if the outcome is `not-done`.
     candidates: Option<Candidates>,
 }
 
@@ -102,28 +103,28 @@ impl Open {
     }
 }
 
-/// The way to a member that is called.
+/// The connection to a called member.
 #[derive(Debug, Default)]
 struct Line {
     stage: Stage,
     numbers: BTreeSet<u64>,
-    /// How often in a row it broke before a word was heard.
+    /// The number of consecutive attempts that failed before the member sent anything.
     fails: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Stage {
-    /// There is none.
+    /// No stream is open.
     #[default]
     Down,
     Opening(Option<StreamId>),
-    /// The member's life, and its time when it last spoke.
+    /// Established. `echo` is the latest timestamp received from the member.
     Up {
         stream: StreamId,
         instance: Instance,
         echo: u64,
     },
-    /// This member itself.
+    /// The called member is this one, so no stream is needed.
     Own,
 }
 
@@ -142,12 +143,12 @@ impl Stage {
 }
 
 impl Caller {
-    /// The number of the next call.
+    /// The id that the next call will get.
     pub(super) fn next_call(&self) -> CallId {
         CallId(self.last_call + 1)
     }
 
-    /// Numbers a call to this many members.
+    /// Allocates the id of a call to this many members.
     fn register(&mut self, members: usize) -> Result<CallId, CallError> {
         if self.open.len() + members > limits::OPEN_CALLS {
             return Err(CallError::TooMany);
@@ -165,7 +166,7 @@ impl Caller {
         self.timers.first().map(|(at, _)| at)
     }
 
-    /// The lowest number that a member can't have heard from this process.
+    /// The lowest call number that the member cannot have received from this process.
     fn next_said_to(&self, name: &Name) -> u64 {
         let line = self.lines.get(name);
         let mut numbers = line.into_iter().flat_map(|line| &line.numbers).copied();
@@ -184,7 +185,7 @@ impl Caller {
     }
 }
 
-/// Whom a target stands for now.
+/// Resolves a target to the members that currently match it.
 pub(super) fn choose(
     target: &Target,
     coordinator: Option<Name>,
@@ -222,7 +223,7 @@ pub(super) fn choose(
 }
 
 impl Calls {
-    /// Calls each of the members.
+    /// Calls each of `members`.
     pub(super) fn begin(
         &mut self,
         call: NewCall,
@@ -277,7 +278,7 @@ impl Calls {
         }
     }
 
-    /// The member at the other end of a line speaks.
+    /// Handles a message from a called member.
     pub(crate) fn on_line(
         &mut self,
         stream: StreamId,
@@ -373,7 +374,7 @@ impl Calls {
         }
     }
 
-    /// Says all calls to a member that it was not told on the present line, in their order.
+    /// Sends, in order, all calls to a member that have not been sent on the current stream.
     fn say_all(&mut self, name: &Name, cx: &Surroundings<'_>) {
         let Some(line) = self.caller.lines.get(name) else {
             return;
@@ -434,7 +435,8 @@ impl Calls {
         }
     }
 
-    /// There is an outcome. What was not done at all may be done by another one.
+    /// Reports the outcome of a call. After `not-done`, tries another candidate instead if there is
+    /// one.
     fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &Surroundings<'_>) {
         let Some(mut open) = self.caller.open.remove(&number) else {
             return;
@@ -507,7 +509,7 @@ impl Calls {
         }
     }
 
-    /// Its member is not there: of what was said to it nothing will be heard.
+    /// Ends a call to a member that is not alive, because no reply will come.
     fn give_over(&mut self, number: u64, cx: &Surroundings<'_>) {
         let said = self.caller.open.get(&number).and_then(|open| open.said);
         let outcome = match said {
@@ -517,7 +519,7 @@ impl Calls {
         self.finish(number, outcome, cx);
     }
 
-    /// Each call has its outcome now, as far as that is known.
+    /// Ends all pending calls because this member is leaving.
     pub(super) fn stop_calling(&mut self, cx: &Surroundings<'_>) {
         let numbers: Vec<u64> = self.caller.open.keys().copied().collect();
         for number in numbers {
@@ -533,7 +535,7 @@ impl Calls {
         }
     }
 
-    /// Nobody waits for a call any more.
+    /// Cancels a call, and discards its unread notifications.
     pub(crate) fn give_up(&mut self, call: CallId, cx: &Surroundings<'_>) {
         let open = self.caller.open.iter_mut();
         let mut numbers = Vec::new();
@@ -550,7 +552,8 @@ impl Calls {
         });
     }
 
-    /// A life is over: what it was told has no outcome, and what it was not told is not done.
+    /// Ends the calls to an instance that has ended: as `unknown` if they were sent, and as
+    /// `not-done` otherwise.
     pub(crate) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &Surroundings<'_>) {
         let Some(line) = self.caller.lines.get(name) else {
             return;
@@ -575,7 +578,7 @@ impl Calls {
     }
 }
 
-/// So much time is left, in whole milliseconds.
+/// The time left, in whole milliseconds.
 fn left_ms(until: Time, now: Time) -> u32 {
     u32::try_from(until.since(now).as_millis()).unwrap_or(u32::MAX)
 }

@@ -1,5 +1,5 @@
-//! Calls of members to each other that no user made: ledgers and locks travel by them. They have
-//! topics of their own, which the member itself answers, and may be made again.
+//! Internal calls, which carry the messages of ledgers and locks. They use reserved topics, are
+//! served by the member itself instead of a consumer, and are safe to repeat.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::agreement::Surroundings;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What members call each other for.
+/// The features that use internal calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Service {
     Ledgers,
@@ -23,7 +23,7 @@ impl Service {
         }
     }
 
-    /// That of a topic of members themselves.
+    /// The service that owns a reserved topic.
     fn of(topic: &Name) -> Option<Service> {
         let services = [Service::Ledgers, Service::Locks];
         let mut services = services.into_iter();
@@ -31,16 +31,16 @@ impl Service {
     }
 }
 
-/// What a member is to hear of its own calls.
+/// A notification about an internal call.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Inner {
-    /// What became of one that this member made.
+    /// The outcome of a call that this member made.
     Told {
         service: Service,
         errand: u64,
         outcome: CallOutcome,
     },
-    /// Another one wants an answer.
+    /// A request that this member must answer.
     Asked {
         service: Service,
         offer: OfferId,
@@ -49,7 +49,8 @@ pub(crate) enum Inner {
 }
 
 impl Calls {
-    /// Calls a member, or one life of it; what becomes of it comes under the number of the errand.
+    /// Calls a member, or one particular instance of it. The outcome is reported with the given
+    /// service and request id.
     pub(crate) fn call_inner(
         &mut self,
         (service, errand): (Service, u64),
@@ -67,7 +68,7 @@ impl Calls {
             redeliver: false,
             answers: true,
         };
-        // It may end at once.
+        // Register it first, because the call may finish immediately.
         let id = self.caller.next_call();
         self.errands.insert(id, (service, errand));
         if self.begin(call, vec![to.clone()], cx).is_err() {
@@ -81,7 +82,7 @@ impl Calls {
         }
     }
 
-    /// Answers what another member asked.
+    /// Answers an internal call.
     pub(crate) fn answer_inner(&mut self, offer: OfferId, body: Vec<u8>, now: Time) {
         self.close(offer, CallOutcome::Answered { status: 0, body }, now);
     }
@@ -90,7 +91,7 @@ impl Calls {
         self.inner.pop_front()
     }
 
-    /// Tells who called, a user or this member itself.
+    /// Routes a notification to the service that made the call, or else to the user.
     pub(super) fn report(&mut self, news: CallNews) {
         match &news {
             CallNews::Told { call, outcome, .. } => {
@@ -113,7 +114,7 @@ impl Calls {
         self.news.push_back(news);
     }
 
-    /// A call for this member itself goes to no consumer.
+    /// Passes an incoming internal call to its service.
     pub(super) fn take_in(&mut self, id: OfferId) {
         if let Some((topic, body)) = self.callee.begin_inner(id)
             && let Some(service) = Service::of(&topic)
@@ -128,10 +129,10 @@ impl Calls {
     }
 }
 
-/// Who has begun it, where that is the member itself.
+/// The consumer id recorded for calls that the member serves itself.
 pub(super) const ITSELF: ConsumerId = ConsumerId(0);
 
-/// Whether a topic is one of members themselves.
+/// Whether a topic belongs to an internal service.
 pub(super) fn is_inner(topic: &Name) -> bool {
     Service::of(topic).is_some()
 }

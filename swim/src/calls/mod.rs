@@ -1,9 +1,9 @@
-//! A member tells another one something now, and hears exactly what became of it (design: Calls).
+//! Calls: requests from one member to another, with an exact outcome (design: Calls).
 //!
-//! [`Calls`] has two halves. A caller numbers its calls and says each until it hears an outcome; a
-//! number is one call, however often it comes. The member that is called gives it to a consumer of
-//! its topic, once, and never after the deadline. Both speak on a stream that the caller opens when
-//! it needs one. Nothing here does any IO: what is to be sent comes out as [`CallOutput`]s.
+//! [`Calls`] has two sides. The caller numbers its calls, and resends each until it receives an
+//! outcome. The called member deduplicates them by number, and gives each to a consumer of its
+//! topic, once and never after the deadline. They use a stream that the caller opens on demand.
+//! This module does no I/O: it returns [`CallOutput`]s.
 
 mod any;
 mod callee;
@@ -30,21 +30,20 @@ use callee::Callee;
 use caller::Caller;
 pub(crate) use inner::{Inner, Service};
 
-/// The number of a call, never used twice by one node; see the example of
+/// Identifies an outgoing call. A node never reuses an id. See the example of
 /// [`Node::call`](crate::Node::call).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
 
-/// The number of a call at the member that is called; see the example of
-/// [`Node::attend`](crate::Node::attend).
+/// Identifies an incoming call; see the example of [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct OfferId(pub u64);
 
-/// Who takes calls of a topic; see the example of [`Node::dismiss`](crate::Node::dismiss).
+/// Identifies a consumer of a topic; see the example of [`Node::dismiss`](crate::Node::dismiss).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerId(pub u64);
 
-/// Whom a call is for.
+/// The members that a call is addressed to.
 ///
 /// ```
 /// use muster_swim::Target;
@@ -55,48 +54,50 @@ pub struct ConsumerId(pub u64);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// This member.
+    /// The member with this name.
     Member(Name),
-    /// The one that decides.
+    /// The current coordinator.
     Coordinator,
-    /// One that has this tag, key and value.
+    /// Any one member with this tag (key and value).
     Any(String, String),
-    /// Each one, or each that has this tag.
+    /// All members, or all members with this tag.
     All(Option<(String, String)>),
-    /// This member, as long as a program beside it has that lock with this token:
-    /// [`Node::list_locks`](crate::Node::list_locks) tells who has which.
+    /// A member, provided that a program on it still holds a lock with this token.
+    /// [`Node::list_locks`](crate::Node::list_locks) returns the holders.
     Holder {
-        /// Beside which the program is.
+        /// The member on which the holder runs.
         member: Name,
-        /// Which lock.
+        /// The name of the lock.
         lock: Name,
-        /// With which it has it.
+        /// The holder's fencing token.
         token: Token,
     },
 }
 
-/// What a caller wants; see the example of [`Node::call`](crate::Node::call).
+/// The parameters of a call; see the example of [`Node::call`](crate::Node::call).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewCall {
-    /// Of whom.
+    /// The members to call.
     pub target: Target,
-    /// Who takes it there.
+    /// The topic, which selects the consumers on the called member.
     pub topic: Name,
-    /// At most [`limits::CALL_BYTES`].
+    /// The request, at most [`limits::CALL_BYTES`].
     pub body: Vec<u8>,
-    /// How long it may take; nothing begins later.
+    /// How long the call may take. It never begins after this time.
     pub deadline: Duration,
-    /// Only this life of the member.
+    /// If set, only this instance of the member may execute the call.
     pub instance: Option<Instance>,
-    /// A call with the key of an earlier one waits for that one, or gets its answer.
+    /// An idempotency key. A call with the key of an earlier call waits for that call, or gets its
+    /// answer.
     pub key: Option<Name>,
-    /// Whether another consumer gets it when the one that had begun it is gone.
+    /// Whether the call goes to another consumer if its consumer disappears after beginning it.
     pub redeliver: bool,
-    /// Whether an answer is wanted; else it is enough that a consumer will have it.
+    /// Whether the caller wants an answer. If not, the call succeeds once it is queued for a
+    /// consumer.
     pub answers: bool,
 }
 
-/// Why nothing was called. The caller is at fault, or there is nobody.
+/// Why a call could not be made. Nothing was sent.
 ///
 /// ```
 /// use muster_swim::{CallError, Name};
@@ -113,24 +114,24 @@ pub enum CallError {
     /// No such member is known.
     #[error("no member named {0:?} is known to this agent")]
     NoSuchMember(Name),
-    /// Nobody has that tag.
+    /// No member has the tag.
     #[error("no member has the tag {0}={1}")]
     Nobody(String, String),
-    /// Nobody decides now.
+    /// There is currently no coordinator.
     #[error("there is currently no coordinator: try again in a moment")]
     NoCoordinator,
-    /// Too many calls wait already.
+    /// Too many calls are pending.
     #[error("{max} calls are already in progress: try again in a moment", max = limits::OPEN_CALLS)]
     TooMany,
     /// This member is leaving.
     #[error("this member is leaving")]
     Stopped,
-    /// The topic is one of the members themselves.
+    /// The topic is reserved for internal calls.
     #[error("topics that start with {own:?} are reserved: choose another topic", own = limits::OWN_TOPICS)]
     Reserved,
 }
 
-/// What became of a call at one member.
+/// The outcome of a call on one member.
 ///
 /// ```
 /// use muster_swim::{CallOutcome, NotDone};
@@ -143,19 +144,19 @@ pub enum CallError {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CallOutcome {
-    /// It was done, and this is what its consumer said.
+    /// The call was executed, and its consumer answered.
     Answered {
-        /// 0 for success, as of a command.
+        /// 0 for success, like the exit status of a command.
         status: u8,
-        /// At most [`limits::CALL_BYTES`].
+        /// The answer, at most [`limits::CALL_BYTES`].
         #[serde(with = "bounded::bytes")]
         body: Vec<u8>,
     },
-    /// A consumer will have it; no answer was wanted.
+    /// The call was queued for a consumer, and no answer was requested.
     Told,
-    /// It never began, and never will.
+    /// The call never began, and never will.
     NotDone(NotDone),
-    /// It may have been done, or begun, or not.
+    /// The call may have been executed, in whole or in part.
     Unknown(Unknown),
 }
 
@@ -168,28 +169,28 @@ pub enum CallOutcome {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NotDone {
-    /// Nobody takes this topic there.
+    /// The member has no consumer for the topic.
     NoConsumer,
-    /// Too many wait there already.
+    /// Too many calls are queued on the member.
     Full,
-    /// Its time was over before it began.
+    /// The deadline passed before the call began.
     Expired,
-    /// The member lives another life than the one that was asked for.
+    /// The member is not the requested instance.
     OtherLife,
-    /// The member was gone before anything was said.
+    /// The member died or left before the call was sent.
     MemberGone,
     /// The member could not be reached in time.
     Unreached,
-    /// The member is of an earlier release, which knows no calls.
+    /// The member runs an earlier release that does not support calls.
     Earlier,
-    /// One of the two members was leaving.
+    /// The calling or the called member was leaving.
     Leaving,
-    /// No program there has the lock for whose holder it was.
+    /// No program on the member holds the required lock.
     NotHolder,
 }
 
 impl NotDone {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             NotDone::NoConsumer => "no-consumer",
@@ -205,7 +206,7 @@ impl NotDone {
     }
 }
 
-/// Why it is not known what became of a call.
+/// Why the outcome of a call is unknown.
 ///
 /// ```
 /// use muster_swim::Unknown;
@@ -214,20 +215,20 @@ impl NotDone {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unknown {
-    /// Its consumer was gone after it had begun.
+    /// The consumer disappeared after it began the call.
     ConsumerGone,
-    /// The member was gone after it was told.
+    /// The member died, left or restarted after the call was sent.
     MemberGone,
-    /// It was still at work at the deadline.
+    /// The call was still running at the deadline.
     AtWork,
-    /// The member was told, and not heard since.
+    /// The call was sent, and the member has not responded since.
     Silent,
-    /// The member that called was leaving.
+    /// The calling member was leaving.
     Leaving,
 }
 
 impl Unknown {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Unknown::ConsumerGone => "consumer-gone",
@@ -239,58 +240,58 @@ impl Unknown {
     }
 }
 
-/// A call as a consumer gets it; see the example of [`Node::attend`](crate::Node::attend).
+/// A call as its consumer receives it; see the example of [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// Its number here.
+    /// The id of the call on this member.
     pub id: OfferId,
-    /// Who calls.
+    /// The calling member.
     pub from: Name,
-    /// What for.
+    /// The topic.
     pub topic: Name,
-    /// With what.
+    /// The request.
     pub body: Vec<u8>,
-    /// How much time is left, at least.
+    /// A lower bound on the time until the deadline.
     pub left: Duration,
 }
 
-/// What callers and consumers are to hear; see the example of
+/// A notification for a caller or a consumer; see the example of
 /// [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallNews {
-    /// What became of a call at a member.
+    /// The outcome of a call on one member.
     Told {
-        /// Which.
+        /// The call.
         call: CallId,
-        /// Who was called.
+        /// The called member.
         member: Name,
-        /// In which life, once that is known.
+        /// Its instance, if known.
         instance: Option<Instance>,
-        /// What became of it.
+        /// The outcome.
         outcome: CallOutcome,
     },
-    /// Every member that was called has an outcome.
+    /// Every called member has an outcome.
     Over {
-        /// Which call.
+        /// The call.
         call: CallId,
     },
-    /// A consumer gets a call.
+    /// A call is offered to a consumer.
     Offered {
-        /// Who.
+        /// The consumer.
         consumer: ConsumerId,
-        /// What.
+        /// The call.
         offer: Offer,
     },
-    /// A consumer that wanted to begin may, or may not: nobody waits for it any more.
+    /// The reply to a consumer that asked to begin a call.
     Begun {
-        /// Which call.
+        /// The call.
         offer: OfferId,
-        /// Whether it may.
+        /// Whether the consumer may begin. False if the caller is no longer waiting.
         may: bool,
     },
 }
 
-/// Why a consumer was refused.
+/// Why a consumer could not begin or answer a call.
 ///
 /// ```
 /// use muster_swim::OfferError;
@@ -300,10 +301,10 @@ pub enum CallNews {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OfferError {
-    /// It is not this consumer's, or not any more.
+    /// The call is not, or no longer, offered to this consumer.
     #[error("this call is not available: it expired, or another consumer has taken it")]
     Gone,
-    /// It has to begin first, so that its outcome is exact.
+    /// The consumer must begin the call first, so that its outcome is exact.
     #[error("the call has not begun: begin it before you answer it")]
     NotBegun,
     /// The answer is too long.
@@ -311,55 +312,56 @@ pub enum OfferError {
     TooLong,
 }
 
-/// What the member is to carry out.
+/// An effect that the node must perform.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum CallOutput {
-    /// Open a stream to this member, and say which.
+    /// Open a stream to this member, and report its id.
     Open { to: Name },
-    /// Send this on a stream.
+    /// Send a message on a stream.
     Send {
         stream: StreamId,
         message: CallMessage,
     },
     /// Close a stream.
     Close { stream: StreamId },
-    /// This member calls itself: hand it the message, as from its caller or to it.
+    /// This member is calling itself: pass the message to [`Calls::handle_local`].
     Local { message: CallMessage },
-    /// Another process has said things as this one.
+    /// Another process has made calls under this process's identity, so one of them is a clone.
     Copied,
 }
 
-/// Both halves of a member's calls.
+/// The calling and the receiving side of a member's calls.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
-    /// The life in which this process began to call. It may begin others, and its numbers go on.
+    /// The instance that this process had at its first call. It identifies the caller even if the
+    /// process continues as a new instance, so the call numbers continue too.
     session: Option<Instance>,
     caller: Caller,
     callee: Callee,
     outputs: VecDeque<CallOutput>,
     news: VecDeque<CallNews>,
-    /// Calls that this member made itself, and for what.
+    /// The pending internal calls, with their service and request id.
     errands: BTreeMap<CallId, (Service, u64)>,
     inner: VecDeque<Inner>,
-    /// Locks that programs beside this member have, and until when.
+    /// The locks that local programs hold, and when their leases expire.
     held: BTreeMap<(Name, Token), Time>,
 }
 
 impl Calls {
-    /// For a member in this life. Numbers of offers begin with it: who answers one of a former life
-    /// answers nobody else's.
+    /// Offer ids start at the instance number, so that a late answer to a call of an earlier
+    /// instance cannot match a call of this one.
     pub(crate) fn new(life: Instance) -> Calls {
         let mut calls = Calls::default();
         calls.callee.last = life.0;
         calls
     }
 
-    /// Programs beside this member have these locks, until then.
+    /// Sets the locks that local programs hold, and when their leases expire.
     pub(crate) fn set_held(&mut self, held: BTreeMap<(Name, Token), Time>) {
         self.held = held;
     }
 
-    /// What is to be carried out, in this order.
+    /// Takes the pending effects, which must be performed in order.
     pub(crate) fn take_outputs(&mut self) -> VecDeque<CallOutput> {
         std::mem::take(&mut self.outputs)
     }
@@ -368,7 +370,7 @@ impl Calls {
         self.news.pop_front()
     }
 
-    /// When [`Calls::handle_timeout`] is to be called.
+    /// When [`Calls::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         let times = [self.caller.poll_timeout(), self.callee.poll_timeout()];
         times.into_iter().flatten().min()
@@ -379,7 +381,7 @@ impl Calls {
         self.expire_offers(cx.now);
     }
 
-    /// Whether anything at all is open or kept.
+    /// Whether there are no calls, consumers or streams.
     pub(crate) fn is_idle(&self) -> bool {
         self.caller.is_idle() && self.callee.is_idle()
     }
@@ -388,19 +390,19 @@ impl Calls {
         *self.session.get_or_insert(cx.me.instance)
     }
 
-    /// A life is over, by a verdict or since a newer one took its place.
+    /// An instance has ended, through a verdict or because a newer one replaced it.
     pub(crate) fn handle_gone(&mut self, name: &Name, gone: Instance, cx: &Surroundings<'_>) {
         self.on_callee_gone(name, gone, cx);
         self.on_caller_gone(name, gone, cx.now);
     }
 
-    /// This member says goodbye: it calls nobody any more, and begins nothing.
+    /// This member is leaving: it makes no more calls, and begins none.
     pub(crate) fn handle_leaving(&mut self, cx: &Surroundings<'_>) {
         self.stop_calling(cx);
         self.stop_answering(cx.now);
     }
 
-    /// A message of this member to itself.
+    /// Handles a message that this member sent to itself.
     pub(crate) fn handle_local(&mut self, message: CallMessage, cx: &Surroundings<'_>) {
         let me = (cx.me.name.clone(), self.session(cx));
         self.callee.own = Some(me.clone());
@@ -417,7 +419,7 @@ impl Calls {
         }
     }
 
-    /// Begins a call; what becomes of it comes as [`CallNews`]. `pick` is a random number.
+    /// Starts a call. Its outcomes are reported as [`CallNews`]. `pick` is a random number.
     pub(crate) fn call(
         &mut self,
         call: NewCall,

@@ -1,14 +1,19 @@
-//! Presets that run what the papers ran. They share every line with Muster's own protocol.
+//! Presets that reproduce the protocols of the SWIM and Lifeguard papers. They run the same code as
+//! Muster's own protocol.
 
 use std::time::Duration;
 
 use super::{Config, Parts, Tell};
 
 impl Config {
-    /// SWIM as memberlist ran it for the Lifeguard paper (section V): one random member a second,
-    /// 500 ms for its ack and 500 ms for those of 3 relays and a stream, a fixed suspicion of
-    /// 5 log10(n) s, gossip to 3 members each 200 ms, 12 sends of an update (4 log10(n), at 100 to
-    /// 1,000 members), push-pull each 30 s.
+    /// SWIM as memberlist ran it for the Lifeguard paper (section V):
+    ///
+    /// - One random member is probed per second.
+    /// - The ack has 500 ms, and then 3 relays and a stream probe have another 500 ms.
+    /// - A suspicion lasts a fixed 5 log10(n) s.
+    /// - Gossip goes to 3 members every 200 ms.
+    /// - An update is sent 12 times, which is 4 log10(n) for 100 to 1,000 members.
+    /// - Push-pull runs every 30 s.
     ///
     /// ```
     /// use muster_swim::Config;
@@ -55,9 +60,9 @@ impl Config {
         config
     }
 
-    /// SWIM with local-health-aware suspicion: six times as long, down to the fixed one with three
-    /// independent confirmations (Lifeguard section IV-B). See the example of
-    /// [`Config::lifeguard`].
+    /// SWIM with local-health-aware suspicion (Lifeguard section IV-B). A suspicion starts six
+    /// times as long, and three independent confirmations reduce it to the fixed duration. See the
+    /// example of [`Config::lifeguard`].
     pub fn lha_suspicion() -> Config {
         Config {
             suspicion_max_factor: 6,
@@ -74,7 +79,7 @@ impl Config {
         config
     }
 
-    /// All three parts together: Lifeguard.
+    /// Lifeguard: SWIM with all three extensions.
     ///
     /// ```
     /// use muster_swim::Config;
@@ -94,8 +99,8 @@ impl Config {
         }
     }
 
-    /// Lifeguard with its tuned parameters, alpha = 2 and beta = 2: suspicions of 2 log10(n) s up
-    /// to twice that (section V-F).
+    /// Lifeguard with its tuned parameters, alpha = 2 and beta = 2 (section V-F). A suspicion lasts
+    /// between 2 log10(n) s and twice that.
     ///
     /// ```
     /// use muster_swim::Config;
@@ -110,8 +115,9 @@ impl Config {
         }
     }
 
-    /// SWIM of 2002 (section 5): a period of 2 s, one relay, no stream beside it; `suspicion` 0 is
-    /// the protocol without the suspicion mechanism. Updates travel with pings and acks only.
+    /// SWIM as published in 2002 (section 5): a period of 2 s, one relay, no stream probe, and
+    /// updates only piggybacked on pings and acks. A `suspicion` of zero disables the suspicion
+    /// mechanism.
     ///
     /// ```
     /// use std::time::Duration;

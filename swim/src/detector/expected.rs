@@ -1,20 +1,20 @@
-//! Beats that should come: each predecessor on a ring pings this node once a period.
+//! Expected heartbeats: the predecessor on each ring pings this node once per period.
 
 use std::time::Duration;
 
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What is expected of one ring.
+/// The heartbeat expected on one ring.
 #[derive(Clone, Debug)]
 struct Expectation {
     name: Name,
     instance: Instance,
-    /// When its next beat should come.
+    /// When it is due.
     due: Time,
 }
 
-/// The predecessors on all rings and when they are to be heard of next.
+/// The predecessor on each ring, and when its next heartbeat is due.
 #[derive(Clone, Debug)]
 pub(crate) struct Expected {
     rings: Vec<Option<Expectation>>,
@@ -27,8 +27,8 @@ impl Expected {
         }
     }
 
-    /// The life that precedes this node on a ring now. Of a new one nothing is expected before
-    /// `due`.
+    /// Sets the current predecessor on a ring. If it has changed, its first heartbeat is expected
+    /// at `due`.
     pub(crate) fn watch(&mut self, ring: usize, predecessor: Option<(&Name, Instance)>, due: Time) {
         let known = self.rings[ring].as_ref();
         let known = known.map(|known| (&known.name, known.instance));
@@ -41,7 +41,7 @@ impl Expected {
         }
     }
 
-    /// The predecessor on a ring was told when to come next.
+    /// Records that the predecessor was asked to send its next heartbeat at `due`.
     pub(crate) fn appoint(&mut self, ring: usize, name: &Name, instance: Instance, due: Time) {
         self.watch(ring, Some((name, instance)), due);
         if let Some(known) = &mut self.rings[ring] {
@@ -49,18 +49,18 @@ impl Expected {
         }
     }
 
-    /// When that on a ring should come.
+    /// When the heartbeat on a ring is due.
     pub(crate) fn due(&self, ring: usize) -> Option<Time> {
         self.rings[ring].as_ref().map(|known| known.due)
     }
 
-    /// When the first beat should come.
+    /// When the earliest heartbeat is due.
     pub(crate) fn first(&self) -> Option<Time> {
         self.rings.iter().flatten().map(|known| known.due).min()
     }
 
-    /// Whose beats have not come, `grace` after they should have. Each is expected `again` before
-    /// it is named once more.
+    /// Returns the predecessors whose heartbeat is at least `grace` late, and reschedules each for
+    /// `again`.
     pub(crate) fn overdue(&mut self, grace: Duration, again: Time, now: Time) -> Vec<Name> {
         let known = self.rings.iter_mut().flatten();
         let overdue = known.filter(|known| now >= known.due + grace);
@@ -72,7 +72,6 @@ impl Expected {
             .collect()
     }
 
-    /// Asserts what must always hold of the node with this name.
     pub(crate) fn check_invariants(&self, me: &Name, rings: usize) {
         assert_eq!(self.rings.len(), rings);
         let known = self.rings.iter().flatten();
@@ -80,7 +79,7 @@ impl Expected {
         assert!(names.all(|name| name != me), "nobody precedes itself");
     }
 
-    /// Time in which this node could not listen does not count.
+    /// Delays all deadlines by a time during which this node could not receive.
     pub(crate) fn postpone(&mut self, by: Duration) {
         for known in self.rings.iter_mut().flatten() {
             known.due += by;

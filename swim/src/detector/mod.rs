@@ -1,4 +1,4 @@
-//! Watching: how long to wait for whom, what silence means, and when a suspicion ends.
+//! Failure detection: probe rounds and their timeouts, local health, and suspicion.
 
 mod expected;
 mod health;

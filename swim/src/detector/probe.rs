@@ -1,4 +1,5 @@
-//! Probe rounds: a ping, then relays and a stream at once (SWIM section 3.1, Lifeguard IV-A).
+//! Probe rounds: a direct ping, followed by indirect probes and a stream probe in parallel (SWIM
+//! section 3.1, Lifeguard section IV-A).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -15,13 +16,13 @@ use crate::time::Time;
 /// Why a member is probed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// To learn whether it is there: a failure accuses it.
+    /// Regular monitoring. A failure raises a suspicion.
     Watch,
-    /// To hear whether a lost one is back: a failure is no news.
+    /// To find out whether an unreachable member is back. A failure has no effect.
     Reconnect,
-    /// The coordinator asked, or is this node: by itself, without relays, and either way is told.
+    /// On behalf of the coordinator. No relays are used, and the result is always reported.
     Witness {
-        /// Whom to tell, and where that one is; `None`: this node itself.
+        /// The coordinator's name and address, or `None` if it is this node.
         asker: Option<(NameHash, SocketAddr)>,
     },
 }
@@ -35,33 +36,32 @@ impl Purpose {
     }
 }
 
-/// How far a round got.
+/// The progress of a probe round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Stage {
-    /// The ping is out.
+    /// The direct ping was sent.
     Direct,
-    /// A witness pinged once more.
+    /// A witness sent a second ping.
     Repeated,
-    /// Relays and a stream were asked.
+    /// The indirect probes and the stream probe were started.
     Indirect,
 }
 
-/// What became of the stream probe of a round.
+/// The state of a round's stream probe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StreamProbe {
-    /// Not tried yet.
     Untried,
     /// Still connecting.
     Pending,
-    /// The kernel accepted it.
+    /// The target's kernel accepted the connection.
     Accepted,
-    /// The host refused it.
+    /// The target's host refused the connection.
     Refused,
-    /// It could not be opened.
+    /// The connection failed for another reason.
     Failed,
 }
 
-/// How long a refusal alone is not taken for the end of a process.
+/// How long pings are repeated after a refusal, unless the target has also closed its links.
 const REFUSED: Duration = Duration::from_secs(1);
 
 /// One attempt to reach a member.
@@ -69,42 +69,41 @@ const REFUSED: Duration = Duration::from_secs(1);
 pub(crate) struct Round {
     pub(crate) target: Name,
     pub(crate) instance: Instance,
-    /// Where the target listens.
     pub(crate) addr: SocketAddr,
     pub(crate) purpose: Purpose,
-    /// The ring whose beat it is, if it is one.
+    /// The ring, if the ping is a heartbeat.
     pub(crate) ring: Option<u8>,
     pub(crate) sent: Time,
     pub(crate) stage: Stage,
     pub(crate) stream: StreamProbe,
-    /// Whether the host said that nobody listens where the ping went.
+    /// Whether the ping caused an ICMP "port unreachable" error.
     pub(crate) port_refused: bool,
-    /// Whether the process ended its links in order: then a refusal says that it is gone. Without
-    /// that a firewall may say so.
+    /// Whether the target's links were closed cleanly. Only then does a refusal show that the
+    /// process is gone. Otherwise it may come from a firewall.
     pub(crate) ended: bool,
-    /// Relays asked, and whether each answered with a nack.
+    /// The relays that were asked, and whether each has sent a nack.
     relays: SmallVec<[(Name, bool); 3]>,
 }
 
-/// What an ack or nack did.
+/// The effect of an ack, a nack or a stream result on a round.
 #[derive(Debug)]
 #[allow(
     clippy::large_enum_variant,
     reason = "every ack ends a round: a box for it would be allocated each time"
 )]
 pub(crate) enum Answer {
-    /// The round ended well. `direct` when the target itself answered.
+    /// The round succeeded. `direct` is set if the target itself answered.
     Reached { round: Round, direct: bool },
-    /// Nothing is left that could still answer.
+    /// The round failed, because no path is left on which an answer could arrive.
     Exhausted,
-    /// Noted.
+    /// The round continues.
     Noted,
-    /// No such round, or not from one who was asked.
+    /// There is no such round, or the sender is not part of it.
     Unknown,
 }
 
 impl Round {
-    /// A ping goes out now.
+    /// Creates a round whose ping is sent at `now`.
     pub(crate) fn new(
         target: &Name,
         instance: Instance,
@@ -127,13 +126,14 @@ impl Round {
         }
     }
 
-    /// Relays that answered neither ack nor nack: the silence may be our own fault.
+    /// The number of relays that sent neither an ack nor a nack, which suggests a fault on this
+    /// node.
     pub(crate) fn silent_relays(&self) -> usize {
         self.relays.iter().filter(|(_, nacked)| !nacked).count()
     }
 
-    /// Whether nothing is left that could still answer: the process is gone and its host refused
-    /// datagram and stream alike, or all that were asked gave up.
+    /// Whether no answer can arrive any more. Either the links were closed and the host refused
+    /// both the ping and the stream, or all relays and the stream probe have failed.
     fn exhausted(&self) -> bool {
         let stream_over = match self.stream {
             StreamProbe::Failed => true,
@@ -145,16 +145,16 @@ impl Round {
         gone || relays_over && stream_over
     }
 
-    /// Whether the target is to be pinged again: its host refuses, though the process ended no
-    /// link. A firewall that is being reloaded does so for a moment.
+    /// Whether to ping again because the host refuses traffic although no link was closed. A
+    /// firewall does that briefly while it is being reloaded.
     pub(crate) fn insists(&self, now: Time) -> bool {
         let refused = self.port_refused || self.stream == StreamProbe::Refused;
         refused && !self.ended && now.since(self.sent) < REFUSED
     }
 
-    /// What kind of silence the round met (design: Watching).
+    /// Classifies the failure of the round (design: Watching).
     pub(crate) fn silence(&self) -> Silence {
-        // A host speaks for itself even where no stream passes.
+        // An ICMP error counts even if streams are blocked.
         let refused = self.port_refused || self.stream == StreamProbe::Refused;
         match self.stream {
             StreamProbe::Accepted => Silence::Stalled,
@@ -167,7 +167,8 @@ impl Round {
     }
 }
 
-/// The rounds under way: for each member at most one of this node's own and one as a witness.
+/// The probe rounds in progress. Each target has at most one of this node's own, and one in which
+/// this node is a witness.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Probes {
     rounds: BTreeMap<u32, Round>,
@@ -176,8 +177,8 @@ pub(crate) struct Probes {
 }
 
 impl Probes {
-    /// Starts a round under the number `seq`; false when one for its target runs or there are too
-    /// many.
+    /// Starts a round with the sequence number `seq`. Returns false if the target already has one,
+    /// or the limit is reached.
     pub(crate) fn start(&mut self, seq: u32, round: Round) -> bool {
         let running = if round.purpose.is_witness() {
             &mut self.as_witness
@@ -192,7 +193,7 @@ impl Probes {
         true
     }
 
-    /// The ping was not answered in time: `relays` are asked.
+    /// Moves a round whose ping timed out to the indirect stage, with these relays.
     pub(crate) fn widen(&mut self, seq: u32, relays: impl IntoIterator<Item = Name>) {
         if let Some(round) = self.rounds.get_mut(&seq) {
             round.stage = Stage::Indirect;
@@ -202,20 +203,20 @@ impl Probes {
         }
     }
 
-    /// The ping was not answered in time, and goes out again.
+    /// Records that a ping timed out and is sent again.
     pub(crate) fn repeat(&mut self, seq: u32) -> Option<&Round> {
         let round = self.rounds.get_mut(&seq)?;
         round.stage = Stage::Repeated;
         Some(round)
     }
 
-    /// `from` says that it, or the one it asked for us, is there.
+    /// Handles an ack from the target or from a relay.
     pub(crate) fn acked(&mut self, seq: u32, from: &str, instance: Instance) -> Answer {
         let Some(round) = self.rounds.get(&seq) else {
             return Answer::Unknown;
         };
         let direct = round.target.as_str() == from && round.instance == instance;
-        // Also after its nack: the target's answer may come late.
+        // A relay's ack counts even after its nack, because the target may have answered late.
         let relayed = round.relays.iter().any(|(relay, _)| relay.as_str() == from);
         if !direct && !relayed {
             return Answer::Unknown;
@@ -226,7 +227,7 @@ impl Probes {
         }
     }
 
-    /// The relay `from` is there but got no answer.
+    /// Handles a nack: the relay `from` is reachable, but got no answer from the target.
     pub(crate) fn nacked(&mut self, seq: u32, from: &str) -> Answer {
         let Some(round) = self.rounds.get_mut(&seq) else {
             return Answer::Unknown;
@@ -245,7 +246,7 @@ impl Probes {
         }
     }
 
-    /// The stream probe got so far.
+    /// Records the progress of the stream probe.
     pub(crate) fn streamed(&mut self, seq: u32, stream: StreamProbe) -> Answer {
         let Some(round) = self.rounds.get_mut(&seq) else {
             return Answer::Unknown;
@@ -258,7 +259,8 @@ impl Probes {
         }
     }
 
-    /// A life ended its links in order: gives the rounds for it that have nothing to wait for.
+    /// Records that an instance closed its links cleanly. Returns its rounds that are exhausted as
+    /// a result.
     pub(crate) fn ended(&mut self, target: &Name, instance: Instance) -> Vec<u32> {
         let rounds = self.rounds.iter_mut();
         let of_it =
@@ -271,7 +273,7 @@ impl Probes {
         over.map(|(seq, _)| seq).collect()
     }
 
-    /// The host says that nobody listens at `addr`: the rounds whose pings went there.
+    /// Records an ICMP "port unreachable" error for `addr`. Returns the affected rounds.
     pub(crate) fn refused_at(&mut self, addr: SocketAddr) -> Vec<u32> {
         let rounds = self.rounds.iter_mut();
         let there = rounds.filter(|(_, round)| round.addr == addr);
@@ -289,7 +291,7 @@ impl Probes {
         there.map(|(seq, _)| *seq).collect()
     }
 
-    /// Asserts what must always hold; each round goes on when something happens.
+    /// `goes_on` returns whether a round has a pending timer or event that will advance it.
     pub(crate) fn check_invariants(&self, goes_on: impl Fn(u32) -> bool) {
         assert!(self.rounds.len() <= limits::PROBES);
         assert_eq!(
@@ -314,17 +316,17 @@ impl Probes {
         self.rounds.get(&seq)
     }
 
-    /// Whether a round of this node's own for this member is under way.
+    /// Whether this node has a round of its own in progress for `target`.
     pub(crate) fn runs_for(&self, target: &Name) -> bool {
         self.by_target.contains_key(target)
     }
 
-    /// The number of that round.
+    /// The sequence number of this node's own round for `target`.
     pub(crate) fn number_for(&self, target: &Name) -> Option<u32> {
         self.by_target.get(target).copied()
     }
 
-    /// Takes a round out, however it ended.
+    /// Removes a round, whatever its result.
     pub(crate) fn end(&mut self, seq: u32) -> Option<Round> {
         let round = self.rounds.remove(&seq)?;
         let running = if round.purpose.is_witness() {
@@ -336,7 +338,7 @@ impl Probes {
         Some(round)
     }
 
-    /// Takes all rounds out: this node ran late and must not judge by them.
+    /// Discards all rounds, because this node ran late and their results cannot be trusted.
     pub(crate) fn void(&mut self) -> Vec<u32> {
         self.by_target.clear();
         self.as_witness.clear();

@@ -1,5 +1,5 @@
-//! Indirect probes run for others (SWIM section 3.1), with a nack when the target is silent
-//! (Lifeguard section IV-A).
+//! Indirect probes on behalf of other members (SWIM section 3.1), with a nack if the target does
+//! not answer (Lifeguard section IV-A).
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -7,29 +7,29 @@ use std::net::SocketAddr;
 use crate::limits;
 use crate::members::{Instance, NameHash};
 
-/// A ping sent for somebody else.
+/// A ping sent on behalf of another member.
 #[derive(Clone, Debug)]
 pub(crate) struct Relay {
-    /// Who asked, and where that one is.
+    /// The requester's name and address.
     pub(crate) asker: (NameHash, SocketAddr),
-    /// The number of its round.
+    /// The sequence number of the requester's round.
     pub(crate) asker_seq: u32,
-    /// Where the target listens.
+    /// The target's address.
     pub(crate) to: SocketAddr,
-    /// The life that must answer.
+    /// The instance that must answer.
     pub(crate) instance: Instance,
-    /// Whether the asker was told that the target is silent.
+    /// Whether a nack has been sent to the requester.
     pub(crate) nacked: bool,
 }
 
-/// The relayed pings under way, by their own numbers.
+/// The relayed pings in progress, by their own sequence numbers.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Relays {
     relays: BTreeMap<u32, Relay>,
 }
 
 impl Relays {
-    /// Notes one; false when there are too many.
+    /// Registers a relayed ping. Returns false if the limit is reached.
     pub(crate) fn start(&mut self, seq: u32, relay: Relay) -> bool {
         if self.relays.len() >= limits::RELAYS {
             return false;
@@ -38,7 +38,7 @@ impl Relays {
         true
     }
 
-    /// The target answered: whom to tell.
+    /// Handles the target's ack. Returns the entry, so that the ack can be forwarded.
     pub(crate) fn acked(&mut self, seq: u32, instance: Instance) -> Option<Relay> {
         if self.relays.get(&seq)?.instance != instance {
             return None;
@@ -46,12 +46,13 @@ impl Relays {
         self.relays.remove(&seq)
     }
 
-    /// None of the pings to `addr` left this host: nobody is told anything.
+    /// Drops the pings to `addr` without a nack, because they never left this host.
     pub(crate) fn forget(&mut self, addr: SocketAddr) {
         self.relays.retain(|_, relay| relay.to != addr);
     }
 
-    /// Time passed: first a nack is due (whom to tell), the second time it is forgotten.
+    /// Handles a timeout. The first one returns the entry, so that a nack can be sent. The second
+    /// one removes it.
     pub(crate) fn timed_out(&mut self, seq: u32) -> Option<&Relay> {
         let relay = self.relays.get_mut(&seq)?;
         if relay.nacked {

@@ -1,4 +1,4 @@
-//! Round-trip time of one member, estimated as TCP does it (RFC 6298 section 2).
+//! The round-trip time to one member, estimated as in TCP (RFC 6298 section 2).
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ pub(crate) struct RoundTrip {
 }
 
 impl RoundTrip {
-    /// Takes one measured round trip.
+    /// Adds a measurement.
     pub(crate) fn sample(&mut self, measured: Duration) {
         let us = u32::try_from(measured.as_micros())
             .unwrap_or(u32::MAX / 8)
@@ -29,7 +29,6 @@ impl RoundTrip {
         }
     }
 
-    /// Asserts what must always hold.
     pub(crate) fn check_invariants(&self) {
         let longest = u32::MAX / 8;
         assert!(self.smoothed_us <= longest && self.variation_us <= longest);
@@ -50,8 +49,8 @@ impl RoundTrip {
         Duration::from_micros(us).clamp(config.probe_timeout_min, config.probe_timeout_max)
     }
 
-    /// How long relays and a stream have after that: a relay's own ping and its way back, and as
-    /// much again for who is slow. A kernel answers a stream in one round trip.
+    /// The timeout of the indirect stage. It covers the round trips to a relay and from there to
+    /// the target, doubled for slow members. A stream probe needs only one round trip.
     pub(crate) fn patience(&self, config: &Config) -> Duration {
         (self.timeout(config) * 4).min(config.probe_timeout_max)
     }

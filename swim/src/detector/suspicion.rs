@@ -9,30 +9,30 @@ use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
 
-/// One suspicion: who holds it and when it ends unless it is refuted.
+/// A suspicion: its accusers, and when it expires unless it is refuted.
 #[derive(Clone, Debug)]
 pub(crate) struct Suspicion {
     accusers: SmallVec<[Name; 4]>,
-    /// To whom the host itself said that the process is gone.
+    /// The observers whose traffic the suspect's host has refused.
     refused: SmallVec<[Name; limits::REFUSED]>,
-    /// When the second of them was heard of.
+    /// The early deadline that the second refusal sets.
     settles: Option<Time>,
-    /// When it was first heard of.
+    /// When this node first learned of the suspicion.
     heard: Time,
-    /// From when its time counts: what this node lost is added.
+    /// When its timeout started, postponed by any time that this node ran late.
     started: Time,
     min: Duration,
     max: Duration,
     confirmations: u32,
-    /// How long one that is there has to answer two refusals.
+    /// How long a live suspect has to answer after the second refusal.
     settling: Duration,
 }
 
 impl Suspicion {
-    /// Starts one in a cluster of `members`, this node and the suspect included.
+    /// Starts a suspicion. `members` includes this node and the suspect.
     pub(crate) fn new(by: Name, members: usize, config: &Config, now: Time) -> Suspicion {
         let min = shortest(config.suspicion, members);
-        // Nobody else can confirm in a cluster of two: then there is nothing to wait for.
+        // Do not wait for more confirmations than the other members can give.
         let others = u32::try_from(members.saturating_sub(2)).unwrap_or(u32::MAX);
         Suspicion {
             accusers: SmallVec::from_iter([by]),
@@ -47,7 +47,7 @@ impl Suspicion {
         }
     }
 
-    /// Counts another accuser; false when it is no news.
+    /// Adds an accuser. Returns false if it is already known or no more are needed.
     pub(crate) fn confirm(&mut self, by: &Name) -> bool {
         let full = self.accusers.len() > self.confirmations as usize;
         if full || self.accusers.contains(by) {
@@ -57,8 +57,8 @@ impl Suspicion {
         true
     }
 
-    /// Counts those to whom the host itself said that the process is gone; false when that is no
-    /// news. One alone may be told so by a firewall; two end it as soon as anybody who is there
+    /// Adds observers that the suspect's host has refused. Returns false if none was added. One
+    /// refusal may come from a firewall. With two, the suspicion expires as soon as a live member
     /// would have answered.
     pub(crate) fn refuse(&mut self, by: &[Name], now: Time) -> bool {
         let before = self.refused.len();
@@ -78,19 +78,21 @@ impl Suspicion {
         &self.refused
     }
 
-    /// Takes it as confirmed as can be: somebody's suspicion has already ended.
+    /// Reduces the suspicion to its minimum duration, because it has already expired on another
+    /// member.
     pub(crate) fn shorten(&mut self) {
         self.max = self.min;
     }
 
-    /// Whether it was heard of half its shortest time ago: long enough to have been refuted by
-    /// anybody who is there. Whoever always runs late never ends a suspicion by itself; then the
-    /// word of others must do.
+    /// Whether half of the minimum duration has passed, which is long enough for a live member to
+    /// refute it. A node that always runs late never expires a suspicion itself, and must then rely
+    /// on other members.
     pub(crate) fn is_ripe(&self, now: Time) -> bool {
         now.since(self.heard) >= self.min / 2
     }
 
-    /// Adds time that this node lost and that must not count against the suspect.
+    /// Extends the suspicion by a time that this node ran late, which must not count against the
+    /// suspect.
     pub(crate) fn postpone(&mut self, by: Duration) {
         self.started += by;
         self.settles = self.settles.map(|settles| settles + by);
@@ -100,7 +102,6 @@ impl Suspicion {
         &self.accusers
     }
 
-    /// Asserts what must always hold.
     pub(crate) fn check_invariants(&self) {
         let accusers = &self.accusers;
         assert!(!accusers.is_empty(), "somebody holds it");
@@ -117,7 +118,7 @@ impl Suspicion {
         assert!(self.deadline() <= self.started + self.max, "it ends");
     }
 
-    /// When it ends in `unreachable`.
+    /// When the suspect becomes `unreachable`.
     pub(crate) fn deadline(&self) -> Time {
         let confirmed = self.accusers.len() as u32 - 1;
         let ends = self.started + duration(self.min, self.max, confirmed, self.confirmations);
@@ -125,9 +126,11 @@ impl Suspicion {
     }
 }
 
-/// The time of a suspicion with every confirmation: `base` up to 10 members, then by log10.
+/// The duration of a fully confirmed suspicion: `base` for up to 10 members, and then scaled by
+/// log10(members).
 ///
-/// In whole milliseconds, so that the last digit of a logarithm does not tell machines apart.
+/// It is rounded to milliseconds, so that differences in floating-point logarithms between machines
+/// do not matter.
 pub(crate) fn shortest(base: Duration, members: usize) -> Duration {
     let scaled = base.as_secs_f64() * (members.max(1) as f64).log10().max(1.0);
     Duration::from_millis((scaled * 1000.0).round() as u64)

@@ -21,7 +21,7 @@ const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// Lifeguard section IV-B, every confirmation count of K = 3 between 2 s and 12 s.
+/// Lifeguard section IV-B, for each number of confirmations with K = 3, between 2 s and 12 s.
 #[test]
 fn suspicion_shrinks_with_the_logarithm_of_confirmations() {
     let of = |confirmed| duration(ms(2000), ms(12_000), confirmed, 3);
@@ -112,7 +112,7 @@ fn unknown_round_trip_waits_longest_and_a_known_one_within_bounds() {
     assert_eq!(round_trip.timeout(&config), config.probe_timeout_max);
 }
 
-/// A round for `target` number 1, widened to the relays r1 and r2.
+/// Round 1 for `target`, in the indirect stage with the relays r1 and r2.
 fn widened() -> Probes {
     let mut probes = Probes::default();
     assert!(probes.start(1, round("target", 5)));
@@ -171,7 +171,7 @@ fn only_the_life_that_was_pinged_and_the_relays_asked_can_answer() {
     ));
 }
 
-/// A relay passes on an answer that comes after its nack: it must count.
+/// A relay forwards an ack that arrives after its nack, and that ack must count.
 #[test]
 fn a_relay_that_nacked_may_still_bring_the_answer() {
     let mut probes = widened();
@@ -307,7 +307,7 @@ fn whoever_was_told_when_to_come_is_expected_then() {
         expected.watch(ring, Some((&a, Instance(1))), at(1000));
     }
     expected.appoint(1, &a, Instance(1), at(4000));
-    // A look at the same predecessor changes nothing.
+    // Setting the same predecessor again changes nothing.
     expected.watch(1, Some((&a, Instance(1))), at(9000));
     assert_eq!(expected.first(), Some(at(1000)));
     assert_eq!(
@@ -352,7 +352,7 @@ fn name(text: &str) -> Name {
     Name::new(text).expect("a valid name")
 }
 
-/// A firewall may say so.
+/// The refusal may come from a firewall.
 #[test]
 fn a_refusal_alone_is_asked_again_for_a_second() {
     let mut probes = widened();

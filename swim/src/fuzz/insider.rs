@@ -1,4 +1,4 @@
-//! Somebody who has the keys of the cluster and says what it likes.
+//! A simulated peer that has the cluster key and sends arbitrary messages.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -11,19 +11,19 @@ use crate::node::{Node, StreamId};
 use crate::wire::sealing::{Channel, Keyring, Plaintext, Seal};
 use crate::wire::{self, ClusterId, Header, Outlook, VERSION};
 
-/// The host of the insider, beyond those of nodes.
+/// The insider's host number, which is above those of the nodes.
 const HOST: usize = 8;
 
-/// Streams that the insider keeps.
+/// Maximum number of streams that the insider keeps.
 const STREAMS: usize = 8;
 
-/// Whoever has a key and no manners.
+/// A peer that has the key but does not follow the protocol.
 #[derive(Debug)]
 pub(super) struct Insider {
     seal: Seal,
-    /// What members showed last of the agreed views.
+    /// The view information from the last datagram that it observed.
     outlook: Outlook,
-    /// Its streams, by host and stream, with what is to be sent.
+    /// Its streams by host and stream id, each with the bytes that are still to be sent.
     streams: BTreeMap<(usize, StreamId), (Channel, Vec<u8>)>,
     opened: Vec<u8>,
 }
@@ -40,11 +40,11 @@ impl Insider {
         }
     }
 
-    /// A datagram goes by. What a node says others can take.
+    /// Observes a datagram from a node, and asserts that it can be decoded.
     pub(super) fn overhear(&mut self, datagram: &Datagram) {
         let (to, datagram) = (receiver(datagram.to), &datagram.bytes);
         let mut opened = std::mem::take(&mut self.opened);
-        // A node may have other keys by now.
+        // The node's keys may have changed.
         if self.seal.open_datagram(to, datagram, &mut opened).is_ok() {
             let said = wire::decode(&opened, ClusterId::of(&cluster()));
             self.outlook = said.expect("a node says what others take").header.outlook;
@@ -64,7 +64,7 @@ impl Insider {
         self.streams.insert((at, stream), (channel, first));
     }
 
-    /// A node sent something on one of the insider's streams.
+    /// A node sent data on one of the insider's streams.
     pub(super) fn hear(&mut self, at: usize, stream: StreamId, bytes: &[u8]) {
         if let Some((channel, reply)) = self.streams.get_mut(&(at, stream)) {
             let taken = channel.take(&mut self.seal, bytes);
@@ -77,13 +77,13 @@ impl Insider {
         self.streams.remove(&(at, stream));
     }
 
-    /// One of its streams.
+    /// Chooses one of the insider's streams.
     pub(super) fn stream(&self, script: &mut Script<'_>) -> Option<(usize, StreamId)> {
         let at = script.below(self.streams.len().max(1));
         self.streams.keys().rev().nth(at).copied()
     }
 
-    /// Changes a datagram and seals it anew. `None`: it cannot be opened.
+    /// Modifies a datagram and encrypts it again. Returns `None` if it cannot be decrypted.
     pub(super) fn tamper(
         &mut self,
         datagram: &Datagram,
@@ -121,7 +121,7 @@ impl Insider {
     }
 }
 
-/// Who is at an address.
+/// The name hash of the member at an address.
 fn receiver(at: SocketAddr) -> NameHash {
     let mut hosts = 0..=HOST;
     let host = hosts.find(|host| address(*host) == at).unwrap_or(HOST);
@@ -129,7 +129,7 @@ fn receiver(at: SocketAddr) -> NameHash {
 }
 
 impl World {
-    /// A datagram with a good head, of whomever, and behind it anything.
+    /// A datagram with a valid header, from any sender, followed by arbitrary bytes.
     pub(super) fn forge(&mut self, script: &mut Script<'_>) -> Datagram {
         let (to, from) = (script.below(self.hosts.len()), script.below(HOST + 1));
         let target = &self.hosts[to].node;
@@ -170,7 +170,7 @@ impl World {
         };
         let mut plain = Vec::new();
         wire::encode_head(&header, &wire::Message::Gossip, &mut plain);
-        // Instead of the message, which is one byte.
+        // Replace the message, which is one byte.
         plain.pop();
         plain.extend_from_slice(script.bytes());
         Datagram {
@@ -196,7 +196,7 @@ impl World {
         }
     }
 
-    /// The insider says a frame with a good head, and in it anything.
+    /// The insider sends a frame with a valid header and an arbitrary body.
     pub(super) fn forge_frame(&mut self, script: &mut Script<'_>) {
         let Some((at, stream)) = self.insider.stream(script) else {
             return;
@@ -214,7 +214,7 @@ impl World {
         self.say(at, stream, &bytes);
     }
 
-    /// The insider sends what it is to send first, until there is no more of it.
+    /// Sends the insider's pending handshake messages until none is left.
     pub(super) fn shake_hands(&mut self, at: usize, stream: StreamId) {
         while let Some((_, reply)) = self.insider.streams.get_mut(&(at, stream))
             && !reply.is_empty()
@@ -224,7 +224,7 @@ impl World {
         }
     }
 
-    /// These bytes come on a stream of a node.
+    /// Delivers bytes on a node's stream.
     pub(super) fn say(&mut self, at: usize, stream: StreamId, bytes: &[u8]) {
         self.call(at, |node: &mut Node, now| {
             node.handle_stream_data(stream, bytes, now);

@@ -1,4 +1,4 @@
-//! A member that has the key and lies, for tests among real processes.
+//! A member that has the key and sends false messages, for tests with real processes.
 
 use crate::agreement::{Lineage, View};
 use crate::lies::{Person, slander};
@@ -6,7 +6,7 @@ use crate::members::{Name, NameHash};
 use crate::wire::sealing::{Keyring, Plaintext, Seal};
 use crate::wire::{self, ClusterId, Header, LineageTag, Outlook};
 
-/// Somebody who has the key.
+/// Produces false messages that are encrypted with the cluster key.
 #[derive(Debug)]
 pub struct Liar {
     cluster: Name,
@@ -14,15 +14,15 @@ pub struct Liar {
 }
 
 impl Liar {
-    /// With the keys of this cluster; `entropy` is drawn anew by each.
+    /// Creates a liar with the cluster's keys. Each liar needs fresh `entropy`.
     pub fn new(cluster: Name, keys: Keyring, entropy: [u8; 32]) -> Liar {
         let mut seal = Seal::new(cluster.clone(), entropy);
         seal.set(Some(keys), Plaintext::Refuse);
         Liar { cluster, seal }
     }
 
-    /// Everything that `liar` can say to the member `to` against `victim`, after this view of this
-    /// history, as sealed datagrams.
+    /// Returns every message that `liar` can send against `victim` after this view of this history,
+    /// as encrypted datagrams for the member `to`.
     pub fn slander(
         &mut self,
         to: &Name,

@@ -1,7 +1,7 @@
-//! What the fuzz targets call (`tests/fuzz` of the source): any bytes are taken, and what must hold
-//! of every input is asserted.
+//! The entry points of the fuzz targets in `tests/fuzz`. Each accepts arbitrary bytes and asserts
+//! the properties that must hold for all inputs.
 //!
-//! A panic, an endless loop and an absurd allocation are findings; so is each assertion.
+//! A panic, a failed assertion, an endless loop and an excessive allocation all count as findings.
 
 mod insider;
 mod liar;

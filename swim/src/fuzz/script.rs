@@ -1,9 +1,9 @@
-//! An input as a script: read from its front, so that a piece put in or cut out leaves the rest
-//! what it was.
+//! Reads a fuzz input as a script. It is consumed from the front, so inserting or deleting a piece
+//! leaves the meaning of the rest unchanged.
 
 use std::time::Duration;
 
-/// What is left of an input. Beyond its end everything is zero.
+/// The unread part of an input. Reading past the end returns zeros.
 #[derive(Debug)]
 pub(super) struct Script<'a>(pub(super) &'a [u8]);
 
@@ -20,7 +20,7 @@ impl<'a> Script<'a> {
         byte
     }
 
-    /// A number below `end`, which is not zero.
+    /// A number below `end`, which must not be zero.
     pub(super) fn below(&mut self, end: usize) -> usize {
         usize::from(self.byte()) % end
     }
@@ -33,7 +33,7 @@ impl<'a> Script<'a> {
         of[self.below(of.len())]
     }
 
-    /// As many bytes as one byte says, or two when that is 255.
+    /// A byte string with a one-byte length. The value 255 means that a two-byte length follows.
     pub(super) fn bytes(&mut self) -> &'a [u8] {
         let length = match self.byte() {
             u8::MAX => usize::from(self.byte()) << 8 | usize::from(self.byte()),

@@ -1,5 +1,5 @@
-//! Anything in any order, to two or three nodes: what their network, their callers and somebody
-//! with a key can do to them.
+//! Applies arbitrary steps to two or three nodes: network faults, API calls, and messages from a
+//! peer that has the key.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use crate::node::{KeyChange, Node, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::sealing::{Key, Keyring, Plaintext};
 
-/// Does to a few nodes what the input says, and looks at each after every step.
+/// Runs the input as a sequence of steps on a few nodes, and checks their invariants after each
+/// step.
 pub fn node(input: &[u8]) {
     let mut script = Script(input);
     let mut world = begin(&mut script);
@@ -24,7 +25,7 @@ pub fn node(input: &[u8]) {
     (0..world.hosts.len()).for_each(|at| look(&world, at));
 }
 
-/// What the insider knows.
+/// A key that the insider knows.
 pub(super) fn key(number: u8) -> Key {
     Key::new([number; 32])
 }
@@ -108,13 +109,13 @@ fn step(world: &mut World, script: &mut Script<'_>) {
     }
 }
 
-/// Takes a datagram out of those under way.
+/// Removes one of the datagrams in flight.
 fn one_of(world: &mut World, script: &mut Script<'_>) -> Option<Datagram> {
     let at = script.below(world.datagrams.len().max(1));
     world.datagrams.remove(at)
 }
 
-/// A stream ends, whichever it is.
+/// Closes an arbitrary stream id, which need not exist.
 fn close(world: &mut World, script: &mut Script<'_>) {
     let at = script.below(world.hosts.len());
     let stream = StreamId(u64::from(script.byte()));
@@ -137,7 +138,7 @@ fn mishap(world: &mut World, script: &mut Script<'_>) {
     }
 }
 
-/// What the caller of a node may ask of it.
+/// Calls one of a node's commands.
 fn command(world: &mut World, script: &mut Script<'_>) {
     let at = script.below(world.hosts.len());
     let kind = script.byte() % 16;
@@ -197,7 +198,7 @@ fn change(script: &mut Script<'_>) -> KeyChange {
     }
 }
 
-/// All that a node tells of itself.
+/// Calls all of a node's getters, and checks that they are consistent.
 fn look(world: &World, at: usize) {
     let node = &world.hosts[at].node;
     let members = node.members().count();

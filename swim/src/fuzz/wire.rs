@@ -1,4 +1,4 @@
-//! Bytes from the network: decoded, opened, and taken by a node.
+//! Fuzz targets for bytes from the network: decoding, decryption, and delivery to a node.
 
 use std::time::Duration;
 
@@ -11,14 +11,14 @@ use crate::wire::ClusterId;
 use crate::wire::accepted::{accept_datagram, accept_stream, frames, frames_in_pieces};
 use crate::wire::sealing::{Channel, Plaintext, Seal};
 
-/// A datagram, plain and sealed.
+/// Delivers the input to a node as a datagram, both in plaintext and encrypted.
 pub fn datagram(input: &[u8]) {
     let taken = accept_datagram(input, ClusterId::of(&cluster()));
     let mut sealed = input.to_vec();
     if taken.is_ok() {
         seal("n1").seal_datagram("n1", NameHash::of("n1"), &mut sealed);
     }
-    // Members that seal are slow to come together.
+    // Forming an encrypted cluster is slow, so do it for only some inputs.
     let seals = input.len().is_multiple_of(8);
     for keys in [false].into_iter().chain(seals.then_some(true)) {
         let mut world = pair(keys);
@@ -32,12 +32,12 @@ pub fn datagram(input: &[u8]) {
     opens_only_as_it_was_sealed(input);
 }
 
-/// A datagram that is decoded and no more.
+/// Only decodes the input as a datagram.
 pub fn decode_datagram(input: &[u8]) {
     let _ = accept_datagram(input, ClusterId::of(&cluster()));
 }
 
-/// The bytes of a stream that are decoded and no more.
+/// Only decodes the input as stream frames.
 pub fn decode_stream(input: &[u8]) {
     accept_stream(input);
 }
@@ -59,7 +59,8 @@ fn opens_only_as_it_was_sealed(input: &[u8]) {
     assert!(origin.is_err(), "what was changed does not open");
 }
 
-/// The bytes of a stream: frames, however they are cut, on a stream of either side.
+/// Checks that the input gives the same frames however it is split, and delivers it on an incoming
+/// and an outgoing stream.
 pub fn stream(input: &[u8]) {
     accept_stream(input);
     let whole = frames(input);
@@ -70,7 +71,7 @@ pub fn stream(input: &[u8]) {
     if let Some(Some(stream)) = accepted {
         feed(&mut world, stream, input);
     }
-    // Nobody is at this address: the answer is the input's.
+    // No node has this address, so the input serves as the seed's response.
     let seed = address(9).to_string();
     world.call(0, |node, now| drop(node.join(&[seed], now)));
     world.live(Duration::from_millis(5));
@@ -85,7 +86,7 @@ fn feed(world: &mut World, stream: StreamId, input: &[u8]) {
     pieces.for_each(|piece| world.say(0, stream, piece));
 }
 
-/// Bytes on a sealed stream, from the first on: to either side before, in and after the handshake.
+/// Delivers the input to both ends of an encrypted stream, before, during and after the handshake.
 pub fn handshake(input: &[u8]) {
     for keys in [true, false] {
         let mut world = World::new(setup(keys), 1);
@@ -110,7 +111,8 @@ fn seal(of: &str) -> Seal {
     seal
 }
 
-/// Cut anyhow, the same comes of it, and nothing that was not sealed.
+/// Checks that the result does not depend on how the input is split, and that it yields no
+/// plaintext.
 fn takes_anything(channel: impl Fn() -> Channel, input: &[u8]) {
     let mut whole_seal = seal("n2");
     let whole = channel().take(&mut whole_seal, input);
@@ -129,7 +131,7 @@ fn takes_anything(channel: impl Fn() -> Channel, input: &[u8]) {
     assert_eq!((reply, fault), (whole.reply, whole.fault));
 }
 
-/// An honest handshake, in which one byte may be changed on its way, and then the input.
+/// Runs a valid handshake, in which one byte may be corrupted in transit, and then sends the input.
 fn meddled(input: &[u8]) {
     let [where_to, place, change, rest @ ..] = input else {
         return;

@@ -1,4 +1,4 @@
-//! A few nodes on a network in memory, of which every packet can be had.
+//! A few nodes on an in-memory network, in which every packet can be intercepted.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -15,16 +15,16 @@ use crate::node::{
 use crate::time::Time;
 use crate::wire::sealing::{Keyring, Plaintext};
 
-/// Datagrams in flight; of one more, the oldest is lost.
+/// Maximum number of datagrams in flight. Beyond it, the oldest is dropped.
 const FLYING: usize = 512;
 
-/// How long a packet is under way while nobody meddles.
+/// The normal latency of a packet.
 const DELAY: Duration = Duration::from_micros(200);
 
-/// Calls of nodes that one input may cause.
+/// Maximum number of node calls for one input.
 const CALLS: u32 = 20_000;
 
-/// How all nodes are started.
+/// The configuration of all nodes.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
     pub(super) config: Config,
@@ -39,7 +39,7 @@ pub(super) struct Host {
     pub(super) node: Node,
     pub(super) addr: SocketAddr,
     pub(super) runs: bool,
-    /// Whether it was called since it was last looked at.
+    /// Whether the node was called since its invariants were last checked.
     unchecked: bool,
     saves: VecDeque<SaveTicket>,
     kept: VecDeque<KeyTicket>,
@@ -47,7 +47,7 @@ pub(super) struct Host {
     ends: BTreeMap<StreamId, End>,
 }
 
-/// One end of a connection, and which end it is.
+/// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct End {
     pub(super) connection: usize,
@@ -63,7 +63,7 @@ impl End {
     }
 }
 
-/// A datagram under way.
+/// A datagram in flight.
 #[derive(Clone, Debug)]
 pub(super) struct Datagram {
     pub(super) from: SocketAddr,
@@ -71,7 +71,7 @@ pub(super) struct Datagram {
     pub(super) bytes: Vec<u8>,
 }
 
-/// What happens on a stream.
+/// An event on a stream.
 #[derive(Debug)]
 pub(super) enum Segment {
     Knock { to: SocketAddr, from: usize },
@@ -93,7 +93,7 @@ impl Host {
     }
 }
 
-/// The nodes, and all that is between them.
+/// The nodes and the network between them.
 #[derive(Debug)]
 pub(super) struct World {
     pub(super) now: Time,
@@ -101,10 +101,10 @@ pub(super) struct World {
     pub(super) hosts: Vec<Host>,
     pub(super) datagrams: VecDeque<Datagram>,
     pub(super) segments: VecDeque<(End, Segment)>,
-    /// Who holds which end, by host and stream.
+    /// The host and stream id that own each end.
     owners: BTreeMap<End, (usize, StreamId)>,
     connections: usize,
-    /// Pairs of hosts that do not reach each other, as bits.
+    /// A bit set of the pairs of hosts that cannot reach each other.
     pub(super) cut: u8,
     /// Whether disks and key files can be written.
     pub(super) writes: bool,
@@ -184,7 +184,7 @@ impl World {
         }
     }
 
-    /// A process ends without a word, and another one begins in its place.
+    /// Kills a process and starts a new one in its place.
     pub(super) fn restart(&mut self, at: usize) {
         self.end(at);
         let instance = self.hosts[at].node.identity().instance.0;
@@ -194,7 +194,7 @@ impl World {
         self.call(at, |node, now| drop(node.join(&[seed], now)));
     }
 
-    /// Its kernel closes what it had open.
+    /// Ends a process, whose streams are closed as the kernel would close them.
     pub(super) fn end(&mut self, at: usize) {
         self.hosts[at].runs = false;
         for (_, end) in std::mem::take(&mut self.hosts[at].ends) {
@@ -203,12 +203,12 @@ impl World {
         }
     }
 
-    /// Whether nothing more is to be done for this input.
+    /// Whether this input has used up its budget of calls.
     pub(super) fn is_spent(&self) -> bool {
         self.calls >= CALLS
     }
 
-    /// Calls a node, if it runs, and takes what it gives out, as the draining rule says.
+    /// Calls a node, if it is running, and drains its outputs.
     pub(super) fn call<T>(
         &mut self,
         at: usize,
@@ -247,7 +247,7 @@ impl World {
         while self.hosts[at].node.poll_event().is_some() {}
     }
 
-    /// Looks at those that were called since the last look.
+    /// Checks the invariants of the nodes that were called since the last check.
     pub(super) fn check(&mut self) {
         for host in &mut self.hosts {
             if std::mem::take(&mut host.unchecked) {
@@ -309,13 +309,13 @@ impl World {
     fn reaches(&self, one: SocketAddr, other: SocketAddr) -> bool {
         let host = |addr| self.hosts.iter().position(|host| host.addr == addr);
         match (host(one), host(other)) {
-            // 0 and 1, 0 and 2, 1 and 2: their sums less one.
+            // The pairs (0, 1), (0, 2) and (1, 2) map to the bits 0, 1 and 2.
             (Some(one), Some(other)) if one != other => self.cut >> (one + other - 1) & 1 == 0,
             _ => true,
         }
     }
 
-    /// A datagram comes to whoever listens there; where nobody does, the host says so.
+    /// Delivers a datagram. If the receiver is not running, the sender gets a refusal.
     pub(super) fn deliver(&mut self, datagram: &Datagram) {
         if !self.reaches(datagram.from, datagram.to) {
             return;
@@ -332,7 +332,7 @@ impl World {
         }
     }
 
-    /// The next thing that happens on a stream.
+    /// Delivers the next stream event.
     pub(super) fn deliver_segment(&mut self) {
         let Some((end, segment)) = self.segments.pop_front() else {
             return;
@@ -361,7 +361,7 @@ impl World {
         };
         let addr = self.hosts[from].addr;
         let Some(at) = self.hosts.iter().position(|host| host.addr == to) else {
-            // Nobody is there but the insider.
+            // No node has this address, so the insider accepts the connection.
             self.owners.remove(&end.other());
             self.hosts[caller].ends.remove(&stream);
             self.insider.called(caller, stream);
@@ -384,7 +384,7 @@ impl World {
         }
     }
 
-    /// Disks and name servers answer.
+    /// Completes a host's next pending save, key file write and name lookup.
     pub(super) fn answer(&mut self, at: usize) {
         let done = self.writes;
         if let Some(ticket) = self.hosts[at].saves.pop_front() {
@@ -404,7 +404,7 @@ impl World {
         host.runs && !(host.saves.is_empty() && host.kept.is_empty() && host.resolving.is_empty())
     }
 
-    /// Time passes, and all that is under way arrives.
+    /// Advances the time, and delivers everything in flight.
     pub(super) fn live(&mut self, duration: Duration) {
         let until = self.now + duration;
         while !self.is_spent() {
@@ -433,7 +433,8 @@ impl World {
         self.check();
     }
 
-    /// All join the first one, and time passes until all know all, or for a while.
+    /// Joins all nodes to the first, and runs until they all know each other or a time limit is
+    /// reached.
     pub(super) fn gather(&mut self) {
         let seed = address(0).to_string();
         for at in 1..self.hosts.len() {
@@ -449,7 +450,7 @@ impl World {
         }
     }
 
-    /// Time passes with all nodes woken, and nothing arrives.
+    /// Advances the time and fires timers, but delivers nothing.
     pub(super) fn wait(&mut self, duration: Duration) {
         let until = self.now + duration;
         while let Some(next) = self.next_deadline().filter(|next| *next <= until)
@@ -467,7 +468,7 @@ impl World {
         deadlines.map(|deadline| deadline.at).min()
     }
 
-    /// Wakes whoever is to be woken now.
+    /// Fires the timers that are due.
     pub(super) fn wake(&mut self) {
         for at in 0..self.hosts.len() {
             let deadline = self.hosts[at].node.poll_timeout();

@@ -1,4 +1,4 @@
-//! Spreading: what is passed on to whom, how often, and what differs between two tables.
+//! Gossip: the queue of updates that are passed on to other members.
 
 mod queue;
 

@@ -1,32 +1,33 @@
-//! Updates waiting to be passed on (SWIM section 4.1): the least sent first, each only so often.
+//! Updates that wait to be gossiped (SWIM section 4.1). The least-sent update goes first, and each
+//! is sent a limited number of times.
 
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
 use crate::members::MemberId;
 
-/// What goes ahead of what.
+/// The priority of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Urgency {
-    /// A goodbye: its sender will soon be gone.
+    /// A leave message, which is urgent because its sender will soon be gone.
     First,
-    /// All else.
+    /// Any other update.
     Normal,
 }
 
-/// The members of whom there is news: at most one update for each, made when it is sent, of what is
-/// then held of the member.
+/// The members about which there is an update to send, each at most once. The update itself is
+/// built at sending time from the member table.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     waiting: HashMap<MemberId, Waiting>,
     urgent: Line,
     normal: Line,
-    /// Tickets in the lines that no update holds any more.
+    /// The number of stale tickets in both priority queues.
     void: usize,
     last: u32,
 }
 
-/// An update in its line.
+/// The state of a queued update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Waiting {
     serial: u32,
@@ -34,19 +35,20 @@ struct Waiting {
     urgency: Urgency,
 }
 
-/// Tickets by how often their updates were sent.
+/// The tickets of one priority, indexed by how often their updates have been sent.
 #[derive(Clone, Debug, Default)]
 struct Line(Vec<Stack>);
 
-/// Tickets of updates that were sent equally often, the newest on top.
+/// Tickets of updates that were sent equally often, with the newest on top.
 #[derive(Clone, Debug, Default)]
 struct Stack {
     tickets: Vec<Ticket>,
-    /// Those that are not void.
+    /// The number of tickets that are not stale.
     valid: usize,
 }
 
-/// A place in a line: void once its subject waits elsewhere.
+/// An entry of a stack. It becomes stale when its update is replaced or removed, and is deleted
+/// lazily.
 #[derive(Clone, Copy, Debug)]
 struct Ticket {
     subject: MemberId,
@@ -54,18 +56,18 @@ struct Ticket {
 }
 
 impl Queue {
-    /// How many updates wait.
+    /// The number of queued updates.
     pub(crate) fn len(&self) -> usize {
         self.waiting.len()
     }
 
-    /// Queues an update about `subject`; a newer one takes the older one's place.
+    /// Queues an update about `subject`, replacing any older one.
     pub(crate) fn put(&mut self, subject: MemberId, urgency: Urgency) {
         self.put_as_sent(subject, urgency, 0);
     }
 
-    /// Queues an update about `subject` as one that was `sent` so often, behind those that were
-    /// sent less. One that was sent no more than that waits already, and says what is new.
+    /// Queues an update as if it had already been sent `sent` times. If a queued update about
+    /// `subject` was sent no more often, it is kept, because it will carry the new state anyway.
     pub(crate) fn put_behind(&mut self, subject: MemberId, sent: u32) {
         let waits = self.waiting.get(&subject);
         if waits.is_none_or(|waiting| waiting.sent > sent) {
@@ -95,16 +97,16 @@ impl Queue {
         }
     }
 
-    /// How many updates have been sent less than `times`.
+    /// The number of updates that have been sent fewer than `times` times.
     pub(crate) fn fresher_than(&self, times: u32) -> usize {
         let lines = [&self.urgent, &self.normal].into_iter();
         let stacks = lines.flat_map(|line| line.0.iter().take(times as usize));
         stacks.map(|stack| stack.valid).sum()
     }
 
-    /// Appends updates to `buffer` as long as it has no more than `room` bytes: what there is to
-    /// say of a member is looked up by `word` and appended by `write`. Each that was sent `limit`
-    /// times is done. The update about `but` is left out: it was already said.
+    /// Appends updates to `buffer`, up to a length of `room`, and returns their number. `word`
+    /// looks up a member's update, and `write` encodes it. An update that has been sent `limit`
+    /// times is dropped. The update about `but` is skipped, because it is already in the datagram.
     pub(crate) fn fill<W>(
         &mut self,
         buffer: &mut Vec<u8>,
@@ -124,7 +126,7 @@ impl Queue {
             for stack in &mut line.0 {
                 let mut kept: SmallVec<[Ticket; 2 * AT_ONCE]> = SmallVec::new();
                 while !is_full(buffer.len(), misfits) && !stack.tickets.is_empty() {
-                    // Looked up together: most of the time is spent waiting for memory.
+                    // Look up a batch at a time, so that the cache misses overlap.
                     let rest = stack.tickets.len().saturating_sub(AT_ONCE);
                     let looked_up: SmallVec<[(Ticket, Option<W>); AT_ONCE]> = stack
                         .tickets
@@ -172,9 +174,9 @@ impl Queue {
         taken.len()
     }
 
-    /// Somebody is known to hold what these updates say: as if they had been sent `times` more
-    /// often. Those that were sent less than `pushed` times, or of whom `covered` says no, stay as
-    /// they are.
+    /// Counts updates as sent `times` more often, because another member is known to have them.
+    /// This applies only to those that `covered` accepts and that were sent at least `pushed`
+    /// times.
     pub(crate) fn credit(
         &mut self,
         times: u32,
@@ -188,7 +190,7 @@ impl Queue {
         let stay = pushed.min(limit) as usize;
         let mut moving: SmallVec<[Ticket; 64]> = SmallVec::new();
         for urgency in [Urgency::First, Urgency::Normal] {
-            // The stacks stay with their room: this happens with every other datagram.
+            // Keep the capacity of the stacks, because this runs for many datagrams.
             for stack in self.line(urgency).0.iter_mut().skip(stay) {
                 moving.extend(stack.tickets.drain(..));
                 stack.valid = 0;
@@ -226,7 +228,8 @@ impl Queue {
         self.void += 1;
     }
 
-    /// Gives back what a burst of news needed, and drops void tickets once they are the most.
+    /// Frees the memory that a burst of updates needed, and deletes stale tickets once they are the
+    /// majority.
     fn tidy(&mut self) {
         if self.waiting.is_empty() {
             let last = self.last;
@@ -249,14 +252,14 @@ impl Queue {
         self.void = 0;
     }
 
-    /// How much the lines hold, valid or void.
+    /// The number of tickets, including stale ones.
     #[cfg(test)]
     pub(super) fn tickets(&self) -> usize {
         let stacks = self.urgent.0.iter().chain(&self.normal.0);
         stacks.map(|stack| stack.tickets.len()).sum()
     }
 
-    /// Whether lines and entries say the same.
+    /// Asserts that the tickets match the queued updates.
     pub(crate) fn check_invariants(&self) {
         let (mut valid, mut void) = (0, 0);
         for (urgency, line) in [
@@ -296,7 +299,7 @@ impl Line {
 }
 
 impl Ticket {
-    /// Whether its subject still waits where it stands.
+    /// Whether this is the current ticket of its subject.
     fn holds(&self, waiting: &HashMap<MemberId, Waiting>) -> bool {
         let known = waiting.get(&self.subject);
         known.is_some_and(|known| known.serial == self.serial)
@@ -304,7 +307,7 @@ impl Ticket {
 }
 
 impl Stack {
-    /// Gives back what a burst of news needed.
+    /// Frees the memory that a burst of updates needed.
     fn tidy(&mut self) {
         if self.tickets.capacity() > 64 && self.tickets.len() < self.tickets.capacity() / 4 {
             self.tickets.shrink_to(2 * self.tickets.len());
@@ -312,20 +315,20 @@ impl Stack {
     }
 }
 
-/// So many updates are a crowd: one push to all its targets holds about half of them.
+/// A queue of this length counts as crowded: one push to all its targets carries about half of it.
 pub(crate) const CROWD: usize = 256;
 
-/// Updates that are looked up together.
+/// The number of updates that are looked up in one batch.
 const AT_ONCE: usize = 16;
 
-/// No update is shorter: a claim with names of one byte and numbers of one.
+/// The size of the smallest update: a claim with one-byte names and numbers.
 const SMALLEST: usize = 8;
 
-/// Updates that are tried and do not fit before a datagram counts as full.
+/// A datagram counts as full once this many updates did not fit.
 const MISFITS: usize = 8;
 
-/// How often an update is passed on among `members`: `multiplier` log2(n + 1), rounded up
-/// (SWIM section 4.1).
+/// How many times an update is sent among n `members`: `multiplier` times log2(n + 1), with the
+/// logarithm rounded up (SWIM section 4.1).
 pub(crate) fn send_limit(multiplier: u32, members: usize) -> u32 {
     let log2 = usize::BITS - members.leading_zeros();
     multiplier * log2.max(1)

@@ -79,8 +79,8 @@ fn what_others_are_known_to_hold_counts_as_sent() {
     assert!(fill(&mut queue, ROOMY, 7, None).is_empty());
 }
 
-/// A cluster that shrinks has a smaller limit: what was sent as often already goes once more at
-/// most.
+/// The limit falls when the cluster shrinks. An update that is already past it is sent at most once
+/// more.
 #[test]
 fn a_limit_that_shrinks_ends_what_is_past_it() {
     let mut queue = Queue::default();
@@ -141,7 +141,7 @@ fn a_smaller_update_fills_what_a_larger_one_leaves() {
     );
 }
 
-/// A datagram does not look through a queue of thousands for the one update that still fits.
+/// Filling a datagram must not scan thousands of updates for one that still fits.
 #[test]
 fn only_a_few_that_do_not_fit_are_tried() {
     let taken_behind = |misfits: usize| {
@@ -221,7 +221,8 @@ fn updates_are_sent_a_logarithmic_number_of_times() {
 }
 
 proptest! {
-    /// The room is kept, nothing is sent twice in a datagram, and nothing is lost before its limit.
+    /// No datagram exceeds its size or repeats an update, and no update is dropped before its
+    /// limit.
     #[test]
     fn every_update_is_sent_its_number_of_times_and_none_beyond_the_room(
         lengths in prop::collection::btree_map("[a-z]{1,3}", 1usize..120, 1..30),
@@ -232,7 +233,7 @@ proptest! {
         let mut queue = Queue::default();
         for (text, length) in &lengths {
             let urgency = if *text < urgent { Urgency::First } else { Urgency::Normal };
-            // The first byte of an update tells where it begins.
+            // A zero byte marks the start of each update.
             let mut bytes = vec![0];
             bytes.resize(*length, 1);
             queue.put(&name(text), urgency, bytes);
@@ -255,7 +256,8 @@ proptest! {
         prop_assert_eq!(bytes, lengths.values().sum::<usize>() * limit as usize);
     }
 
-    /// Least sent first keeps all alike: no two differ by more than one while all fit alike.
+    /// With updates of equal size, sending the least-sent first keeps all counts within one of each
+    /// other.
     #[test]
     fn no_update_is_more_than_one_send_ahead(
         members in prop::collection::btree_set("[a-z]{1,3}", 1..30),
@@ -278,7 +280,7 @@ proptest! {
     }
 }
 
-/// A queue whose members are known by names and whose updates are given.
+/// A wrapper that identifies members by name and stores their encoded updates.
 #[derive(Default)]
 struct Queue {
     queue: super::Queue,
@@ -337,12 +339,12 @@ fn name(text: &str) -> Name {
     Name::new(text).expect("a valid name")
 }
 
-/// The text, padded to one length.
+/// The text, padded to a fixed length.
 fn update(text: &str) -> Vec<u8> {
     format!("{text:<ONE$}").into_bytes()
 }
 
-/// The updates that go into a datagram with so much room, by their texts.
+/// The texts of the updates that go into a datagram of `room` bytes.
 fn take(queue: &mut Queue, room: usize) -> Vec<String> {
     let mut buffer = Vec::new();
     let count = queue.fill(&mut buffer, room, OFTEN, None);

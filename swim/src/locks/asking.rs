@@ -1,5 +1,5 @@
-//! Questions about locks of programs that want none themselves: who has which, what its holder
-//! publishes, and an operator who takes one away.
+//! Lock operations other than acquiring: listing locks, publishing a holder's value, and revoking a
+//! lock.
 
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
 
-/// How long a coordinator is looked for.
+/// How long an operation keeps trying to reach a coordinator.
 const LOOKS: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
@@ -24,12 +24,12 @@ pub(super) struct Question {
 }
 
 impl Locks {
-    /// Finds who has which lock: all that are known, or one.
+    /// Lists all locks, or the one with this name.
     pub(crate) fn list(&mut self, name: Option<Name>, cx: &Scene<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
     }
 
-    /// The holder of a lock publishes something.
+    /// Changes the value that a lock's holder publishes.
     pub(crate) fn publish(
         &mut self,
         name: Name,
@@ -44,7 +44,7 @@ impl Locks {
         Ok(self.ask(Request::Publish { name, token, value }, cx))
     }
 
-    /// Takes a lock away from its holder; from this one only, if there is a token.
+    /// Revokes a lock. If a token is given, it must be the current holder's.
     pub(crate) fn take(&mut self, name: Name, token: Option<Token>, cx: &Scene<'_>) -> LockTicket {
         self.ask(Request::Take { name, token }, cx)
     }

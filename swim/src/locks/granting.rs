@@ -1,4 +1,4 @@
-//! What the coordinator does when members ask it about locks.
+//! The coordinator's handling of lock requests.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,21 +11,21 @@ use crate::calls::CallOutcome;
 use crate::limits;
 use crate::members::Name;
 
-/// Who has its turn has the lock once it was renewed. If that does not come in this time, the next
-/// one has its turn.
+/// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
+/// lock goes to the next waiter.
 const OFFER: Duration = Duration::from_millis(1500);
 
-/// Whoever was not heard for so long had stopped to renew its lock.
+/// A holder that has been silent for this long has stopped renewing its lock.
 const MISSED: Duration = Duration::from_secs(1);
 
 impl Locks {
-    /// The table of this coordinator, if it may answer at this moment.
+    /// Returns the lock table, if this member may currently answer as the coordinator.
     pub(super) fn lead(&mut self, cx: &Scene<'_>) -> Result<&mut Table, Refusal> {
         let leading = cx.leading.as_ref().ok_or(Refusal::NotLeading)?;
         let table = self.table.take();
         let mut table = match table {
             Some(table) if table.epoch == leading.epoch => table,
-            // Nobody else decided in between: what it knew is so.
+            // There was no other coordinator in between, so the table is still accurate.
             Some(mut table) if table.epoch.next() == leading.epoch && !table.is_handed_over => {
                 (table.epoch, table.tokens) = (leading.epoch, 0);
                 table
@@ -54,7 +54,7 @@ impl Locks {
         Ok(table)
     }
 
-    /// Who decides may have changed.
+    /// Drops the lock table if another member has become the coordinator.
     pub(super) fn look_at_term(&mut self, cx: &Scene<'_>) {
         let newest = cx.leader.as_ref().map(|(.., epoch)| *epoch);
         let mine = cx.leading.is_some();
@@ -65,8 +65,8 @@ impl Locks {
         }
     }
 
-    /// This member tells the next coordinator of all locks, and answers nothing about them from now
-    /// on. Where there are too many for a call the next one waits instead.
+    /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
+    /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
     pub(crate) fn resign(&mut self, heir: &Name, cx: &Scene<'_>) {
         let Some(table) = &mut self.table else {
             return;
@@ -141,8 +141,8 @@ impl Locks {
         leading.map_or(Duration::ZERO, |of| of.lends.until.since(cx.now))
     }
 
-    /// While a voter is of an earlier release nobody gets a lock: that one could become the
-    /// coordinator, and whoever had a lock would lose it.
+    /// Refuses new locks while a voter runs a release without locks. That voter could become the
+    /// coordinator, and all holders would then lose their locks.
     fn refuses_new(&mut self, wants: &[Want], cx: &Scene<'_>) -> Option<Refusal> {
         let leading = cx.leading.as_ref()?;
         if wants.iter().all(|want| want.token.is_some()) {
@@ -173,7 +173,7 @@ impl Locks {
         let lock = table.locks.entry(name.clone()).or_default();
         let holder = lock.holder.as_ref();
         if let Some(holder) = holder.filter(|holder| holder.by.is(from, want.request)) {
-            // The answer was lost.
+            // The request is repeated because the response was lost.
             let token = holder.token;
             return match self.on_renew(from, vec![token], cx).pop() {
                 None => Stand::Held(token),
@@ -202,10 +202,11 @@ impl Locks {
         }
     }
 
-    /// A program says that it has a lock. That is so if this coordinator knows it, or if it is new
-    /// and an earlier one may have granted it.
+    /// Handles a program's claim that it holds a lock. The claim is accepted if it matches the
+    /// table, or if this coordinator is new and an earlier one may have granted the lock.
     fn on_claim(&mut self, from: &Asker, token: Token, want: Want, cx: &Scene<'_>) -> Stand {
-        // What an earlier coordinator granted may have been longer, by a clock that runs slower.
+        // An earlier coordinator may have granted a longer lease, and the holder's clock may be
+        // slower.
         let left = Duration::from_millis(want.left_ms.into());
         let ends = cx.now + self.lease(cx).max(left + left / 50);
         let table = self.table();
@@ -223,7 +224,7 @@ impl Locks {
         if is_same && !holder.is_some_and(is_holder) {
             return Stand::Lost(LostCause::Unknown);
         }
-        // Of two that say so the later one is right: the other one's word was on its way for long.
+        // Of two claims, the one with the higher token wins. The other was delayed in transit.
         let is_later = holder.is_none_or(|holder| holder.token < token);
         if holder.is_some_and(|holder| is_same && holder.is_taken) {
             return Stand::Lost(LostCause::Taken);
@@ -254,8 +255,9 @@ impl Locks {
         Stand::Held(token)
     }
 
-    /// Gives a free lock to the first that waits. If that is the one that asks it has it at once,
-    /// and gets its token here; any other one is told that it is its turn.
+    /// Grants a free lock to the first waiter. If that waiter is the requester, whose queue
+    /// position is `asks`, it acquires the lock immediately and its token is returned. Any other
+    /// waiter is sent an offer.
     fn give(&mut self, name: &Name, asks: Option<u64>, cx: &Scene<'_>) -> Option<Token> {
         let lease = self.lease(cx);
         let table = self.table();
@@ -265,7 +267,8 @@ impl Locks {
         }
         lock.forget_silent(cx.now);
         if lock.waiting.is_empty() {
-            // What was held under an earlier coordinator is remembered until all is known.
+            // Keep the entry until all earlier leases have expired: it records that this lock is
+            // known to be free.
             if cx.now >= table.known_from {
                 table.locks.remove(name);
             }
@@ -277,7 +280,7 @@ impl Locks {
             return None;
         }
         let Some(token) = table.token() else {
-            // The voters agree on the next epoch: there are new ones in it.
+            // This epoch's tokens are exhausted, so the voters must commit a new epoch.
             self.outputs.push_back(LockOutput::NewEpoch);
             self.timers.set(Timer::Ends(name.clone()), cx.now + AGAIN);
             return None;
@@ -313,7 +316,7 @@ impl Locks {
         None
     }
 
-    /// Who has its turn has heard so, or is not there any more.
+    /// Handles the response to an offer. Unless the waiter accepted, the lock goes to the next one.
     pub(super) fn on_offered(
         &mut self,
         name: &Name,
@@ -331,7 +334,7 @@ impl Locks {
         }
     }
 
-    /// Gives those that are lost.
+    /// Renews the locks with these tokens, and returns those that are lost.
     fn on_renew(
         &mut self,
         from: &Asker,
@@ -350,7 +353,7 @@ impl Locks {
                 lost.entry(holder.token)
                     .and_modify(|cause| *cause = LostCause::Taken);
             } else if lost.remove(&holder.token).is_some() {
-                // Leases become shorter, and what was granted before stays.
+                // The lease duration can shrink, but a lease that was already granted must not.
                 holder.expires = holder.expires.max(expires);
                 holder.by.heard = cx.now;
                 renewed.push((name.clone(), holder.expires));
@@ -378,7 +381,8 @@ impl Locks {
         lock.waiting.retain(|_, waits| !waits.is(from, request));
         let holder = lock.holder.as_ref();
         if let Some(holder) = holder.filter(|holder| holder.by.is(from, request)) {
-            // A program that does not read its lines is ended before its lease is.
+            // A program that stops reading its renewals is terminated before its lease expires.
+            // Record that as a lost lock.
             let cause = match cx.now.since(holder.by.heard) < MISSED {
                 true => LostCause::Freed,
                 false => LostCause::NotRenewed,
@@ -390,7 +394,7 @@ impl Locks {
         self.tell_watchers();
     }
 
-    /// The lease of a holder is over, or a lock of which nothing was known is free.
+    /// A holder's lease has expired, or a lock with an unknown holder can now be granted.
     pub(super) fn on_lease_end(&mut self, name: &Name, cx: &Scene<'_>) {
         let Ok(table) = self.lead(cx) else {
             if self.table.is_some() {
@@ -408,8 +412,8 @@ impl Locks {
         self.tell_watchers();
     }
 
-    /// By now those that wait have said so, or no lock can be held that this coordinator does not
-    /// know of.
+    /// Runs when the waiters have had time to report to a new coordinator, and again when all
+    /// leases from earlier coordinators have expired.
     pub(super) fn on_all_known(&mut self, cx: &Scene<'_>) {
         let Ok(table) = self.lead(cx) else {
             if self.table.is_some() {
@@ -422,7 +426,7 @@ impl Locks {
         if cx.now < known_from {
             self.timers.set(Timer::Known, known_from);
         } else if !std::mem::replace(&mut table.is_whole, true) {
-            // Those that watch hear of all again, to find what is held no more.
+            // Send the watchers the full list, so that they notice which locks are no longer held.
             table.last_change += 1;
             table.changes.clear();
         }
@@ -459,7 +463,7 @@ impl Locks {
             Some(holder) if token.is_some_and(|token| token != holder.token) => {
                 Response::Refused(Refusal::Stale)
             }
-            // It hears so with its next renewal.
+            // The holder finds out at its next renewal.
             Some(holder) => {
                 holder.is_taken = true;
                 Response::Done

@@ -1,4 +1,4 @@
-//! What the coordinator tells of locks to those that look.
+//! The coordinator's responses to requests that list locks.
 
 use std::collections::VecDeque;
 use std::ops::Bound;
@@ -10,11 +10,12 @@ use super::table::{Holder, Lock, Past, Table};
 use super::{LockHolder, Locks, PastHolder};
 use crate::members::Name;
 
-/// Locks that one answer tells of.
+/// Maximum number of locks in one response.
 const LISTED: usize = 64;
 
 impl Locks {
-    /// One lock with all that is known of it, or all that stand after another one.
+    /// Returns the lock `name` with its history, or else one page of the locks that sort after
+    /// `after`.
     pub(super) fn on_list(
         &mut self,
         name: Option<&Name>,

@@ -1,7 +1,7 @@
-//! The programs beside this member that want locks, and have them.
+//! The lock requests of local programs: waiting, holding and renewing.
 //!
-//! A program has a lock until some time after the request that renewed it was sent, by this
-//! member's own clock. The coordinator counts the same time from when it answered, which is later.
+//! This member counts a lease, on its own clock, from when it sent the renewal request. The
+//! coordinator counts it from when it answered, which is later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,25 +19,25 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// Those that wait say so again after this time, for the coordinator forgets them after three times
-/// as long.
+/// Waiters repeat their requests at this interval. The coordinator drops a waiter after three
+/// intervals.
 pub(super) const REMIND: Duration = Duration::from_secs(5);
 
-/// Of so much of a lease the coordinator's clock may be ahead: one in fifty, as with its own.
+/// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
 const CLOCKS: u32 = 50;
 
-/// A holder hears that it lost the lock when this part of the lease is left.
+/// A holder is notified that it has lost the lock when 1/16 of the lease is left.
 const LAST_WORD: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Local {
     pub(super) wanted: BTreeMap<LockId, Wanted>,
-    /// Who was told of them, and in which history.
+    /// The coordinator to which the requests were last sent.
     told: Option<(Name, Instance, Epoch)>,
     pub(super) family: Option<u64>,
-    /// Programs that want them no more, until the coordinator knows it.
+    /// Released requests that the coordinator has not yet acknowledged.
     freed: BTreeMap<LockId, Freed>,
-    /// Whether a question about all that wait is under way.
+    /// Whether a `Want` or `Resume` request is in flight.
     is_asking: bool,
 }
 
@@ -46,7 +46,7 @@ impl Local {
         self.wanted.is_empty() && self.freed.is_empty()
     }
 
-    /// Whether only locks are left that stay held while this member restarts.
+    /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.wanted.values().all(Wanted::is_kept) && self.freed.is_empty()
     }
@@ -64,8 +64,8 @@ impl Locks {
         Ok(())
     }
 
-    /// A program wants a lock. What becomes of it comes as news. With a random `nonce` it is
-    /// resumable.
+    /// Requests a lock for a local program. Progress is reported as [`LockNews`]. A random `nonce`
+    /// makes the lock resumable.
     pub(crate) fn want(
         &mut self,
         new: NewLock,
@@ -87,13 +87,13 @@ impl Locks {
         if cx.leader.is_some() {
             self.say_wants(cx);
         } else {
-            // There may be one in a moment.
+            // A coordinator may be elected in a moment.
             self.timers.set(Timer::Again, cx.now + PATIENCE);
         }
         Ok(id)
     }
 
-    /// The program has read the last that it was told: the lock may be renewed.
+    /// Records that the program has read its latest notification, which allows the next renewal.
     pub(crate) fn note_read(&mut self, id: LockId) {
         let wanted = self.local.wanted.get_mut(&id);
         if let Some(Stage::Held(hold)) = wanted.map(|wanted| &mut wanted.stage) {
@@ -101,7 +101,7 @@ impl Locks {
         }
     }
 
-    /// The program has ended, or wants the lock no more.
+    /// Releases a lock or cancels a request, because the program closed it or exited.
     pub(crate) fn free(&mut self, id: LockId, cx: &Scene<'_>) {
         if let Some(wanted) = self.forget(id)
             && wanted.is_said
@@ -117,7 +117,7 @@ impl Locks {
         }
     }
 
-    /// What a holder publishes, kept for the next coordinator.
+    /// Stores the value that a holder published, so that it can be sent to the next coordinator.
     pub(super) fn note_value(&mut self, name: &Name, token: Token, value: &str) {
         let wanted = self.local.wanted.values_mut();
         let mut held = wanted.filter(|held| held.name == *name && held.token() == Some(token));
@@ -126,7 +126,7 @@ impl Locks {
         }
     }
 
-    /// What programs beside this member have, and until when.
+    /// The locks that local programs hold, and when their leases expire.
     pub(crate) fn held(&self) -> BTreeMap<(Name, Token), Time> {
         let held = self.local.wanted.values().filter_map(|wanted| {
             let Stage::Held(hold) = &wanted.stage else {
@@ -143,7 +143,7 @@ impl Locks {
         self.local.wanted.remove(&id)
     }
 
-    /// Tells the coordinator of all that it does not know.
+    /// Sends the coordinator all requests and releases that it does not know yet.
     pub(super) fn say_wants(&mut self, cx: &Scene<'_>) {
         if self.local.is_idle() {
             return;
@@ -154,13 +154,13 @@ impl Locks {
         }
         self.refuse_foreign(cx);
         if self.local.told != cx.leader {
-            // Nothing that is under way to the last one is of use any more.
+            // Requests in flight to the previous coordinator no longer matter.
             self.local.told = cx.leader.clone();
             self.local.is_asking = false;
             for wanted in self.local.wanted.values_mut() {
                 wanted.is_known = false;
                 if matches!(wanted.stage, Stage::Offered(_)) {
-                    // The offer was that of the last one.
+                    // The offer came from the previous coordinator.
                     wanted.stage = WAITS;
                 }
             }
@@ -178,11 +178,11 @@ impl Locks {
         if self.local.is_asking {
             return;
         }
-        // Those that came first are said first.
+        // Send the requests in queue order.
         let unknown = self.local.wanted.iter();
         let unknown =
             unknown.filter(|(_, held)| !held.is_known && !matches!(held.stage, Stage::Lost));
-        // Those that resume have little time, and go ahead in a request of their own.
+        // Resumed locks have little time left, so they go first, in a separate request.
         let resumes = unknown.clone().any(|(_, held)| held.resumes_in().is_some());
         let mut unknown: Vec<(u64, LockId)> = unknown
             .filter(|(_, held)| held.resumes_in().is_some() == resumes)
@@ -209,7 +209,8 @@ impl Locks {
         self.tell(sent, &request, cx);
     }
 
-    /// This member has given way to another cluster, where others may have the same locks.
+    /// Drops all held locks because this member has merged into another cluster, where locks with
+    /// the same names may have other holders.
     fn forget_holds(&mut self, cx: &Scene<'_>) {
         let is_local = |errand: &Errand| matches!(errand, Errand::Local(_));
         self.errands.retain(|_, errand| !is_local(errand));
@@ -261,7 +262,7 @@ impl Locks {
         }
     }
 
-    /// Renews all locks that programs beside this member have.
+    /// Renews all locks that local programs hold, with one request.
     pub(super) fn renew(&mut self, cx: &Scene<'_>) {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
@@ -281,7 +282,7 @@ impl Locks {
         self.tell(Sent::Renewal(tokens, cx.now), &renew, cx);
     }
 
-    /// Those that wait say so again.
+    /// Repeats the requests of all waiters, so that the coordinator keeps them.
     pub(super) fn remind(&mut self, cx: &Scene<'_>) {
         let wanted = self.local.wanted.values_mut();
         for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
@@ -291,7 +292,7 @@ impl Locks {
         self.say_wants(cx);
     }
 
-    /// The coordinator answers, or does not.
+    /// Handles the coordinator's response, or the failure of the call.
     pub(super) fn on_said(
         &mut self,
         sent: Sent,
@@ -320,10 +321,10 @@ impl Locks {
                 self.say_nobody_answers(&ids);
                 self.try_again(cx);
             }
-            // The next renewal is on its way.
+            // The next renewal is already scheduled.
             (Sent::Renewal(..), _) => {}
             (Sent::Free(id), _) => {
-                // By then its lease is over.
+                // Give up once the lease must have expired anyway.
                 let longest = longest_loan(cx.config.lease);
                 if let Some(freed) = self.local.freed.get_mut(&id) {
                     freed.is_asked = false;
@@ -342,7 +343,7 @@ impl Locks {
         }
     }
 
-    /// Of an earlier release nobody gets a lock, and waits for none.
+    /// Fails the waiting requests if the coordinator or a voter does not support locks.
     fn refuse_old(
         &mut self,
         ids: &[LockId],
@@ -367,7 +368,7 @@ impl Locks {
         }
     }
 
-    /// Those that wait are told once that this may take longer.
+    /// Notifies each waiter, once, that no coordinator answers.
     fn say_nobody_answers(&mut self, ids: &[LockId]) {
         for id in ids {
             let waits = |wanted: &&mut Wanted| {
@@ -449,8 +450,8 @@ impl Locks {
         }
     }
 
-    /// The coordinator says that a program has the lock, as long as that was worth when it was
-    /// asked.
+    /// The coordinator has granted or renewed a lock. The lease counts from `asked`, when the
+    /// request was sent.
     fn on_held(
         &mut self,
         id: LockId,
@@ -511,7 +512,8 @@ impl Locks {
         }
     }
 
-    /// It is the turn of a program: the lock is renewed at once, and then it has it.
+    /// The coordinator offers a lock to a local waiter, which acquires it through an immediate
+    /// renewal.
     pub(super) fn on_offer(
         &mut self,
         name: &Name,
@@ -531,7 +533,7 @@ impl Locks {
         Response::Done
     }
 
-    /// A program has its lock no more. One that was only offered it waits on.
+    /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
     pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &Scene<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
@@ -555,15 +557,15 @@ impl Locks {
         self.news.push_back(LockNews::Lost { lock: id, cause });
     }
 
-    /// It has waited long enough. Nobody is refused without one answer of the coordinator, if that
-    /// comes soon.
+    /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
+    /// request first gets one short extension.
     pub(super) fn give_up(&mut self, id: LockId, cx: &Scene<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
         let (holder, ahead) = match &wanted.stage {
             Stage::Waits { holder, ahead } => (holder.clone(), *ahead),
-            // It has it in a moment, or loses it.
+            // The outcome of the offer will be known in a moment.
             Stage::Offered(_) => return self.timers.set(Timer::Timeout(id), cx.now + AGAIN),
             Stage::Held(_) | Stage::Lost => return,
         };

@@ -1,5 +1,5 @@
-//! What members say to each other about locks, in the bodies of calls. The order of variants and
-//! fields is the wire format: append, never reorder.
+//! Lock messages, which are sent as the bodies of internal calls. The order of variants and fields
+//! is the wire format: append, never reorder.
 
 use serde::{Deserialize, Serialize};
 
@@ -9,62 +9,62 @@ use crate::bounded::at_most;
 use crate::limits;
 use crate::members::{Instance, Name};
 
-/// What a member wants of the coordinator, or the coordinator of a member.
+/// A request from a member to the coordinator, or from the coordinator to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// "Programs beside me want these, or have them." Said again when somebody else decides.
+    /// Local programs request or hold these locks. Sent again to each new coordinator.
     Want {
         from: Asker,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         wants: Vec<Want>,
     },
-    /// "I still have these": all at once.
+    /// Renews all of the sender's locks.
     Renew {
         from: Asker,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         tokens: Vec<Token>,
     },
-    /// "This program wants it no more."
+    /// Releases a lock, or cancels the request for it.
     Free {
         from: Asker,
         name: Name,
         request: u64,
     },
-    /// "It is the turn of this program": it has the lock once it was renewed.
+    /// From the coordinator: this waiter is next, and acquires the lock by renewing it.
     Offer {
         name: Name,
         request: u64,
         token: Token,
     },
-    /// "This is what the holder publishes."
+    /// Changes the holder's published value.
     Publish {
         name: Name,
         token: Token,
         value: Value,
     },
-    /// "This is published now for the program beside you that holds it."
+    /// From the coordinator to the holder's member: the published value has changed.
     Published {
         name: Name,
         token: Token,
         value: Value,
     },
-    /// "Take it away from its holder."
+    /// Revokes a lock.
     Take { name: Name, token: Option<Token> },
-    /// "Who has which?" One of this name, or all after that one.
+    /// Lists the lock `name`, or else the locks that sort after `after`.
     List {
         name: Option<Name>,
         after: Option<Name>,
     },
-    /// "You decide next: these are held, and no other one."
+    /// From a resigning coordinator to its successor: the complete list of held locks.
     HandOver {
         epoch: Epoch,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         held: Vec<Held>,
     },
-    /// "What has changed since then?" Answered when something has.
+    /// Asks for the changes after `since`. The response is delayed until there are any.
     Watch { since: Option<(Epoch, u64)> },
-    /// "An earlier process of this member held these, and their programs still do." Since protocol
-    /// 5: an earlier coordinator would not compare the request numbers.
+    /// Resumes locks that were held through an earlier process of this member. Requires protocol 5,
+    /// because an earlier coordinator would not compare the request numbers.
     Resume {
         from: Asker,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
@@ -73,7 +73,7 @@ pub(super) enum Request {
 }
 
 impl Request {
-    /// Whose program it is about, where it is said for one.
+    /// The sender, if the request is made for one of its local programs.
     pub(super) fn asker(&self) -> Option<&Asker> {
         match self {
             Request::Want { from, .. }
@@ -91,16 +91,17 @@ impl Request {
     }
 }
 
-/// The process of a member, whatever lives it has had, as a part of one cluster.
+/// Identifies a member's process, across all its instances, within one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(super) struct Asker {
     pub(super) name: Name,
     pub(super) session: Instance,
-    /// Of its history. Who decides in another one has a lock of the same name to give.
+    /// Identifies the cluster's history. The coordinator of another history has its own locks with
+    /// the same names.
     pub(super) family: u64,
 }
 
-/// What a holder publishes.
+/// The value that a holder publishes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Value(pub(super) String);
 
@@ -117,24 +118,24 @@ impl<'de> Deserialize<'de> for Value {
     }
 }
 
-/// What one program wants, or has.
+/// One program's request for a lock, which it may already hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Want {
     pub(super) name: Name,
     pub(super) request: u64,
-    /// Its place among all that wait, once it was given one.
+    /// Its position in the queue, once the coordinator has assigned one.
     pub(super) place: Option<u64>,
-    /// With which it has the lock.
+    /// Its token, if it holds the lock.
     pub(super) token: Option<Token>,
     pub(super) app: Option<Name>,
     pub(super) value: Value,
-    /// For how long it has had it.
+    /// How long it has held the lock.
     pub(super) held_ms: u64,
-    /// For how long it will still believe so.
+    /// How much of its lease is left.
     pub(super) left_ms: u32,
 }
 
-/// A lock that is held.
+/// A held lock, as it is handed over to the next coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Held {
     pub(super) name: Name,
@@ -143,35 +144,34 @@ pub(super) struct Held {
     pub(super) token: Token,
 }
 
-/// What a call says of locks, at most: they are said in several calls where there are more.
+/// Maximum number of lock requests in one call. Further requests go in later calls.
 pub(super) const WANTS: usize = 100;
 
-/// The answer.
+/// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Response {
-    /// It is so.
     Done,
-    /// It is not, and why.
     Refused(Refusal),
-    /// How each of them stands, in their order, and for how long a lock is held.
+    /// The status of each request, in the same order, and the duration of the lease.
     Stand {
         lease_ms: u32,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         stands: Vec<Stand>,
     },
-    /// They are held for so long again, but these.
+    /// All locks were renewed for `lease_ms`, except those in `lost`.
     Renewed {
         lease_ms: u32,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         lost: Vec<(Token, LostCause)>,
     },
-    /// In order of their names; `more` when that was not all.
+    /// Locks sorted by name. `more` is set if another page follows.
     Listed {
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         locks: Vec<Listed>,
         more: bool,
     },
-    /// All changes since then, or all that are held where too many have changed.
+    /// The changes since the requested position, or all held locks if those changes are no longer
+    /// stored.
     Changed {
         at: (Epoch, u64),
         whole: bool,
@@ -180,55 +180,55 @@ pub(super) enum Response {
     },
 }
 
-/// Why something was not done.
+/// Why a request was refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Refusal {
-    /// This member does not decide now.
+    /// This member is not currently the coordinator.
     NotLeading,
-    /// Somebody else has the lock, or another token counts.
+    /// The token is not the current holder's.
     Stale,
-    /// Nobody has it.
+    /// The lock is not held.
     Free,
-    /// There is no such program any more.
+    /// The waiter no longer exists.
     Gone,
-    /// This voter knows no locks.
+    /// This voter does not support locks.
     TooOld(Name),
 }
 
-/// How a program stands that wants a lock.
+/// The status of one program's request for a lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Stand {
     Held(Token),
-    /// `holder`: none is known.
+    /// `holder` is `None` if no holder is known.
     Waits {
         place: u64,
         ahead: u16,
         holder: Option<Name>,
     },
-    /// It had the lock.
+    /// The program no longer holds the lock.
     Lost(LostCause),
     TooManyLocks,
     TooManyWait,
 }
 
-/// A lock, for who looks at it.
+/// One lock in a listing.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Listed {
     pub(super) name: Name,
     pub(super) holder: Option<LockHolder>,
     pub(super) value: Value,
     pub(super) waiting: u16,
-    /// Who had it before, last first; only of one that was asked for by its name.
+    /// Earlier holders, most recent first. Included only if the lock was requested by name.
     #[serde(deserialize_with = "at_most::<{ PAST }, _, _>")]
     pub(super) past: Vec<PastHolder>,
-    /// For how long the coordinator knows of its holders.
+    /// How far back the coordinator's records go.
     pub(super) known_ms: u64,
 }
 
-/// Former holders of a lock that are remembered.
+/// The number of earlier holders that are remembered per lock.
 pub(super) const PAST: usize = 8;
 
-/// A lock has another holder, or none.
+/// A lock was acquired or released.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Change {
     pub(super) name: Name,
@@ -241,7 +241,7 @@ pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("messages serialize into memory")
 }
 
-/// `None` for what no member of this release says.
+/// Returns `None` if the bytes are not exactly one message that this release knows.
 pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
     let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
     rest.is_empty().then_some(message)

@@ -1,12 +1,12 @@
-//! One process leads (design: Locks).
+//! Locks and leader election (design: Locks).
 //!
-//! [`Locks`] has two halves. The programs beside a member want locks, and have them for as long as
-//! the coordinator renews them: [`local`]. The coordinator says who has which: [`table`]. It keeps
-//! that in its memory alone. So a new one first waits until whatever an earlier one may have
-//! granted is over, but for what its holders, or the earlier one, told it of. Tokens grow all the
-//! same, for each begins with the epoch, and that the voters commit.
+//! [`Locks`] has two sides. Local programs request locks, and hold them for as long as the
+//! coordinator renews their leases ([`local`]). The coordinator grants them, and keeps its
+//! [`table`] only in RAM. A new coordinator therefore waits until all earlier leases have expired,
+//! except for locks that their holders or the previous coordinator have reported. Tokens still
+//! increase, because each one includes the epoch, which the voters commit.
 //!
-//! Nothing here does any IO: what is to be done comes out as [`LockOutput`]s.
+//! This module does no I/O: it returns [`LockOutput`]s.
 
 mod asking;
 mod granting;
@@ -44,13 +44,13 @@ pub(crate) use tests::samples;
 use wanted::Sent;
 use watching::Watching;
 
-/// The number under which a program beside this node wants a lock; see the example of
+/// Identifies a local program's request for a lock; see the example of
 /// [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockId(pub u64);
 
-/// Fences: that of a later holder is larger, whatever happened in between. The first one is the
-/// time in microseconds since 1970.
+/// A fencing token. A later holder always has a larger token. A new cluster starts its tokens at
+/// the Unix time in microseconds.
 ///
 /// ```
 /// use muster_swim::Token;
@@ -61,75 +61,78 @@ pub struct LockId(pub u64);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Token(pub u64);
 
-/// What a program wants; [`Node::lock`](crate::Node::lock) has an example.
+/// The parameters of a lock request; see the example of [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewLock {
-    /// Which lock.
+    /// The name of the lock.
     pub name: Name,
-    /// The app for which it is wanted, for those who look.
+    /// The app that requests it. This is informational only.
     pub app: Option<Name>,
-    /// What its holder publishes, at most [`limits::LOCK_VALUE_BYTES`].
+    /// The value that the holder publishes, at most [`limits::LOCK_VALUE_BYTES`].
     pub value: String,
-    /// How long to wait for it; `None`: for ever.
+    /// How long to wait for the lock. `None` waits indefinitely.
     pub timeout: Option<Duration>,
 }
 
-/// What programs that want locks are to hear; see the example of [`Node::lock`](crate::Node::lock).
+/// A notification about a lock; see the example of [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockNews {
-    /// Others are to have it first.
+    /// The request is waiting.
     Waits {
-        /// Who waits.
+        /// The request.
         lock: LockId,
-        /// So many wait before it; `None`: no coordinator answers yet.
+        /// The number of waiters ahead of it, or `None` while no coordinator answers.
         ahead: Option<usize>,
-        /// Who has it, if that is known.
+        /// The member on which the lock is held, if known.
         holder: Option<Name>,
     },
-    /// It has the lock until then, and longer if it reads this in time.
+    /// The lock was acquired or renewed. It is renewed again only if the program reads this in
+    /// time.
     Held {
-        /// Who.
+        /// The request.
         lock: LockId,
-        /// With which token.
+        /// The fencing token.
         token: Token,
-        /// Until when.
+        /// When the lease expires.
         until: Time,
-        /// For how long it is renewed each time.
+        /// The duration of the lease at each renewal.
         lease: Duration,
     },
-    /// It had the lock, and must not act on it any more. The last word on it.
+    /// The lock was lost, and the program must stop acting as its holder. This is the last
+    /// notification for the request.
     Lost {
-        /// Who.
+        /// The request.
         lock: LockId,
-        /// Why.
+        /// Why the lock was lost.
         cause: LostCause,
     },
-    /// It did not get the lock in time, or cannot get it. The last word on it.
+    /// The request timed out or was refused. This is the last notification for the request.
     Refused {
-        /// Who.
+        /// The request.
         lock: LockId,
-        /// Why.
+        /// Why it failed.
         error: LockError,
     },
-    /// A lock has another holder, or none; only while somebody [watches](crate::Node::watch_locks).
+    /// A lock in the cluster was acquired or released. Reported only while locks are being
+    /// [watched](crate::Node::watch_locks).
     Changed(LockChange),
 }
 
-/// A lock has another holder, or none; see the example of
+/// A lock was acquired or released; see the example of
 /// [`Node::watch_locks`](crate::Node::watch_locks).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockChange {
-    /// Which lock.
+    /// The name of the lock.
     pub name: Name,
-    /// The token of its holder, or of the last one.
+    /// The token of the new holder, or of the last one if the lock is free.
     pub token: Token,
-    /// Beside which member that is, or was.
+    /// The member on which that holder runs.
     pub member: Name,
-    /// Whether it has the lock now.
+    /// Whether the lock is now held.
     pub is_held: bool,
 }
 
-/// Why a program has a lock no more.
+/// Why a program no longer holds a lock.
 ///
 /// ```
 /// use muster_swim::LostCause;
@@ -138,22 +141,22 @@ pub struct LockChange {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LostCause {
-    /// It let go of it, or ended.
+    /// It released the lock, or exited.
     Freed,
-    /// It did not read that the lock was renewed: it was stopped, or busy.
+    /// It did not read the renewals, because it was suspended or busy.
     Unread,
-    /// No coordinator renewed it in time.
+    /// No coordinator renewed the lease in time.
     NotRenewed,
-    /// Somebody took it away.
+    /// The lock was revoked.
     Taken,
-    /// The coordinator does not know that it had the lock.
+    /// The coordinator does not know it as the holder.
     Unknown,
     /// Its member is leaving.
     Leaving,
 }
 
 impl LostCause {
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             LostCause::Freed => "freed",
@@ -166,18 +169,18 @@ impl LostCause {
     }
 }
 
-/// Who has a lock; see the example of [`LockInfo`].
+/// The holder of a lock; see the example of [`LockInfo`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
-    /// Beside which member.
+    /// The member on which the holder runs.
     pub member: Name,
-    /// The life in which the member's process began.
+    /// The instance that the member's process had at its first lock request.
     pub instance: Instance,
-    /// For which app, if it said so.
+    /// The holder's app, if it named one.
     pub app: Option<Name>,
-    /// With which token.
+    /// Its fencing token.
     pub token: Token,
-    /// For how many milliseconds.
+    /// How long it has held the lock, in milliseconds.
     pub held_ms: u64,
 }
 
@@ -195,52 +198,52 @@ pub struct LockHolder {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockInfo {
-    /// Its name.
+    /// The name of the lock.
     pub name: Name,
-    /// Who has it.
+    /// The current holder.
     pub holder: Option<LockHolder>,
-    /// What the holder publishes.
+    /// The value that the holder publishes.
     pub value: String,
-    /// How many wait for it.
+    /// The number of waiters.
     pub waiting: usize,
-    /// Who had it before, last first; only where one lock was asked for.
+    /// Earlier holders, most recent first. Included only if the lock was requested by name.
     pub past: Vec<PastHolder>,
-    /// For how long the coordinator has known who has it: of what was before it tells nothing.
+    /// How far back the coordinator's records go. Nothing is known about earlier holders.
     pub known_for: Duration,
 }
 
-/// Who had a lock; see the example of [`LockInfo`].
+/// An earlier holder of a lock; see the example of [`LockInfo`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastHolder {
-    /// Beside which member.
+    /// The member on which the holder ran.
     pub member: Name,
-    /// With which token.
+    /// Its fencing token.
     pub token: Token,
-    /// For how many milliseconds.
+    /// How long it held the lock, in milliseconds.
     pub held_ms: u64,
-    /// How many milliseconds ago that ended.
+    /// How many milliseconds ago it stopped holding the lock.
     pub ended_ms: u64,
-    /// Why.
+    /// Why it stopped holding the lock.
     pub cause: LostCause,
 }
 
-/// The number of a question about locks, never used twice by one node; see the example of
+/// Identifies a list, publish or revoke operation. A node never reuses a ticket. See the example of
 /// [`Node::list_locks`](crate::Node::list_locks).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockTicket(pub u64);
 
-/// What came of a question about locks; see the example of
+/// The result of a lock operation; see the example of
 /// [`Node::list_locks`](crate::Node::list_locks).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockAnswer {
-    /// These are held or waited for, in order of their names; one that was asked for by its name
-    /// is there in any case.
+    /// The locks that are held or awaited, sorted by name. A lock that was requested by name is
+    /// always included.
     Locks(Vec<LockInfo>),
-    /// It is done.
+    /// The operation succeeded.
     Done,
 }
 
-/// Why a lock was not had, or not changed.
+/// Why a lock request or operation failed.
 ///
 /// ```
 /// use muster_swim::LockError;
@@ -250,137 +253,138 @@ pub enum LockAnswer {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
-    /// What is to be published is too long.
+    /// The value to publish is too long.
     #[error("the lock's value is {0} bytes; the limit is {max}", max = limits::LOCK_VALUE_BYTES)]
     TooLong(usize),
-    /// Somebody else has it, and the time to wait is over.
+    /// The timeout passed while another program held the lock.
     #[error("lock {name:?} is held on {holder}, and was not released within the timeout")]
     Held {
-        /// Which lock.
+        /// The name of the lock.
         name: Name,
-        /// Beside which member its holder is.
+        /// The member on which it is held.
         holder: Name,
     },
-    /// Nobody is known to have it.
+    /// The timeout passed before a new coordinator knew whether the lock is free.
     #[error(
         "timed out waiting for lock {0:?}: the coordinator is new, and waits until the previous \
          holder reports or its lease expires; try again in a few seconds"
     )]
     Unsure(Name),
-    /// There are too many locks.
+    /// The cluster has too many locks.
     #[error("{max} locks are already held or awaited in the cluster: release some first", max = limits::LOCKS)]
     TooManyLocks,
-    /// Too many wait for this one.
+    /// The lock has too many waiters.
     #[error("lock {0:?} already has {max} waiters: try again later", max = limits::LOCK_WAITERS)]
     TooManyWait(Name),
-    /// Nobody decides.
+    /// No coordinator answers.
     #[error(
         "no coordinator answers: a majority of the voters is unavailable, or an election is in \
          progress; see `muster status`"
     )]
     NoCoordinator,
-    /// A voter does not know locks.
+    /// A voter runs a release that does not support locks.
     #[error("{0} runs an earlier release that does not support locks: upgrade it first")]
     TooOld(Name),
-    /// Another token counts.
+    /// The token or secret is not the current holder's.
     #[error("the fencing token for {0:?} is stale: the lock has another holder, or is free")]
     Stale(Name),
-    /// Nobody has it.
+    /// The lock is not held.
     #[error("lock {0:?} is not held")]
     Free(Name),
     /// This member is leaving.
     #[error("this member is leaving")]
     Stopped,
-    /// Too many programs want one here.
+    /// This member has too many lock requests.
     #[error("this member already has {max} open lock requests: close some first", max = limits::LOCKS_WANTED)]
     Busy,
 }
 
-/// What the member is to carry out.
+/// An effect that the node must perform.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LockOutput {
-    /// Call a member, and say what came of it.
+    /// Call a member, and pass the outcome to [`Locks::handle_outcome`].
     Call {
         errand: u64,
         to: Name,
         body: Vec<u8>,
         patience: Duration,
     },
-    /// Answer what a member asked a while ago.
+    /// Send a deferred response.
     Answer { offer: OfferId, body: Vec<u8> },
-    /// Find out what the voters speak.
+    /// Find out which protocol versions the voters support.
     AskReleases,
-    /// Have the voters agree on another epoch.
+    /// Ask the voters to commit a new epoch.
     NewEpoch,
 }
 
-/// What a call to another member was for.
+/// The purpose of an outgoing call, which determines how its outcome is handled.
 #[derive(Clone, Debug)]
 enum Errand {
-    /// Programs beside this member.
+    /// A request on behalf of local programs.
     Local(Sent),
-    /// One of them that asked about locks.
+    /// A list, publish or revoke operation.
     Question(LockTicket),
-    /// It is somebody's turn.
+    /// An offer to the next waiter.
     Offer {
         name: Name,
         token: Token,
     },
-    /// What comes of it does not matter.
+    /// A notification whose outcome is ignored.
     Word,
     Watch(Epoch),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
-    /// Locks are to be renewed.
+    /// Renew the held locks.
     Renew,
-    /// Something did not work, and is tried again.
+    /// Retry the requests and releases that failed.
     Again,
-    /// Those that wait say that they still do.
+    /// Repeat the requests of the waiters.
     Remind,
-    /// A lock is lost when it was not renewed.
+    /// A held lock was not renewed in time.
     Lost(LockId),
-    /// It has waited long enough.
+    /// A waiter's timeout has passed.
     Timeout(LockId),
-    /// The lease of whoever has it ends, or the offer.
+    /// On the coordinator: a lease or an offer expires.
     Ends(Name),
-    /// What earlier coordinators granted is over.
+    /// On a new coordinator: the waiters have reported, or all earlier leases have expired.
     Known,
-    /// The coordinator is asked about changes again.
+    /// Retry the watch request.
     Watch,
-    /// A question is put again.
+    /// Retry a list, publish or revoke operation.
     Ask(LockTicket),
 }
 
-/// Both halves of a member's locks.
+/// The local and the coordinator's side of a member's locks.
 #[derive(Debug, Default)]
 pub(crate) struct Locks {
-    /// The life in which this process first wanted a lock: it may begin others.
+    /// The instance that this process had at its first lock request. It stays the same if the
+    /// process continues as a new instance.
     session: Option<Instance>,
     local: Local,
     table: Option<Table>,
-    /// What the coordinator before this one held.
+    /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
     questions: BTreeMap<LockTicket, Question>,
     timers: Timers<Timer>,
     errands: BTreeMap<u64, Errand>,
-    /// The last number of anything.
+    /// The last number used for an id, a ticket or a call.
     last: u64,
     outputs: VecDeque<LockOutput>,
     news: VecDeque<LockNews>,
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
 }
 
-/// How long an answer of the coordinator may take: it may be asked again by then.
+/// How long to wait for the coordinator's response before the request may be repeated.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// What failed is tried again after so long.
+/// The delay before a retry.
 const AGAIN: Duration = Duration::from_millis(100);
 
 impl Locks {
-    /// What is to be carried out, in this order.
+    /// Takes the pending effects, which must be performed in order.
     pub(crate) fn take_outputs(&mut self) -> VecDeque<LockOutput> {
         std::mem::take(&mut self.outputs)
     }
@@ -393,12 +397,12 @@ impl Locks {
         self.answers.pop_front()
     }
 
-    /// When [`Locks::handle_timeout`] is to be called.
+    /// When [`Locks::handle_timeout`] must be called next.
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.timers.first().map(|(at, _)| at)
     }
 
-    /// Whether nobody here wants or knows anything of locks.
+    /// Whether this member has no lock requests, no lock table and no watchers.
     pub(crate) fn is_idle(&self) -> bool {
         self.local.is_idle() && self.table.is_none() && self.watching.is_idle()
     }
@@ -419,26 +423,26 @@ impl Locks {
         }
     }
 
-    /// Who decides may have changed.
+    /// The coordinator may have changed.
     pub(crate) fn handle_leader(&mut self, cx: &Scene<'_>) {
         self.look_at_term(cx);
         self.say_wants(cx);
         self.watch_on(cx);
     }
 
-    /// This member says goodbye. What its programs hold they have until their leases end: they may
-    /// not have read yet that it is over.
+    /// This member is leaving. The locks of its programs are not released yet, because a program
+    /// may not have read that it lost its lock.
     pub(crate) fn handle_leaving(&mut self, may_return: bool, cx: &Scene<'_>) {
         self.stop_local(may_return, cx);
     }
 
-    /// Whether a program has not closed the request for a lock that it lost, or the coordinator has
-    /// not heard of that.
+    /// Whether this member must delay stopping: a program has not yet closed the request for a lost
+    /// lock, or the coordinator has not acknowledged a release.
     pub(crate) fn lets_go(&self) -> bool {
         !self.local.is_ready_to_stop()
     }
 
-    /// Another member asks; answered at once, or later.
+    /// Handles a request from a member. Returns the response, or `None` if it is deferred.
     pub(crate) fn handle_request(
         &mut self,
         offer: OfferId,
@@ -466,7 +470,7 @@ impl Locks {
         Some(message::encode(&response))
     }
 
-    /// What came of a call to another member.
+    /// Handles the outcome of a [`LockOutput::Call`].
     pub(crate) fn handle_outcome(&mut self, errand: u64, outcome: &CallOutcome, cx: &Scene<'_>) {
         let Some(errand) = self.errands.remove(&errand) else {
             return;

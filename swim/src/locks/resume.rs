@@ -40,7 +40,7 @@ pub struct LockSecret {
     value: Value,
 }
 
-/// A text is not a [`LockSecret`]; see its example.
+/// The error for a string that is not a valid [`LockSecret`]; see its example.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid lock secret: pass the `secret` of a `held` line")]
 pub struct InvalidLockSecret;

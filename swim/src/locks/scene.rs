@@ -1,4 +1,4 @@
-//! What the locks of a member see of it: above all, who decides.
+//! The context that the node lends to [`Locks`](super::Locks), chiefly who the coordinator is.
 
 use std::ops::Deref;
 
@@ -7,24 +7,24 @@ use crate::members::{Instance, Name};
 
 pub(crate) struct Scene<'a> {
     pub(crate) around: Surroundings<'a>,
-    /// Who decides, as far as this member knows: in which life, since which epoch.
+    /// The coordinator that this member knows of, with its instance and epoch.
     pub(crate) leader: Option<(Name, Instance, Epoch)>,
-    /// Of which history that is so.
+    /// Identifies the history that this member belongs to.
     pub(crate) family: Option<u64>,
-    /// This member, if it decides at this moment.
+    /// Set while this member is the coordinator and may make decisions.
     pub(crate) leading: Option<Leading>,
 }
 
-/// A coordinator at work.
+/// This member's state as the coordinator.
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     pub(crate) epoch: Epoch,
     pub(crate) lends: Lends,
-    /// A voter that knows no locks.
+    /// A voter that does not support locks.
     pub(crate) old_voter: Option<Name>,
     /// Whether no voter is known to be too old for resumed locks.
     pub(crate) allows_resume: bool,
-    /// Whether some voters were not asked yet what they know.
+    /// Whether the protocol version of some voter is still unknown.
     pub(crate) has_new_voters: bool,
 }
 

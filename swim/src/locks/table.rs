@@ -1,9 +1,9 @@
-//! What the coordinator knows of all locks: who has which, and who is next.
+//! The coordinator's lock table: the holder and the waiters of each lock.
 //!
-//! A lock is free for the next one when its holder's process has closed its request, or when the
-//! whole lease is over. A new coordinator knows of no lock: until leases of earlier ones are over
-//! it takes the word of those that hold them, and gives nobody a lock of which it knows nothing.
-//! One that resigns in order tells the next one of all that are held.
+//! A lock passes to the next waiter when the holder closes its request, or when the full lease has
+//! expired. A new coordinator starts with an empty table. Until the leases of earlier coordinators
+//! have expired, it accepts the claims of holders, and grants no lock whose state it does not know.
+//! A coordinator that resigns gracefully sends its held locks to its successor.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,38 +17,38 @@ use crate::agreement::Epoch;
 use crate::members::Name;
 use crate::time::Time;
 
-/// Tokens of one epoch. There is one epoch a second at most, and the first of a cluster is the time
-/// in seconds: so tokens begin at the microseconds since 1970.
+/// The number of tokens per epoch. A cluster's first epoch is the Unix time in seconds, and there
+/// is at most one epoch per second, so tokens start at the Unix time in microseconds.
 const TOKENS: u64 = 1_000_000;
 
-/// A new coordinator waits for so long for those that wait: so nobody is passed over.
+/// A new coordinator gives the waiters this long to report, so that none loses its turn.
 const SETTLES: Duration = Duration::from_millis(500);
 
-/// Of so many changes those that watch may be behind.
+/// The number of recent changes that are kept for watchers.
 const CHANGES: usize = 256;
 
-/// Locks whose former holders are remembered.
+/// Maximum number of locks whose earlier holders are remembered.
 const PAST_LOCKS: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Table {
     pub(super) epoch: Epoch,
-    /// Since when it knows who holds what.
+    /// When this table's records begin.
     pub(super) since: Time,
-    /// When no lock can be held any more of which it was not told.
+    /// From this time, no lock can be held that is missing from the table.
     pub(super) known_from: Time,
-    /// When those that wait have said so.
+    /// By this time, the waiters have reported.
     pub(super) settled_from: Time,
-    /// The next coordinator was told: nothing may change any more.
+    /// The table was handed over to the next coordinator, and must not change any more.
     pub(super) is_handed_over: bool,
     pub(super) tokens: u64,
     places: u64,
     pub(super) locks: BTreeMap<Name, Lock>,
     pub(super) past: BTreeMap<Name, VecDeque<Past>>,
-    /// Whether all that are held are known.
+    /// Whether the table is known to contain all held locks.
     pub(super) is_whole: bool,
     pub(super) changes: VecDeque<Change>,
-    /// The number of the last change.
+    /// The sequence number of the last change.
     pub(super) last_change: u64,
     pub(super) watchers: Watchers,
 }
@@ -56,14 +56,15 @@ pub(super) struct Table {
 #[derive(Debug, Default)]
 pub(super) struct Lock {
     pub(super) holder: Option<Holder>,
-    /// In the order in which they came.
+    /// The waiters by queue position, which is their order of arrival.
     pub(super) waiting: BTreeMap<u64, Waiter>,
-    /// Whether its holder is known, or was since this coordinator began.
+    /// Whether this coordinator has known a holder of the lock. If so, no earlier lease can be
+    /// outstanding.
     pub(super) is_known: bool,
 }
 
 impl Lock {
-    /// Who waits says so again and again: who has not done so is gone.
+    /// Drops the waiters that have stopped repeating their requests.
     pub(super) fn forget_silent(&mut self, now: Time) {
         self.waiting
             .retain(|_, waits| now.since(waits.heard) < REMIND * 3);
@@ -75,17 +76,17 @@ pub(super) struct Holder {
     pub(super) by: Waiter,
     pub(super) token: Token,
     pub(super) since: Time,
-    /// How long it had the lock by then, under earlier coordinators: perhaps for longer than this
-    /// member's clock runs.
+    /// How long it had held the lock at `since`, under earlier coordinators. This is a duration
+    /// because the acquisition may predate the origin of this member's clock.
     pub(super) before: Duration,
     pub(super) expires: Time,
-    /// It has its turn, and does not know it yet for sure.
+    /// It has been offered the lock, and has not yet confirmed with a renewal.
     pub(super) is_offered: bool,
     pub(super) is_taken: bool,
 }
 
 impl Holder {
-    /// How long it has had the lock.
+    /// How long it has held the lock.
     pub(super) fn held(&self, now: Time) -> Duration {
         self.before + now.since(self.since)
     }
@@ -109,7 +110,7 @@ pub(super) struct Past {
     pub(super) cause: LostCause,
 }
 
-/// What an earlier coordinator held when it resigned.
+/// The locks that were held when the previous coordinator resigned.
 #[derive(Debug)]
 pub(super) struct Inherited {
     pub(super) epoch: Epoch,
@@ -179,7 +180,7 @@ impl Table {
         }
     }
 
-    /// All that are held, as changes.
+    /// All held locks, in the form of changes.
     pub(super) fn all_held(&self) -> Vec<Change> {
         let held = self.locks.iter().filter_map(|(name, lock)| {
             let holder = lock.holder.as_ref().filter(|holder| !holder.is_offered)?;
@@ -193,7 +194,7 @@ impl Table {
         held.collect()
     }
 
-    /// The holder of a lock has it no more.
+    /// Removes the holder of a lock, and records it in the lock's history.
     pub(super) fn end(&mut self, name: &Name, cause: LostCause, now: Time) {
         let lock = self.locks.get_mut(name);
         let Some(holder) = lock.and_then(|lock| lock.holder.take()) else {
@@ -202,7 +203,7 @@ impl Table {
         if holder.is_offered {
             return;
         }
-        // Whoever was not heard any more did nothing with it since.
+        // A holder that stopped renewing is recorded as holding the lock until its last renewal.
         let until = if cause == LostCause::NotRenewed {
             holder.by.heard
         } else {
@@ -233,13 +234,13 @@ impl Table {
         }
     }
 
-    /// Takes over what the last coordinator held. Nobody else has a lock, then.
+    /// Adds the locks that the previous coordinator handed over. No other lock can then be held.
     pub(super) fn inherit(&mut self, held: Vec<Held>, now: Time) -> Vec<Name> {
         let names = held.iter().map(|held| held.name.clone()).collect();
         for held in held {
             let lock = self.locks.entry(held.name.clone()).or_default();
             lock.is_known = true;
-            // Who has said so itself is known better.
+            // If the holder has already reported, its own information is more accurate.
             lock.holder.get_or_insert(Holder {
                 by: Waiter {
                     asker: held.by,
@@ -260,7 +261,8 @@ impl Table {
         names
     }
 
-    /// What the next coordinator is to know: all that are held, if this one knows that.
+    /// Freezes the table and returns the held locks for the next coordinator, or `None` if some may
+    /// still be unknown.
     pub(super) fn hand_over(&mut self, now: Time) -> Option<Vec<Held>> {
         self.is_handed_over = true;
         if now < self.known_from {
@@ -278,7 +280,7 @@ impl Table {
         Some(held.collect())
     }
 
-    /// When a lock may be given to the next one.
+    /// The earliest time at which a free lock may be granted.
     pub(super) fn free_from(&self, lock: &Lock) -> Time {
         match lock.is_known {
             true => self.settled_from,

@@ -1,4 +1,4 @@
-//! What members say about locks: its bytes, and what of it is refused.
+//! The encoding of lock messages, and the rejection of invalid ones.
 
 use super::message::{
     Asker, Change, Held, Listed, Refusal, Request, Response, Stand, Value, WANTS, Want, decode,
@@ -43,7 +43,7 @@ fn wants(count: usize) -> Request {
     }
 }
 
-/// Every request once. A new one does not compile before it stands in this chain.
+/// Enumerates all kinds of request. The exhaustive match forces a new kind to be added here.
 fn request_after(request: &Request) -> Option<Request> {
     let lock = name("broker");
     let value = Value("here".to_owned());
@@ -165,7 +165,7 @@ fn word(shown: &str) -> String {
     shown[..end.unwrap_or(shown.len())].to_ascii_lowercase()
 }
 
-/// The bytes of every message, for the golden files: file, what it is, bytes.
+/// Every message for the golden files, as (file name, description, bytes).
 pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
     let mut samples = Vec::new();
     let mut next = Some(wants(1));

@@ -1,4 +1,4 @@
-//! What a member knows of the locks that programs beside it want, or have.
+//! The state of each lock request of a local program.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -7,11 +7,11 @@ use super::{LockId, NewLock, Token};
 use crate::members::Name;
 use crate::time::Time;
 
-/// A lock that one program wants, or has.
+/// One program's request for a lock, which it may already hold.
 #[derive(Debug)]
 pub(super) struct Wanted {
     pub(super) name: Name,
-    /// Its number at the coordinator, which is random if it is resumable.
+    /// The request number that the coordinator sees. It is random if the lock is resumable.
     pub(super) request: u64,
     /// Whether its program resumes it after a restart of this member.
     pub(super) is_resumable: bool,
@@ -19,23 +19,23 @@ pub(super) struct Wanted {
     pub(super) value: String,
     pub(super) place: Option<u64>,
     pub(super) stage: Stage,
-    /// Whether any coordinator may know of it.
+    /// Whether it has been sent to any coordinator.
     pub(super) is_said: bool,
-    /// Whether the coordinator of this epoch knows of it.
+    /// Whether the current coordinator has confirmed it.
     pub(super) is_known: bool,
-    /// What the program has heard.
+    /// The last status that was reported to the program.
     pub(super) told: Told,
-    /// Whether its time to wait is over, but for the first answer.
+    /// Whether its timeout has passed, so that it waits only for the coordinator's first response.
     pub(super) is_late: bool,
 }
 
-/// What a program that waits has heard last.
+/// The last status that was reported to a waiting program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Told {
     Nothing,
-    /// That no coordinator answers: what it heard before may be so no more.
+    /// No coordinator answers, so any earlier status may be out of date.
     NobodyAnswers,
-    /// How it stands.
+    /// The status from the coordinator.
     Stand,
 }
 
@@ -45,11 +45,11 @@ pub(super) enum Stage {
         holder: Option<Name>,
         ahead: Option<u16>,
     },
-    /// It is its turn, and it has the lock once that is renewed.
+    /// It has been offered the lock, and acquires it with the next renewal.
     Offered(Token),
     Held(Hold),
-    /// It had the lock. The coordinator hears so once the program has closed its request: until
-    /// then it may not have read that.
+    /// The lock was lost. It is released at the coordinator only when the program closes its
+    /// request, because the program may not have read the notification before that.
     Lost,
 }
 
@@ -58,9 +58,9 @@ pub(super) struct Hold {
     pub(super) token: Token,
     pub(super) since: Time,
     pub(super) until: Time,
-    /// Whether the program has read that.
+    /// Whether the program has read the latest renewal.
     pub(super) is_read: bool,
-    /// Until a coordinator has accepted that it is resumed: the family in which it was granted.
+    /// The history in which the lock was granted. Set until a coordinator accepts the resumption.
     pub(super) resumes_in: Option<u64>,
 }
 
@@ -102,7 +102,8 @@ impl Wanted {
         }
     }
 
-    /// Whether the lock is to be renewed: who does not read is not alive.
+    /// Whether the lock should be renewed. A program that does not read its renewals counts as
+    /// dead.
     pub(super) fn is_renewed(&self) -> bool {
         match &self.stage {
             Stage::Waits { .. } | Stage::Lost => false,
@@ -120,7 +121,7 @@ pub(super) struct Freed {
     pub(super) is_asked: bool,
 }
 
-/// What the coordinator was told, and when.
+/// A request in flight to the coordinator, with the time when it was sent.
 #[derive(Clone, Debug)]
 pub(super) enum Sent {
     Wants(Vec<LockId>, Time),
@@ -128,7 +129,7 @@ pub(super) enum Sent {
     Free(LockId),
 }
 
-/// Nothing is known of it.
+/// Waiting, with no information from the coordinator.
 pub(super) const WAITS: Stage = Stage::Waits {
     holder: None,
     ahead: None,

@@ -1,5 +1,4 @@
-//! Who leads now? Members whose programs watch locks ask the coordinator what has changed, and get
-//! the answer when something has.
+//! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,18 +11,18 @@ use crate::calls::{CallOutcome, OfferId};
 use crate::limits;
 use crate::members::{Instance, Name};
 
-/// Where nothing changes the question is put again after so long.
+/// The timeout of a long poll, after which it is repeated.
 const ASKED: Duration = Duration::from_secs(60);
 
-/// Members that wait for changes, and which they have seen.
+/// On the coordinator: the pending long polls, each with the last change that it has seen.
 #[derive(Debug, Default)]
 pub(super) struct Watchers(Vec<(OfferId, Option<u64>)>);
 
-/// What this member knows, while its programs watch.
+/// The watching member's copy of the held locks.
 #[derive(Debug, Default)]
 pub(super) struct Watching {
     is_wanted: bool,
-    /// Who was asked.
+    /// The coordinator to which a long poll is pending.
     asked: Option<(Name, Instance, Epoch)>,
     seen: Option<(Epoch, u64)>,
     held: BTreeMap<Name, (Token, Name)>,
@@ -36,7 +35,7 @@ impl Watching {
 }
 
 impl Locks {
-    /// Somebody beside this member wants to hear of all changes, or nobody does any more.
+    /// Starts or stops watching all locks.
     pub(crate) fn watch(&mut self, is_wanted: bool, cx: &Scene<'_>) {
         if !is_wanted {
             self.watching = Watching::default();
@@ -47,7 +46,7 @@ impl Locks {
         }
     }
 
-    /// Asks whoever decides, once.
+    /// Sends a long poll to the coordinator, unless one is pending.
     pub(super) fn watch_on(&mut self, cx: &Scene<'_>) {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
@@ -74,7 +73,7 @@ impl Locks {
         let Ok(Response::Changed { at, whole, changes }) = response else {
             return self.timers.set(Timer::Watch, cx.now + AGAIN);
         };
-        // What was so before somebody watched is no news.
+        // The first response is the initial state, which is not reported as changes.
         let is_news = self.watching.seen.replace(at).is_some();
         if whole {
             let gone = |name: &Name| !changes.iter().any(|change| change.name == *name);
@@ -120,7 +119,7 @@ impl Locks {
         }
     }
 
-    /// A member wants to hear what has changed since then.
+    /// Registers a member's long poll for the changes after `since`.
     pub(super) fn on_watch(
         &mut self,
         offer: OfferId,
@@ -137,7 +136,7 @@ impl Locks {
         None
     }
 
-    /// Answers those that have not seen the last change.
+    /// Answers the long polls that have not seen the last change.
     pub(super) fn tell_watchers(&mut self) {
         let Some(table) = &mut self.table else {
             return;
@@ -164,7 +163,7 @@ impl Locks {
         }
     }
 
-    /// This member decides no more.
+    /// Refuses the pending long polls because this member is no longer the coordinator.
     pub(super) fn dismiss_watchers(&mut self, watchers: Watchers) {
         for (offer, _) in watchers.0 {
             let body = message::encode(&Response::Refused(Refusal::NotLeading));
@@ -173,7 +172,7 @@ impl Locks {
     }
 }
 
-/// What has changed, as far as an answer has room for it.
+/// Encodes a response with as many of the changes as fit into a call.
 fn fitting(at: (Epoch, u64), mut whole: bool, mut changes: Vec<Change>) -> Vec<u8> {
     loop {
         let changed = Response::Changed {

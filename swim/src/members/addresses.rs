@@ -1,18 +1,19 @@
-//! How many members there are at an address, roughly: never too few, and too many as good as never.
+//! An estimate of the number of members at each IP address. It is never too low, and rarely too
+//! high.
 
 use std::net::IpAddr;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Two rows of counters, each of which an address shares with others; the smaller one is told (a
-/// count-min sketch, Cormode and Muthukrishnan 2005). A list of addresses would cost as much for
-/// each member as the rest of it.
+/// A count-min sketch (Cormode and Muthukrishnan 2005): an address shares one counter in each row
+/// with other addresses, and the smaller of the two is its estimate. An exact map would double the
+/// memory per member.
 #[derive(Clone, Debug)]
 pub(super) struct Addresses {
     rows: Box<[[u16; WIDTH]; 2]>,
 }
 
-/// Counters in a row: with 65,536 members at as many addresses, each counts 32 in the mean.
+/// Counters per row. With 65,536 members at distinct addresses, each counter averages 32.
 const WIDTH: usize = 2048;
 
 impl Default for Addresses {
@@ -24,21 +25,21 @@ impl Default for Addresses {
 }
 
 impl Addresses {
-    /// So many are at this address, or fewer.
+    /// An upper bound on the number of members at `addr`.
     pub(super) fn at_most(&self, addr: IpAddr) -> usize {
         let counts = self.rows.iter().zip(places(addr));
         let counts = counts.map(|(row, place)| usize::from(row[place]));
         counts.min().unwrap_or(0)
     }
 
-    /// One more is there. The table is no longer than a counter counts.
+    /// Counts a member. The table's size limit keeps the counters from overflowing.
     pub(super) fn add(&mut self, addr: IpAddr) {
         for (row, place) in self.rows.iter_mut().zip(places(addr)) {
             row[place] = row[place].saturating_add(1);
         }
     }
 
-    /// One that was added is not there any more.
+    /// Reverses an earlier [`Addresses::add`].
     pub(super) fn remove(&mut self, addr: IpAddr) {
         for (row, place) in self.rows.iter_mut().zip(places(addr)) {
             row[place] = row[place].saturating_sub(1);

@@ -1,4 +1,4 @@
-//! Apps: what lives beside a member, how it is, and how what ended did.
+//! Apps: the local programs that are attached to a member, their health, and how they ended.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits;
 
-/// The number of an attachment: counts up in the life of a process, so that "ended and attached
-/// again" is seen by those who looked only before and after.
+/// The number of an attachment. It increases within a process, so an observer that compares two
+/// snapshots can see that an app ended and attached again.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -43,7 +43,7 @@ use crate::limits;
 )]
 pub struct Attachment(pub u64);
 
-/// What an app says of its own health.
+/// The health that an app reports.
 ///
 /// ```
 /// use muster_swim::AppHealth;
@@ -56,12 +56,12 @@ pub struct Attachment(pub u64);
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
 )]
 pub enum AppHealth {
-    /// All is well; also of an app that reports nothing.
+    /// Healthy. This is also the health of an app that reports nothing.
     #[default]
     Passing,
-    /// It works, and somebody should look.
+    /// The app works, but needs attention.
     Warning,
-    /// It does not do its work.
+    /// The app does not work.
     Failing,
 }
 
@@ -74,28 +74,28 @@ pub enum AppHealth {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Ending {
-    /// Its process ended by itself.
+    /// Its process exited.
     Exited {
         /// The exit status.
         status: u8,
     },
-    /// Its process was ended by a signal.
+    /// Its process was terminated by a signal.
     Signalled {
         /// The number of the signal.
         signal: u8,
     },
-    /// It said goodbye.
+    /// It detached gracefully.
     Detached,
-    /// It ended without a word.
+    /// It disappeared without detaching.
     Lost,
 }
 
-/// Whether an app runs.
+/// Whether an app is running.
 ///
 /// ```
 /// use muster_swim::{AppHealth, AppState};
 ///
-/// /// A line for people.
+/// /// A human-readable summary.
 /// fn line(state: &AppState) -> String {
 ///     match state {
 ///         AppState::Up { health, note } => format!("{health}: {note}"),
@@ -109,16 +109,16 @@ pub enum Ending {
 pub enum AppState {
     /// It is attached.
     Up {
-        /// As it reports it.
+        /// The health that it reports.
         health: AppHealth,
-        /// A few words to it; may be empty.
+        /// A short explanation of its health, which may be empty.
         note: Arc<str>,
     },
-    /// It was attached, and ended so.
+    /// It has ended.
     Down(Ending),
 }
 
-/// One app of a member: its last attachment.
+/// The latest attachment of one of a member's apps.
 ///
 /// ```
 /// use muster_swim::{App, AppState, Attachment, Ending};
@@ -129,16 +129,16 @@ pub enum AppState {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct App {
-    /// Which one that is.
+    /// The number of the attachment.
     pub attachment: Attachment,
-    /// How it is.
+    /// Its state.
     pub state: AppState,
 }
 
-/// The apps of a member by their names: those that run, and the last that ended.
+/// A member's apps by name, both running and recently ended.
 ///
-/// At most [`limits::APPS`], in at most [`limits::APPS_BYTES`] of a message. Shared and never
-/// changed in place, as [`Tags`](super::Tags) are.
+/// There are at most [`limits::APPS`], and their encoding takes at most [`limits::APPS_BYTES`].
+/// Like [`Tags`](super::Tags), the value is immutable and cheap to clone.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -174,7 +174,7 @@ pub struct App {
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Apps(Option<Arc<BTreeMap<Arc<str>, App>>>);
 
-/// Why a change of an app was refused. The apps are as before; the caller is at fault.
+/// Why a change to an app was refused. Nothing was changed.
 ///
 /// ```
 /// use muster_swim::AppError;
@@ -184,43 +184,43 @@ pub struct Apps(Option<Arc<BTreeMap<Arc<str>, App>>>);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AppError {
-    /// An empty, overlong or unprintable name.
+    /// The name is empty, too long or contains a forbidden character.
     #[error("an app name must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
     Name,
-    /// An overlong or unprintable note.
+    /// The note is too long or contains a control character.
     #[error("an app's health note must be at most {max} bytes of printable characters", max = limits::APP_NOTE_BYTES)]
     Note,
-    /// It runs already.
+    /// An app with this name is already running.
     #[error("{0:?} is already attached: stop that app first, or choose another name")]
     Attached(String),
-    /// It does not run.
+    /// No app with this name is running.
     #[error("{0:?} is not attached")]
     NotAttached(String),
-    /// More than [`limits::APPS`] that run.
+    /// More than [`limits::APPS`] apps would be running.
     #[error("a member can have at most {max} apps at a time", max = limits::APPS)]
     TooMany,
-    /// Names and notes of all that run need more than [`limits::APPS_BYTES`].
+    /// The names and notes of the running apps would exceed [`limits::APPS_BYTES`].
     #[error("the combined names and health notes of this member's apps are too long: shorten them")]
     TooLarge,
-    /// The member says goodbye: nothing can be attached any more.
+    /// The member is leaving.
     #[error("this member is leaving, so no app can attach to it")]
     Leaving,
 }
 
-/// What became of an app between two looks at its member.
+/// A change to an app between two snapshots of its member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum AppTurn {
     Up(Arc<str>, App),
-    /// `None`: how it ended is not known any more.
+    /// The ending is `None` if it is no longer known.
     Down(Arc<str>, Attachment, Option<Ending>),
     Health(Arc<str>, App),
 }
 
 impl AppHealth {
-    /// All of them, from best to worst.
+    /// All values, from best to worst.
     pub const ALL: [AppHealth; 3] = [AppHealth::Passing, AppHealth::Warning, AppHealth::Failing];
 
-    /// The word used in listings and JSON.
+    /// The value used in listings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             AppHealth::Passing => "passing",
@@ -237,7 +237,7 @@ impl fmt::Display for AppHealth {
 }
 
 impl Ending {
-    /// The word used in events and JSON.
+    /// The value used in events and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Ending::Exited { .. } => "exited",
@@ -249,7 +249,7 @@ impl Ending {
 }
 
 impl App {
-    /// Whether `name` may be the name of an app.
+    /// Checks that `name` is a valid app name.
     ///
     /// ```
     /// use muster_swim::{App, AppError};
@@ -261,19 +261,19 @@ impl App {
         check_name(name)
     }
 
-    /// One that has just been attached.
+    /// A newly attached app.
     pub(crate) fn attached(attachment: Attachment) -> App {
         let (health, note) = (AppHealth::Passing, Arc::default());
         let state = AppState::Up { health, note };
         App { attachment, state }
     }
 
-    /// Whether it runs.
+    /// Whether the app is running.
     pub fn is_up(&self) -> bool {
         self.ending().is_none()
     }
 
-    /// How it ended, if it did.
+    /// How the app ended, if it has.
     pub fn ending(&self) -> Option<Ending> {
         match &self.state {
             AppState::Up { .. } => None,
@@ -283,32 +283,32 @@ impl App {
 }
 
 impl Apps {
-    /// The app of this name.
+    /// The app with this name.
     pub fn get(&self, name: &str) -> Option<&App> {
         self.0.as_ref()?.get(name)
     }
 
-    /// Names and apps in the order of the names.
+    /// All apps, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
         self.0.iter().flat_map(|map| map.iter())
     }
 
-    /// Those that run.
+    /// The running apps, sorted by name.
     pub fn running(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
         self.iter().filter(|(_, app)| app.is_up())
     }
 
-    /// How many there are.
+    /// The number of apps, including ended ones.
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |map| map.len())
     }
 
-    /// Whether there are none.
+    /// Whether there are no apps.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
 
-    /// These apps with `name` as `app`, when they keep their limits.
+    /// Returns a copy with `name` set to `app`, or an error if that exceeds a limit.
     pub(crate) fn with(&self, name: &str, app: App) -> Result<Apps, AppError> {
         check_name(name)?;
         if let AppState::Up { note, .. } = &app.state {
@@ -326,21 +326,21 @@ impl Apps {
         Ok(Apps(Some(Arc::new(map))))
     }
 
-    /// These apps without `name`.
+    /// Returns a copy without `name`.
     pub(crate) fn without(&self, name: &str) -> Apps {
         let mut map = self.0.as_deref().cloned().unwrap_or_default();
         map.remove(name);
         Apps((!map.is_empty()).then(|| Arc::new(map)))
     }
 
-    /// No fewer bytes than they need in a message.
+    /// An upper bound on the encoded size.
     pub(crate) fn longest(&self) -> usize {
         let weights = self.iter().map(|(name, app)| weight(name, app.note()));
         1 + weights.sum::<usize>()
     }
 
-    /// What became of each app of one life of a member between `self` and `now`, in the order of
-    /// the names: every attachment that can be told apart is up once and down once.
+    /// The changes from `self` to `now`, two snapshots of the same instance, sorted by app name.
+    /// Each attachment that appears in them is reported as up once and as down once.
     pub(crate) fn turns(&self, now: &Apps) -> Vec<AppTurn> {
         if self == now {
             return Vec::new();
@@ -360,7 +360,7 @@ fn turns_of(name: &Arc<str>, old: Option<&App>, new: Option<&App>, turns: &mut V
     let same_life = old.map(|app| app.attachment) == new.map(|app| app.attachment);
     let ended = |app: &App| AppTurn::Down(Arc::clone(name), app.attachment, app.ending());
     if let Some(old) = old.filter(|app| app.is_up() && !same_life) {
-        // Whatever it was, something else has taken its place since.
+        // Its entry has been replaced or dropped, so how it ended is unknown.
         turns.push(ended(old));
     }
     let Some(new) = new else { return };
@@ -393,7 +393,7 @@ impl App {
     }
 }
 
-/// Whether `name` may be the name of an app: the rule for keys of tags.
+/// App names follow the same rule as tag keys.
 pub(crate) fn check_name(name: &str) -> Result<(), AppError> {
     let fits = !name.is_empty() && name.len() <= limits::TAG_KEY_BYTES;
     if !fits || name.chars().any(|c| c.is_control() || c == '=') {
@@ -409,13 +409,13 @@ fn check_note(note: &str) -> Result<(), AppError> {
     Ok(())
 }
 
-/// No fewer bytes than an app needs in a message: two lengths of two bytes, a number of ten, two
-/// words of one. One that ended has a number of one byte in the place of its note.
+/// An upper bound on the encoded size of an app. The overhead is two 2-byte lengths, a 10-byte
+/// attachment and two 1-byte enum tags. An ended app has a 1-byte number instead of its note.
 fn weight(name: &str, note: &str) -> usize {
     name.len() + note.len() + 16
 }
 
-/// An app as it stands in a message.
+/// An app that borrows from a received message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct AppRef<'a> {
     name: &'a str,
@@ -467,12 +467,12 @@ impl<'a> AppRef<'a> {
     }
 }
 
-/// Apps as they stand in a message: checked, and copied only when they are news.
+/// Validated apps that borrow from a received message. They are copied only if they are new.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AppsRef<'a>(Vec<AppRef<'a>>);
 
 impl AppsRef<'_> {
-    /// Whether they are just these.
+    /// Whether they equal `apps`.
     pub(crate) fn are(&self, apps: &Apps) -> bool {
         let held = apps.iter().map(|(name, app)| AppRef::of(name, app));
         self.0.len() == apps.len() && self.0.iter().copied().eq(held)
@@ -501,7 +501,7 @@ impl<'de> Deserialize<'de> for Apps {
 }
 
 impl<'de: 'a, 'a> Deserialize<'de> for AppsRef<'a> {
-    /// Refuses more than the limits allow, and all but the order of the names.
+    /// Rejects apps that exceed a limit or are not sorted by name.
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<AppsRef<'a>, D::Error> {
         use serde::de::Error;
         let apps: Vec<AppRef<'a>> =

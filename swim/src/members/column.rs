@@ -1,24 +1,26 @@
-//! One value for each member, in a list that the tables of a simulation can share.
+//! A vector with one value per member, which the tables of a simulation can share.
 
 use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 
 use hashbrown::HashMap;
 
-/// A list. Once it is shared, a clone takes room only for what is changed in it: 30,000 tables of
-/// 30,000 members each would fit into no memory. An agent shares nothing, and has a plain vector.
+/// A copy-on-write vector. After `share`, a clone allocates only for the elements that it changes.
+/// Otherwise 30,000 tables of 30,000 members each would not fit into memory. An agent shares
+/// nothing, and uses only the plain vector `own`.
 #[derive(Clone, Debug)]
 pub(super) struct Column<T> {
-    /// So many of the first values are shared.
+    /// The number of leading elements that are shared.
     front: usize,
     shared: Arc<[T]>,
-    /// Those of them that differ here, by their places.
+    /// Shared elements that this copy has changed, by index.
     changed: HashMap<usize, T>,
-    /// All that follow.
+    /// The elements after the shared ones.
     own: Vec<T>,
 }
 
-/// Where one value in so many differs, a copy of all is quicker, and soon smaller.
+/// Sharing ends once one in this many elements differs. A full copy is then faster, and soon
+/// smaller.
 const DIFFERS: usize = 8;
 
 impl<T: Clone> Column<T> {
@@ -30,8 +32,8 @@ impl<T: Clone> Column<T> {
         (0..self.front).map(|at| &self[at]).chain(&self.own)
     }
 
-    /// Grows by a quarter when it is full: most tables have their last size for long, and doubling
-    /// would leave a third of it unused in the mean.
+    /// Grows by a quarter when full. Most tables stay at one size for a long time, and doubling
+    /// would waste a third of the capacity on average.
     pub(super) fn push(&mut self, value: T) {
         if self.own.len() == self.own.capacity() {
             self.own.reserve_exact((self.own.len() / 4).max(4));
@@ -39,7 +41,7 @@ impl<T: Clone> Column<T> {
         self.own.push(value);
     }
 
-    /// Drops a value. The last one takes its place.
+    /// Removes an element, and moves the last one into its place.
     pub(super) fn swap_remove(&mut self, at: usize) {
         self[at] = self[self.len() - 1].clone();
         if self.own.pop().is_none() {
@@ -53,7 +55,7 @@ impl<T: Clone> Column<T> {
         self.own.reserve_exact(more);
     }
 
-    /// From now on clones share what it holds.
+    /// Makes later clones share the current elements.
     #[cfg(any(test, feature = "sim"))]
     pub(super) fn share(&mut self) {
         *self = Column {

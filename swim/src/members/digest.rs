@@ -1,4 +1,5 @@
-//! Digests of the table: equal tables have equal digests, and unequal ones tell where they differ.
+//! Digests of the member table. Equal tables have equal digests, and the buckets of unequal ones
+//! show where they differ.
 
 use std::net::SocketAddr;
 
@@ -7,10 +8,11 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::{Name, Rank, Statement, Status};
 use crate::limits::DIGEST_BUCKETS;
 
-/// Sum (exclusive or) of the hashes of what is held of each member, kept by bucket of the name.
+/// The XOR of the hashes of all members' statements, in total and per bucket of names.
 ///
-/// Suspicion is left out: it is meant to differ for a while, and ends by itself. The departed are
-/// left out, so that tables stay equal while each forgets them at its own time.
+/// Suspicion is excluded, because it is expected to differ for a while and ends by itself. Departed
+/// members are excluded, so that tables stay equal although each node forgets them at a different
+/// time.
 #[derive(Clone, Debug)]
 pub(crate) struct Digest {
     buckets: Vec<u64>,
@@ -25,7 +27,7 @@ impl Digest {
         }
     }
 
-    /// Adds what is held of a member, or takes it out when it was in.
+    /// Adds a statement, or removes it if it was added before.
     pub(crate) fn toggle(&mut self, statement: &Statement) {
         if statement.status == Status::Left {
             return;
@@ -41,7 +43,7 @@ impl Digest {
         self.total
     }
 
-    /// The digests of `count` buckets, a power of two not above [`DIGEST_BUCKETS`].
+    /// The digests of `count` buckets. `count` must be a power of two, at most [`DIGEST_BUCKETS`].
     pub(crate) fn fold(&self, count: usize) -> Vec<u64> {
         debug_assert!(count.is_power_of_two() && count <= DIGEST_BUCKETS);
         let each = DIGEST_BUCKETS / count;
@@ -52,19 +54,20 @@ impl Digest {
     }
 }
 
-/// How many buckets a table of `members` is compared in: about four members each.
+/// The number of buckets for comparing a table of this size, with about four members in each.
 pub(crate) fn bucket_count(members: usize) -> usize {
     (members / 4).next_power_of_two().clamp(1, DIGEST_BUCKETS)
 }
 
-/// The bucket of a name when there are `count`, a power of two.
+/// The bucket of a name among `count` buckets. `count` must be a power of two.
 pub(crate) fn bucket(name: &Name, count: usize) -> usize {
     let hash = xxh3_64_with_seed(name.as_str().as_bytes(), SEED_BUCKET);
-    // The top bits, so that halving the count joins neighbours.
+    // Use the top bits, so that halving the count merges adjacent buckets.
     ((hash >> 32) as usize * count) >> 32
 }
 
-/// The address is in it for two that began at one instant: nothing else tells them apart.
+/// The address is included because nothing else distinguishes two instances that started in the
+/// same microsecond.
 fn entry_hash(name: &Name, rank: Rank, addr: SocketAddr) -> u64 {
     let ip = match addr {
         SocketAddr::V4(addr) => addr.ip().to_ipv6_mapped(),
@@ -80,6 +83,6 @@ fn entry_hash(name: &Name, rank: Rank, addr: SocketAddr) -> u64 {
     xxh3_64_with_seed(&bytes, of_name)
 }
 
-// Any fixed numbers apart from the ring numbers; part of the wire format.
+// Arbitrary seeds that differ from the ring numbers. They are part of the wire format.
 const SEED_BUCKET: u64 = 0x6275_636b;
 const SEED_ENTRY: u64 = 0x656e_7472;

@@ -1,4 +1,4 @@
-//! Members: who they are, what is said of them, what this node holds.
+//! Members: their names and records, statements about them, and this node's member table.
 
 mod addresses;
 mod apps;

@@ -11,8 +11,7 @@ use crate::limits;
 
 /// The unique name of a member: 1 to 128 bytes of printable UTF-8.
 ///
-/// One of up to 23 bytes stands in the value itself: tables are searched by names, and each that
-/// stands elsewhere is one more wait for memory.
+/// A name of up to 23 bytes is stored inline, which saves a cache miss in each table lookup.
 ///
 /// ```
 /// use muster_swim::{Name, NameError};
@@ -24,7 +23,7 @@ use crate::limits;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Name(SmolStr);
 
-/// Why a text is no name. Nothing was changed; the caller is at fault.
+/// Why a string is not a valid name.
 ///
 /// ```
 /// use muster_swim::{Name, NameError};
@@ -35,19 +34,19 @@ pub struct Name(SmolStr);
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NameError {
-    /// Nothing was given.
+    /// It is empty.
     #[error("a name must not be empty")]
     Empty,
-    /// More than [`limits::NAME_BYTES`].
+    /// It is longer than [`limits::NAME_BYTES`].
     #[error("the name is {0} bytes long; the limit is {max}", max = limits::NAME_BYTES)]
     TooLong(usize),
-    /// A control character or white space at either end.
+    /// It contains a control character, or starts or ends with white space.
     #[error("a name must consist of printable characters, and must not start or end with a space")]
     Unprintable,
 }
 
 impl Name {
-    /// Checks and takes a name.
+    /// Validates `text` and creates a name from it.
     pub fn new(text: &str) -> Result<Name, NameError> {
         check(text)?;
         Ok(Name(SmolStr::new(text)))
@@ -59,7 +58,7 @@ impl Name {
     }
 }
 
-/// A name as it stands in a message: checked, and copied only when it is news.
+/// A validated name that borrows from a received message. It is copied only if it is new.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct NameRef<'a>(&'a str);
 
@@ -73,8 +72,8 @@ impl<'a> NameRef<'a> {
     }
 }
 
-/// A hash of a name, where the name itself is too long or must not be read. Members of one cluster
-/// do not choose names against each other: whoever may have one has the key.
+/// A hash of a name, for places where the name is too long or must not be readable. It need not
+/// resist collisions, because only holders of the cluster key can choose names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct NameHash([u8; 8]);
 
@@ -94,7 +93,7 @@ impl From<[u8; 8]> for NameHash {
     }
 }
 
-/// Whether `text` may be a name.
+/// Checks that `text` is a valid name.
 pub(crate) fn check(text: &str) -> Result<(), NameError> {
     if text.is_empty() {
         return Err(NameError::Empty);
@@ -102,7 +101,7 @@ pub(crate) fn check(text: &str) -> Result<(), NameError> {
     if text.len() > limits::NAME_BYTES {
         return Err(NameError::TooLong(text.len()));
     }
-    // Most names are plain: then their ends tell the rest.
+    // Fast path: in printable ASCII, only a space at either end is invalid.
     let bytes = text.as_bytes();
     if bytes.iter().all(|byte| matches!(byte, b' '..=b'~')) {
         let spaced = bytes.first() == Some(&b' ') || bytes.last() == Some(&b' ');
@@ -112,7 +111,7 @@ pub(crate) fn check(text: &str) -> Result<(), NameError> {
             Ok(())
         };
     }
-    // Line and paragraph separators break a listing as a control character does.
+    // Line and paragraph separators would break a listing, like control characters.
     let unprintable = |c: char| c.is_control() || matches!(c, '\u{2028}' | '\u{2029}' | '\u{feff}');
     if text.chars().any(unprintable) || text.trim() != text {
         return Err(NameError::Unprintable);

@@ -3,8 +3,8 @@
 use super::column::Column;
 use crate::rng::Rng;
 
-/// Members in a random order that is shuffled as it is walked: each comes once in a round, and one
-/// that joins comes at a random place (SWIM section 4.3).
+/// Members in a random order, which is shuffled during the traversal. Each member is visited once
+/// per round, and a new one at a random point (SWIM section 4.3).
 #[derive(Clone, Debug, Default)]
 pub(super) struct Order {
     ids: Column<u32>,
@@ -26,7 +26,7 @@ impl Order {
         self.ids.share();
     }
 
-    /// Who stands at a place.
+    /// The member at a position.
     pub(super) fn at(&self, place: usize) -> u32 {
         self.ids[place]
     }
@@ -40,12 +40,12 @@ impl Order {
         u32::try_from(self.ids.len() - 1).expect("the table is bounded by limits::MEMBERS")
     }
 
-    /// Takes out what stands at `place`; returns the members that moved and where to.
+    /// Removes the member at `place`. Returns the members that moved, with their new positions.
     pub(super) fn remove(&mut self, place: u32) -> [Option<(u32, u32)>; 2] {
         let mut hole = place as usize;
         let mut moved = [None, None];
         if hole < self.cursor {
-            // Keep the walked part in front: its last one fills the hole.
+            // Keep the visited part contiguous: its last member fills the hole.
             self.cursor -= 1;
             if hole != self.cursor {
                 self.ids[hole] = self.ids[self.cursor];
@@ -60,7 +60,7 @@ impl Order {
         moved
     }
 
-    /// The next one, and where it and the one it changed places with now stand.
+    /// Returns the next member, and the new positions of the two members that were swapped.
     pub(super) fn next(&mut self, rng: &mut Rng) -> Option<(u32, [(u32, u32); 2])> {
         if self.ids.len() == 0 {
             return None;

@@ -1,4 +1,4 @@
-//! Where the records come from that a table holds.
+//! Allocation of the records in a member table.
 
 use std::sync::Arc;
 #[cfg(feature = "sim")]
@@ -11,20 +11,20 @@ use hashbrown::HashMap;
 use super::Name;
 use super::{Record, RecordRef};
 
-/// Makes records of what was told. Nodes of one simulation may share it: then all that heard the
-/// same of a member hold one and the same record, which is most of what a table weighs.
+/// Creates owned records from received ones. The nodes of a simulation can share this, so that
+/// identical records are stored only once. Records take up most of a table's memory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Records {
     #[cfg(feature = "sim")]
     shared: Option<Arc<Mutex<Last>>>,
 }
 
-/// The last record made of each member.
+/// The latest record created for each member.
 #[cfg(feature = "sim")]
 type Last = HashMap<Name, Arc<Record>>;
 
 impl Records {
-    /// One that is shared by all its clones.
+    /// Creates a cache that all its clones share.
     #[cfg(feature = "sim")]
     pub(crate) fn shared() -> Records {
         Records {
@@ -32,11 +32,11 @@ impl Records {
         }
     }
 
-    /// The record that says what was told.
+    /// Returns an owned record that equals the received one.
     pub(crate) fn of(&self, told: &RecordRef<'_>) -> Arc<Record> {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
-            // Nothing that holds the lock can panic half-way.
+            // No code that holds the lock can panic in the middle of an update.
             let mut last = shared.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(record) = last.get(told.name.as_str())
                 && told.says(record)

@@ -1,4 +1,4 @@
-//! What can be said about a member, and which of two statements counts.
+//! Statements about a member, and the precedence between them.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -14,8 +14,8 @@ use super::{Apps, Name, Tags};
 use crate::agreement::VoterId;
 use crate::limits;
 
-/// One life of a member: newer start, larger number. The sidecar takes microseconds of Unix time,
-/// which a JSON number holds exactly.
+/// Identifies one run of a member. A later start has a larger number. The sidecar uses the Unix
+/// time in microseconds, which JSON represents exactly.
 ///
 /// ```
 /// use muster_swim::Instance;
@@ -28,19 +28,19 @@ use crate::limits;
 pub struct Instance(pub u64);
 
 impl Instance {
-    /// The next larger instance: of a member that finds its own name taken by a newer one. After
-    /// the [last](limits::INSTANCES) there is none.
+    /// The next instance, for a member that must supersede another instance with its name.
+    /// Saturates at [`limits::INSTANCES`].
     #[must_use]
     pub fn next(self) -> Instance {
         self.later_by(1)
     }
 
-    /// How far its second was.
+    /// The microseconds within the second at which the instance started.
     pub(crate) fn micros(self) -> u64 {
         self.0 % 1_000_000
     }
 
-    /// So many microseconds later, but never after the last.
+    /// The instance `us` microseconds later. Saturates at [`limits::INSTANCES`].
     pub(crate) fn later_by(self, us: u64) -> Instance {
         Instance(self.0.saturating_add(us).min(limits::INSTANCES))
     }
@@ -52,8 +52,8 @@ impl fmt::Display for Instance {
     }
 }
 
-/// Counter within an instance, raised by its owner alone: to refute a suspicion, to publish tags
-/// and apps.
+/// A counter within an instance. Only the member itself increments it, to refute a suspicion or to
+/// publish new tags or apps.
 ///
 /// ```
 /// use muster_swim::Incarnation;
@@ -67,7 +67,7 @@ impl fmt::Display for Instance {
 pub struct Incarnation(pub u32);
 
 impl Incarnation {
-    /// The next one, or `None` at the end of the counter: then a new instance is due.
+    /// The next incarnation, or `None` on overflow. The member then needs a new instance.
     pub fn next(self) -> Option<Incarnation> {
         self.0.checked_add(1).map(Incarnation)
     }
@@ -79,29 +79,29 @@ impl fmt::Display for Incarnation {
     }
 }
 
-/// What a member says of itself; see the example of [`Statement`].
+/// A member's description of itself; see the example of [`Statement`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Unique in the cluster.
+    /// The member's name, which is unique in the cluster.
     pub name: Name,
-    /// Where its datagrams and streams go.
+    /// The address at which it receives datagrams and streams.
     pub addr: SocketAddr,
-    /// Its present life.
+    /// Its current instance.
     pub instance: Instance,
-    /// Its version within that life.
+    /// Its incarnation within that instance.
     pub incarnation: Incarnation,
-    /// What it publishes.
+    /// The tags that it publishes.
     pub tags: Tags,
-    /// Which memory it votes with, if it may.
+    /// Identifies the storage with which it would vote, if it is eligible.
     pub voter: VoterId,
-    /// How often this process was removed and came back as a new life: it waits to be a member
-    /// again, one that was restarted does not.
+    /// How many times this process was removed and returned as a new instance. Such a process must
+    /// wait for readmission, unlike one that was restarted.
     pub returns: u32,
-    /// What lives beside it.
+    /// Its apps.
     pub apps: Apps,
 }
 
-/// A record as it stands in a message: checked, and copied only when it is news.
+/// A validated record that borrows from a received message. It is copied only if it is new.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct RecordRef<'a> {
     #[serde(borrow)]
@@ -118,7 +118,8 @@ pub(crate) struct RecordRef<'a> {
 }
 
 impl RecordRef<'_> {
-    /// Whether it says the same as a record of the same name.
+    /// Whether it has the same version, address, tags and apps as `record`, which must have the
+    /// same name.
     pub(crate) fn says(&self, record: &Record) -> bool {
         debug_assert_eq!(self.name.as_str(), record.name.as_str());
         (self.instance, self.incarnation) == (record.instance, record.incarnation)
@@ -141,7 +142,7 @@ impl RecordRef<'_> {
     }
 }
 
-/// What is held of a member at one incarnation, from weakest to strongest (SWIM section 4.2).
+/// The status of a member at one incarnation, from weakest to strongest (SWIM section 4.2).
 ///
 /// ```
 /// use muster_swim::Status;
@@ -152,17 +153,18 @@ impl RecordRef<'_> {
 pub enum Status {
     /// It answers.
     Alive,
-    /// Somebody could not reach it.
+    /// Another member could not reach it.
     Suspect,
-    /// It did not refute the suspicion in time. A hint: it may still come back.
+    /// It did not refute the suspicion in time. This is a hint: it may come back.
     Unreachable,
-    /// It said goodbye. Only it can take that back, which it does when somebody else said it.
+    /// It sent a leave message. Only the member itself can retract this status, which it does if
+    /// the message was forged.
     Left,
 }
 
-/// A record and what is held of it.
+/// A member's record together with a status.
 ///
-/// A member that refutes a suspicion says the same again, as a newer version:
+/// A member refutes a suspicion by publishing the same record with a higher incarnation:
 ///
 /// ```
 /// use std::cmp::Ordering;
@@ -190,17 +192,17 @@ pub enum Status {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Statement {
-    /// The member's own word.
+    /// The record, which only the member itself creates.
     pub record: Arc<Record>,
-    /// What is held of it.
+    /// The status, which other members can set.
     pub status: Status,
 }
 
-/// The rank of a statement about a member of one name. The larger rank counts.
+/// The rank of a statement among those about the same member. The higher rank wins.
 ///
-/// Within one instance a newer incarnation outranks every status of an older one, which is how a
-/// suspicion is refuted (SWIM section 4.2), and a goodbye that was forged. Whoever did say goodbye
-/// says nothing newer.
+/// Within an instance, a higher incarnation outranks every status of a lower one. That is how a
+/// member refutes a suspicion (SWIM section 4.2) or a forged leave message. A member that really
+/// left never publishes a higher incarnation.
 ///
 /// ```
 /// use muster_swim::members::Rank;
@@ -212,16 +214,16 @@ pub struct Statement {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Rank {
-    /// First the life.
+    /// Compared first.
     pub instance: Instance,
-    /// Then the version.
+    /// Compared second.
     pub incarnation: Incarnation,
-    /// Then the status.
+    /// Compared last.
     pub status: Status,
 }
 
 impl Rank {
-    /// The rank of `status` held of `instance` at `incarnation`.
+    /// The rank of `status` for this instance and incarnation.
     pub fn new(instance: Instance, incarnation: Incarnation, status: Status) -> Rank {
         Rank {
             instance,
@@ -230,8 +232,8 @@ impl Rank {
         }
     }
 
-    /// Whether it cannot be true of a member of whom this version is known: later than any clock
-    /// shows, or further ahead than a member gets unheard.
+    /// Whether the rank is implausible, given the `known` version of the member: the instance
+    /// exceeds the limit, or the incarnation is too far ahead.
     pub(crate) fn is_absurd(&self, known: Option<(Instance, Incarnation)>) -> bool {
         let ahead_of = |(instance, incarnation): (Instance, Incarnation)| {
             let since = match self.instance.cmp(&instance) {
@@ -251,8 +253,8 @@ impl Statement {
         Rank::new(self.record.instance, self.record.incarnation, self.status)
     }
 
-    /// Whether only what is believed of the member is other than `before`: it says of itself what
-    /// it said, and no goodbye.
+    /// Whether the statement differs from `before` only in its status and incarnation, and neither
+    /// of them is a leave message.
     pub(crate) fn is_only_belief(&self, before: &Statement) -> bool {
         let (said, word) = (&before.record, &self.record);
         let believed = self.status != Status::Left && before.status != Status::Left;
@@ -265,11 +267,11 @@ impl Statement {
     }
 }
 
-/// Which of two statements about the *same name* counts: the greater one.
+/// Orders two statements about the *same name*. The greater one wins.
 ///
-/// A total order, so that merging is commutative, associative and idempotent. Two lives that began
-/// in the same microsecond are told apart by address, tags and apps; which one wins matters less
-/// than that everybody picks the same. See the example of [`Statement`].
+/// This is a total order, so merging is commutative, associative and idempotent. Two instances that
+/// started in the same microsecond are ordered by address, tags and apps, so that all members
+/// choose the same one. See the example of [`Statement`].
 pub fn precedence(one: &Statement, other: &Statement) -> Ordering {
     debug_assert_eq!(
         one.record.name, other.record.name,

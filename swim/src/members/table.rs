@@ -1,4 +1,4 @@
-//! The member table: what this node holds of every member, itself included.
+//! The member table: this node's knowledge of every member, including itself.
 
 mod invariants;
 mod room;
@@ -28,7 +28,7 @@ use crate::ring::Rings;
 use crate::rng::Rng;
 use crate::time::Time;
 
-/// The number of a member in the table: its own as long as it is remembered.
+/// The index of a member in the table. It is stable until the member is forgotten.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct MemberId(pub(super) u32);
 
@@ -43,48 +43,49 @@ impl MemberId {
     }
 }
 
-/// One member and what this node keeps of it.
+/// One entry of the table.
 #[derive(Clone, Debug)]
 pub(crate) struct Member {
     pub(crate) statement: Statement,
-    /// Since when it has its state here.
+    /// When it entered its current state on this node.
     pub(crate) since: Time,
     pub(crate) round_trip: RoundTrip,
-    /// Present while the status is `Suspect`, and kept while the suspicion's end is what is held.
+    /// Set while the status is `Suspect`, and kept if the suspicion ends in `Unreachable`.
     pub(crate) suspicion: Option<Box<Suspicion>>,
-    /// Whether it said its goodbye to this node itself.
+    /// Whether this node received the leave message directly from the member.
     pub(crate) left_by_itself: bool,
-    /// How many seconds it had been lost when this node heard of it.
+    /// How many seconds it had already been unreachable when this node learned of that.
     lost_before_s: u32,
-    /// Where it stands in the list of its kind: below [`limits::MEMBERS`].
+    /// Its position in the list `present` or `lost`, which is below [`limits::MEMBERS`].
     place: u16,
-    /// Its bucket of all [`limits::DIGEST_BUCKETS`], so that no pull has to hash its name.
+    /// Its bucket among [`limits::DIGEST_BUCKETS`], cached so that pulls need not hash its name.
     bucket: u8,
 }
 
-/// What merging a statement did.
+/// The result of merging a statement.
 #[derive(Debug)]
 pub(crate) enum Merge {
-    /// What was held counts more, or says the same.
+    /// The table already has the same statement or one that outranks it.
     Old,
-    /// There is no room for another member.
+    /// The table is full.
     Full,
-    /// There is no room for another member at its address.
+    /// The member's address has reached its member limit.
     Crowded,
-    /// A member that was not known.
+    /// The member was added.
     New(MemberId),
-    /// What was held before.
+    /// The member was updated. Contains its previous statement.
     Changed(MemberId, Statement),
 }
 
-/// A member by the hash of its name, which is kept: a growing index asks for all of them.
+/// An entry of the name index. The hash is stored, because the index needs all hashes when it
+/// grows.
 #[derive(Clone, Copy, Debug)]
 struct Indexed {
     hash: u32,
     id: u32,
 }
 
-/// All members by name, with rings, digest and lists kept in step.
+/// All members by name. The rings, the digest and the lists are updated together with the entries.
 #[derive(Clone, Debug)]
 pub(crate) struct Table {
     me: Name,
@@ -96,46 +97,45 @@ pub(crate) struct Table {
     hasher: DefaultHashBuilder,
     rings: Rings,
     digest: Digest,
-    /// Others that are alive or suspect: on the rings and probed.
+    /// The other members that are alive or suspect. They are on the rings, and are probed.
     present: Order,
-    /// Others that are unreachable: contacted now and then.
+    /// The other members that are unreachable. They are contacted occasionally.
     lost: Order,
-    /// Where the others are that are there.
+    /// The number of `present` members at each address.
     addresses: Addresses,
     /// When the digest last changed.
     changed: Time,
-    /// How often anything that is held of anybody changed.
+    /// Incremented on every change to a member.
     revision: u64,
 }
 
 impl Member {
-    /// Whether it is suspect: it may still refute that.
     pub(crate) fn is_suspect(&self) -> bool {
         self.statement.status == Status::Suspect
     }
 
-    /// To whom its host said that its process is gone.
+    /// The observers whose traffic the member's host has refused.
     pub(crate) fn refused(&self) -> &[Name] {
         let suspicion = self.suspicion.as_ref();
         suspicion.map_or(&[], |suspicion| suspicion.refused())
     }
 
-    /// What its holder believes of it.
+    /// Its state according to gossip alone, without any verdict.
     pub(crate) fn state(&self) -> State {
         state(self.statement.status)
     }
 
-    /// Its bucket when there are `count`, a power of two.
+    /// Its bucket among `count` buckets. `count` must be a power of two.
     pub(crate) fn bucket(&self, count: usize) -> usize {
         usize::from(self.bucket) * count / limits::DIGEST_BUCKETS
     }
 
-    /// How long it has been lost by `now`, here and elsewhere.
+    /// How long it has been unreachable, including the time before this node learned of that.
     pub(crate) fn lost_for(&self, now: Time) -> Duration {
         now.since(self.since) + Duration::from_secs(self.lost_before_s.into())
     }
 
-    /// Others had lost it so long before this node did: the earliest counts.
+    /// Records that other members lost it `before` this node did. The longest such time is kept.
     pub(crate) fn lost_before(&mut self, before: Duration) {
         let seconds = u32::try_from(before.as_secs()).unwrap_or(u32::MAX);
         self.lost_before_s = self.lost_before_s.max(seconds);
@@ -143,7 +143,7 @@ impl Member {
 }
 
 impl Table {
-    /// A table that holds only `me`.
+    /// A table that contains only `me`.
     pub(crate) fn new(me: Statement, rings: usize, now: Time) -> Table {
         let mut table = Table {
             rings: Rings::new(rings, &me.record.name),
@@ -176,8 +176,8 @@ impl Table {
         (self.hasher.hash_one(name) >> 32) as u32
     }
 
-    /// The numbers of several members. Faster than one after the other: most of the time is spent
-    /// waiting for memory, so each round asks for one thing of all of them, not for all of one.
+    /// Looks up several members. This is faster than separate lookups: cache misses dominate, and
+    /// doing each step for all names lets them overlap.
     pub(crate) fn ids<'a>(
         &self,
         names: impl Iterator<Item = &'a str> + Clone,
@@ -192,7 +192,7 @@ impl Table {
         let likely: SmallVec<[Option<u32>; 64]> = hashes.iter().map(likely).collect();
         let sure = |(name, id): (&str, Option<u32>)| {
             let id = id?;
-            // Two names of one hash: rare, and then the first one found need not be the right one.
+            // After a rare hash collision, the first match may be the wrong member.
             let is_it = named(&self.slots, id).as_str() == name;
             if is_it {
                 Some(MemberId(id))
@@ -212,7 +212,7 @@ impl Table {
         self.slots[id as usize].as_mut()
     }
 
-    /// A member by a number that this table has given and that it has not forgotten since.
+    /// `id` must come from this table, and the member must not have been forgotten since.
     pub(crate) fn member(&self, id: MemberId) -> &Member {
         filled(&self.slots, id.0)
     }
@@ -239,28 +239,27 @@ impl Table {
         self.changed
     }
 
-    /// Another number for each change of what is held: while it stays, so does all that follows
-    /// from the table.
+    /// A counter of changes. Anything derived from the table stays valid while it is unchanged.
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
 
-    /// Members in the digest: all but the departed.
+    /// The number of members in the digest, which is all except the departed ones.
     pub(crate) fn counted(&self) -> usize {
         1 + self.present.len() + self.lost.len()
     }
 
-    /// Members that are remembered, the departed as well.
+    /// The number of members, including departed ones.
     pub(crate) fn len(&self) -> usize {
         self.index.len()
     }
 
-    /// Members that are alive or suspect, this node included.
+    /// The number of members that are alive or suspect, including this node.
     pub(crate) fn present(&self) -> usize {
         1 + self.present.len()
     }
 
-    /// Takes a statement if it outranks what is held.
+    /// Stores a statement if it outranks the current one.
     pub(crate) fn merge(&mut self, statement: Statement, now: Time) -> Merge {
         let Some(id) = self.id(statement.record.name.as_str()) else {
             if self.index.len() >= limits::MEMBERS {
@@ -277,13 +276,14 @@ impl Table {
         Merge::Changed(id, self.replace(id.0, statement, now))
     }
 
-    /// Sets what this node says of itself, whatever was held.
+    /// Replaces this node's own statement, regardless of precedence.
     pub(crate) fn set_me(&mut self, statement: Statement, now: Time) {
         debug_assert_eq!(statement.record.name, self.me);
         self.replace(self.own, statement, now);
     }
 
-    /// A goodbye that is held came from the member itself. False when that was known.
+    /// Records that the member's leave message came directly from it. Returns false if that was
+    /// already known.
     pub(crate) fn note_own_goodbye(&mut self, name: &str) -> bool {
         let Some(member) = self.get_mut(name) else {
             return false;
@@ -370,7 +370,7 @@ impl Table {
         old
     }
 
-    /// Forgets a member. This node itself is never forgotten.
+    /// Removes a member. This node's own entry is never removed.
     pub(crate) fn forget(&mut self, name: &Name, now: Time) -> Option<Statement> {
         let MemberId(id) = self.id(name.as_str())?;
         if id == self.own {
@@ -409,7 +409,7 @@ impl Table {
         self.set_places([(id, place)]);
     }
 
-    /// `at`: where it was while it had that status.
+    /// Takes a member off the list for `status`. `at` is the address that it had with that status.
     fn delist(&mut self, id: u32, status: Status, at: IpAddr) {
         if id == self.own {
             return;
@@ -437,14 +437,14 @@ impl Table {
         }
     }
 
-    /// The next one of the shuffled round of present members (SWIM section 4.3).
+    /// The next present member in the shuffled round-robin order (SWIM section 4.3).
     pub(crate) fn next_present(&mut self, rng: &mut Rng) -> Option<Name> {
         let (id, swapped) = self.present.next(rng)?;
         self.set_places(swapped);
         Some(named(&self.slots, id).clone())
     }
 
-    /// Up to `count` different present members that `fits`, at random.
+    /// Chooses up to `count` distinct present members at random, among those that `fits` accepts.
     pub(crate) fn some_present(
         &self,
         count: usize,
@@ -456,7 +456,7 @@ impl Table {
         if among == 0 || count == 0 {
             return chosen;
         }
-        // From a random start in random steps; a small list is walked whole.
+        // Sample a large list at random. Scan a small one completely, from a random start.
         let walk = among <= 4 * count;
         let tries = if walk { among } else { 4 * count };
         let start = rng.below(among);
@@ -478,8 +478,8 @@ impl Table {
         chosen
     }
 
-    /// The members next to `name` on every ring, as all that hold the same table see it. Looks at
-    /// every member: for a few cases.
+    /// The ring neighbours of `name`, which are the same on every node with the same table. This
+    /// scans all members, so use it sparingly.
     pub(crate) fn buddies_of(&self, name: &Name) -> BTreeSet<Name> {
         let mut rings = Rings::new(self.rings.ring_count(), name);
         let others = self.present.iter().map(|id| named(&self.slots, id));
@@ -489,7 +489,7 @@ impl Table {
         rings.buddies()
     }
 
-    /// Some unreachable member at random, or the one that was `last` lost.
+    /// A random unreachable member or, if `last` is set, the one that was lost most recently.
     pub(crate) fn some_lost(&self, last: bool, rng: &mut Rng) -> Option<Name> {
         if self.lost.len() == 0 {
             return None;
@@ -504,7 +504,7 @@ impl Table {
         Some(named(&self.slots, id).clone())
     }
 
-    /// Copies a member out.
+    /// Returns a snapshot of a member, without the fields that come from the agreed view.
     pub(crate) fn info(&self, member: &Member) -> MemberInfo {
         let record = &member.statement.record;
         MemberInfo {
@@ -530,7 +530,7 @@ impl Table {
     }
 }
 
-/// A hash of 32 bits as one of 64, of which the index uses both ends.
+/// Extends a 32-bit hash to 64 bits, because the index uses both the high and the low bits.
 fn spread(hash: u32) -> u64 {
     // The golden ratio: any large odd number would do.
     u64::from(hash).wrapping_mul(0x9e37_79b9_7f4a_7c15)
@@ -546,7 +546,7 @@ fn named(slots: &Column<Option<Member>>, id: u32) -> &Name {
     &filled(slots, id).statement.record.name
 }
 
-/// Which list a member stands in.
+/// The list that a member belongs to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Present,

@@ -1,4 +1,4 @@
-//! Tags: the small key/values of a member.
+//! Tags: the key-value pairs that a member publishes.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map;
@@ -11,9 +11,10 @@ use smallvec::SmallVec;
 
 use crate::limits;
 
-/// The tags of a member, in the order of their keys; at most 64 tags and 1 KiB together.
+/// A member's tags, sorted by key. There are at most 64, with a combined size of at most 1 KiB.
 ///
-/// Shared and never changed in place: a change makes a new value with a new incarnation.
+/// The value is immutable and cheap to clone. A member publishes changed tags under a new
+/// incarnation.
 ///
 /// ```
 /// use muster_swim::{TagError, Tags};
@@ -26,7 +27,7 @@ use crate::limits;
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tags(Option<Arc<BTreeMap<Box<str>, Box<str>>>>);
 
-/// Why a tag was refused. The tags are as before; the caller is at fault.
+/// Why a tag was refused. Nothing was changed.
 ///
 /// ```
 /// use muster_swim::{TagError, Tags};
@@ -37,22 +38,23 @@ pub struct Tags(Option<Arc<BTreeMap<Box<str>, Box<str>>>>);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TagError {
-    /// An empty, overlong or unprintable key.
+    /// The key is empty, too long or contains a forbidden character.
     #[error("a tag key must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
     Key,
-    /// A control character in a value.
+    /// The value of this key contains a control character.
     #[error("the value of tag {0:?} must not contain control characters")]
     Value(String),
-    /// More than [`limits::TAGS_BYTES`] together.
+    /// The combined size exceeds [`limits::TAGS_BYTES`].
     #[error("the member's tags would total {0} bytes; the limit is {max}", max = limits::TAGS_BYTES)]
     TooLarge(usize),
-    /// More than [`limits::TAGS`].
+    /// There are more than [`limits::TAGS`] tags.
     #[error("a member can have at most {max} tags", max = limits::TAGS)]
     TooMany,
 }
 
 impl Tags {
-    /// Checks and takes pairs of key and value; of two values for a key the last one counts.
+    /// Validates key-value pairs and creates tags from them. If a key is repeated, its last value
+    /// wins.
     pub fn new<K: AsRef<str>, V: AsRef<str>>(
         pairs: impl IntoIterator<Item = (K, V)>,
     ) -> Result<Tags, TagError> {
@@ -77,14 +79,14 @@ impl Tags {
         Ok(Tags((!map.is_empty()).then(|| Arc::new(map))))
     }
 
-    /// These tags with `key` set to `value`; see the example of [`Tags::iter`].
+    /// Returns a copy with `key` set to `value`; see the example of [`Tags::iter`].
     pub fn with(&self, key: &str, value: &str) -> Result<Tags, TagError> {
         let mut map = self.0.as_deref().cloned().unwrap_or_default();
         map.insert(key.into(), value.into());
         Tags::from_map(map)
     }
 
-    /// These tags without `key`.
+    /// Returns a copy without `key`.
     #[must_use]
     pub fn without(&self, key: &str) -> Tags {
         let mut map = self.0.as_deref().cloned().unwrap_or_default();
@@ -97,7 +99,7 @@ impl Tags {
         self.0.as_ref()?.get(key).map(AsRef::as_ref)
     }
 
-    /// Keys and values in the order of the keys.
+    /// The keys and values, sorted by key.
     ///
     /// ```
     /// use muster_swim::{TagError, Tags};
@@ -114,12 +116,12 @@ impl Tags {
             .map(|(key, value)| (&**key, &**value))
     }
 
-    /// How many there are.
+    /// The number of tags.
     pub fn len(&self) -> usize {
         self.0.as_ref().map_or(0, |map| map.len())
     }
 
-    /// Whether there are none.
+    /// Whether there are no tags.
     pub fn is_empty(&self) -> bool {
         self.0.is_none()
     }
@@ -136,12 +138,12 @@ fn check_tag(key: &str, value: &str) -> Result<(), TagError> {
     Ok(())
 }
 
-/// Tags as they stand in a message: checked, and copied only when they are news.
+/// Validated tags that borrow from a received message. They are copied only if they are new.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct TagsRef<'a>(SmallVec<[(&'a str, &'a str); 2]>);
 
 impl TagsRef<'_> {
-    /// Whether they are just these.
+    /// Whether they equal `tags`.
     pub(crate) fn are(&self, tags: &Tags) -> bool {
         self.0.len() == tags.len() && self.0.iter().copied().eq(tags.iter())
     }
@@ -157,7 +159,7 @@ impl TagsRef<'_> {
 
 impl Serialize for Tags {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        // With its length, which the wire format needs first.
+        // The wire format needs the length up front.
         let mut map = serializer.serialize_map(Some(self.len()))?;
         for (key, value) in self.iter() {
             map.serialize_entry(key, value)?;
@@ -173,7 +175,7 @@ impl<'de> Deserialize<'de> for Tags {
 }
 
 impl<'de: 'a, 'a> Deserialize<'de> for TagsRef<'a> {
-    /// Refuses more than the limits allow before it stores anything beyond them.
+    /// Rejects tags that exceed a limit, without copying any of them.
     fn deserialize<D: serde::Deserializer<'de>>(deserializer: D) -> Result<TagsRef<'a>, D::Error> {
         struct Visitor<'a>(PhantomData<&'a ()>);
         impl<'de: 'a, 'a> serde::de::Visitor<'de> for Visitor<'a> {

@@ -1,4 +1,4 @@
-//! Members: the rules of precedence, merging, digests, lists, names and tags.
+//! Tests of precedence, merging, digests, lists, names and tags.
 
 mod apps;
 mod digest;
@@ -47,12 +47,12 @@ fn statement(of: &str, instance: u64, incarnation: u32, status: Status) -> State
     }
 }
 
-/// A table of `me`.
+/// A table that contains only the member `me`.
 fn table() -> Table {
     Table::new(statement("me", 1, 0, Status::Alive), 3, Time::ZERO)
 }
 
-/// Merges as a node does: who becomes suspect gets a suspicion.
+/// Merges a statement as a node does, which starts a suspicion for a new suspect.
 fn merge(table: &mut Table, statement: Statement) -> Merge {
     let about = statement.record.name.clone();
     let merged = table.merge(statement, Time::ZERO);
@@ -67,7 +67,7 @@ fn merge(table: &mut Table, statement: Statement) -> Merge {
     merged
 }
 
-/// Any statement about one of a few members, with all that can differ.
+/// Generates arbitrary statements about members whose names match the pattern `names`.
 fn any_statement(names: &'static str) -> impl Strategy<Value = Statement> {
     let addr = prop::sample::select(vec!["192.0.2.1:1", "192.0.2.2:1", "[2001:db8::1]:1"]);
     let tags = prop::sample::select(vec![vec![], vec![("a", "1")], vec![("a", "2")]]);

@@ -1,10 +1,10 @@
-//! The K rings: who watches whom.
+//! The K rings, which determine who monitors whom.
 //!
-//! On ring r the members stand in the order of hash(r, name), so that every node computes the same
-//! rings from the same members, and neighbours differ from ring to ring. A node needs its own
-//! neighbours only, and those it keeps: a member that comes costs a comparison on each ring. One
-//! that goes is, one time in n/2K, a neighbour; then the next one is looked for among all n, so
-//! that a change costs O(K) in the mean, and nothing is kept of anybody else.
+//! Ring r orders the members by hash(r, name). All nodes therefore compute the same rings from the
+//! same members, and each ring has different neighbours. A node stores only its own neighbours.
+//! Adding a member costs one comparison per ring. A removed member is a neighbour with probability
+//! 2K/n, and only then are all n members searched for its replacement, so a change costs O(K) on
+//! average.
 
 use std::collections::BTreeSet;
 
@@ -15,17 +15,17 @@ use crate::members::Name;
 #[cfg(test)]
 mod tests;
 
-/// Where a member stands on one ring. The name decides between equal hashes.
+/// A member's position on one ring. The name breaks ties between equal hashes.
 type Place = (u64, Name);
 
-/// The neighbours of one member on K pseudo-random orders of all.
+/// The neighbours of one member on K rings.
 #[derive(Clone, Debug)]
 pub(crate) struct Rings {
     me: Name,
     rings: Vec<Ring>,
 }
 
-/// One of the orders, closed to a ring.
+/// That member's position and neighbours on one ring.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Ring {
     here: u64,
@@ -34,7 +34,7 @@ struct Ring {
 }
 
 impl Rings {
-    /// As seen by `me`, who may stand on them or not.
+    /// Creates empty rings from the point of view of `me`, which need not be on them.
     pub(crate) fn new(rings: usize, me: &Name) -> Rings {
         let ring = |ring| Ring {
             here: hash(ring, me),
@@ -47,19 +47,18 @@ impl Rings {
         }
     }
 
-    /// How many rings there are.
     pub(crate) fn ring_count(&self) -> usize {
         self.rings.len()
     }
 
-    /// Another member stands on them.
+    /// Adds another member.
     pub(crate) fn insert(&mut self, name: &Name) {
         for (number, ring) in self.rings.iter_mut().enumerate() {
             ring.insert(&self.me, hash(number, name), name);
         }
     }
 
-    /// Another member stands on them no more; `rest` are all others that do.
+    /// Removes another member. `rest` must yield all remaining other members.
     pub(crate) fn remove<'a>(&mut self, name: &Name, rest: impl Iterator<Item = &'a Name> + Clone) {
         for (number, ring) in self.rings.iter_mut().enumerate() {
             if !ring.has_neighbour(name) {
@@ -72,19 +71,19 @@ impl Rings {
         }
     }
 
-    /// The next member on a ring; `None` when there is no other.
+    /// The next member on a ring, or `None` if there is no other member.
     pub(crate) fn successor(&self, ring: usize) -> Option<&Name> {
         let (_, name) = self.rings.get(ring)?.successor.as_ref()?;
         Some(name)
     }
 
-    /// The member before on a ring; `None` when there is no other.
+    /// The previous member on a ring, or `None` if there is no other member.
     pub(crate) fn predecessor(&self, ring: usize) -> Option<&Name> {
         let (_, name) = self.rings.get(ring)?.predecessor.as_ref()?;
         Some(name)
     }
 
-    /// The first of `others` after this one on a ring.
+    /// The first of `others` that follows this member on a ring.
     pub(crate) fn first_after<'a>(
         &self,
         ring: usize,
@@ -94,7 +93,7 @@ impl Rings {
         others.min_by_key(|other| way(here, (hash(ring, other), other)))
     }
 
-    /// The neighbours on either side of every ring, each once, in order of their names.
+    /// The distinct neighbours on all rings.
     pub(crate) fn buddies(&self) -> BTreeSet<Name> {
         (0..self.ring_count())
             .flat_map(|ring| [self.successor(ring), self.predecessor(ring)])
@@ -103,7 +102,8 @@ impl Rings {
             .collect()
     }
 
-    /// Whether the neighbours are those among `others`, all members but this one.
+    /// Asserts that the neighbours are the nearest among `others`, which must yield all other
+    /// members.
     pub(crate) fn check_invariants<'a>(&self, others: impl Iterator<Item = &'a Name>) {
         let mut anew = Rings::new(self.ring_count(), &self.me);
         for other in others {
@@ -133,8 +133,8 @@ impl Ring {
     }
 }
 
-/// How far round it is from `here`: first come those that stand behind, then, past the end of the
-/// order, those that stand before.
+/// A sort key for the distance from `here` along the ring. Positions after `here` come first,
+/// followed by those that wrap around.
 fn way<'a>(here: (u64, &Name), to: (u64, &'a Name)) -> (bool, (u64, &'a Name)) {
     (to < here, to)
 }

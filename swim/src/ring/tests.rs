@@ -31,7 +31,7 @@ fn rings_differ_from_each_other() {
     assert_ne!(order(1), order(2));
 }
 
-/// Golden: another order would have members watch the wrong buddies during an upgrade.
+/// Golden values: with another order, members would monitor the wrong buddies during an upgrade.
 #[test]
 fn order_on_a_ring_is_fixed_for_all_versions() {
     let names = ["n1", "n2", "n3", "n4", "n5", "n6"];
@@ -48,7 +48,7 @@ const GOLDEN_ORDERS: [&str; 3] = [
 ];
 
 proptest! {
-    /// Whatever the order of joining and leaving, the same members stand in the same order.
+    /// The neighbours do not depend on the order in which members joined and left.
     #[test]
     fn neighbours_depend_on_the_members_alone(
         kept in prop::collection::btree_set("[a-z]{1,6}", 0..20),
@@ -78,7 +78,7 @@ proptest! {
         }
     }
 
-    /// Being a successor and being a predecessor are two names of one edge.
+    /// If B is the successor of A, then A is the predecessor of B.
     #[test]
     fn edges_are_seen_the_same_from_both_ends(
         members in prop::collection::btree_set("[a-z]{1,6}", 2..30),
@@ -94,7 +94,7 @@ proptest! {
         }
     }
 
-    /// Each ring is one: from anybody a walk of successors passes everybody.
+    /// Each ring is a single cycle through all members.
     #[test]
     fn a_walk_passes_everybody_once(
         members in prop::collection::btree_set("[a-z]{1,6}", 1..20),
@@ -121,7 +121,7 @@ fn rings_of(me: &str, names: &[&str]) -> Rings {
     rings
 }
 
-/// Once round a ring, from `first`.
+/// Follows the successors once around a ring, starting at `first`.
 fn walk(names: &[&str], ring: usize, first: &str) -> Vec<String> {
     let mut walked = vec![first.to_owned()];
     let next = |here: &str| rings_of(here, names).successor(ring).map(Name::to_string);

@@ -1,4 +1,5 @@
-//! What is taken for a message: within all limits, and it can be said again. For tests and fuzzing.
+//! Checks for tests and fuzzing: every message that decodes is within all limits, and survives
+//! being encoded and decoded again.
 
 use super::{
     CallMessage, ClusterId, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameReader,
@@ -8,7 +9,7 @@ use crate::agreement::{Change, Cut, Rosters, Voters};
 use crate::limits;
 use crate::members::{NameRef, Record, RecordRef};
 
-/// Whatever is accepted keeps the limits and can be said again.
+/// Decodes a datagram, and asserts that it is within the limits and round-trips.
 pub(crate) fn accept_datagram(bytes: &[u8], cluster: ClusterId) -> Result<(), DropReason> {
     let decoded = decode(bytes, cluster)?;
     assert!(decoded.updates.len() <= limits::DATAGRAM_UPDATES);
@@ -36,7 +37,7 @@ pub(crate) fn accept_datagram(bytes: &[u8], cluster: ClusterId) -> Result<(), Dr
     Ok(())
 }
 
-/// The same of all frames of a stream; gives the error that ends it.
+/// Applies the same checks to all frames of a stream. Returns the error that ends the stream.
 pub(crate) fn accept_stream(bytes: &[u8]) -> Option<DropReason> {
     let (accepted, error) = frames(bytes);
     for frame in accepted {
@@ -46,7 +47,7 @@ pub(crate) fn accept_stream(bytes: &[u8]) -> Option<DropReason> {
     error
 }
 
-/// A datagram that says this.
+/// Encodes a whole datagram.
 pub(crate) fn datagram(header: &Header<'_>, message: &Message, updates: &[Update]) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_head(header, message, &mut bytes);
@@ -56,12 +57,12 @@ pub(crate) fn datagram(header: &Header<'_>, message: &Message, updates: &[Update
     bytes
 }
 
-/// All frames of a stream that comes in one piece, and the error that ends it.
+/// Decodes all frames of a stream that arrives in one piece, and returns the error that ends it.
 pub(crate) fn frames(bytes: &[u8]) -> (Vec<Frame>, Option<DropReason>) {
     frames_in_pieces(bytes, bytes.len().max(1))
 }
 
-/// The same of a stream that comes in pieces of so many bytes.
+/// Like [`frames`], but the stream arrives in pieces of `piece` bytes.
 pub(crate) fn frames_in_pieces(bytes: &[u8], piece: usize) -> (Vec<Frame>, Option<DropReason>) {
     let mut reader = FrameReader::default();
     let mut frames = Vec::new();
@@ -78,12 +79,12 @@ pub(crate) fn frames_in_pieces(bytes: &[u8], piece: usize) -> (Vec<Frame>, Optio
     (frames, None)
 }
 
-/// The updates of a datagram.
+/// Owned copies of the updates of a datagram.
 pub(crate) fn updates_of(datagram: &Datagram<'_>) -> Vec<Update> {
     datagram.updates.iter().map(owned_update).collect()
 }
 
-/// An update that was heard, as one that could be said.
+/// An owned copy of a decoded update.
 pub(crate) fn owned_update(update: &Update<RecordRef<'_>, NameRef<'_>>) -> Update {
     match update {
         Update::Record(record) => Update::Record(record.to_record()),
@@ -105,7 +106,7 @@ pub(crate) fn owned_update(update: &Update<RecordRef<'_>, NameRef<'_>>) -> Updat
     }
 }
 
-/// A frame that was heard, as one that could be said.
+/// An owned copy of a decoded frame.
 pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
     match frame {
         Frame::Ping {

@@ -1,4 +1,4 @@
-//! What callers and those they call say to each other, on a stream of its own. The order of
+//! The messages between a caller and a called member, which use a dedicated stream. The order of
 //! variants and fields is the wire format: append, never reorder.
 
 use serde::{Deserialize, Serialize};
@@ -8,23 +8,24 @@ use crate::calls::CallOutcome;
 use crate::locks::Token;
 use crate::members::{Instance, Name};
 
-/// A message about calls. `stamp` is the time of the member that is called, `echo` the last one
-/// that its caller saw: so the one that is called knows how old a message is at most.
+/// A message about calls. `stamp` is the called member's time, and `echo` is the latest stamp that
+/// the caller received. The echo gives the called member an upper bound on the age of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum CallMessage {
-    /// "I am this life of `from`, and have something to ask." The first on a stream.
+    /// From the caller: its identity. This is the first message on a stream.
     Hello {
         cluster: Name,
         from: Name,
         instance: Instance,
     },
-    /// "I am this life, and your last number that I heard is this one."
+    /// From the called member: its instance, and the last call number that it received from this
+    /// caller.
     Welcome {
         instance: Instance,
         stamp: u64,
         last: u64,
     },
-    /// "Do this." Said again when the stream broke: a number is one call, however often it comes.
+    /// A call. It is resent if the stream breaks, and deduplicated by its number.
     Call {
         number: u64,
         echo: u64,
@@ -36,25 +37,25 @@ pub(crate) enum CallMessage {
         #[serde(with = "bounded::bytes")]
         body: Vec<u8>,
     },
-    /// "Do you still wait for it?"
+    /// Asks whether the caller is still waiting.
     Ask { number: u64, stamp: u64 },
-    /// "Yes, for so long."
+    /// The reply to `Ask`: the caller waits for another `left_ms`.
     Waits {
         number: u64,
         echo: u64,
         left_ms: u32,
     },
-    /// "Nobody waits for it any more": it must not begin, and its outcome can be forgotten.
+    /// The caller is no longer waiting. The call must not begin, and its outcome can be dropped.
     Forget { number: u64 },
-    /// "It has begun."
+    /// A consumer has begun the call.
     Begun { number: u64, stamp: u64 },
-    /// "This became of it."
+    /// The outcome of the call.
     Outcome {
         number: u64,
         stamp: u64,
         outcome: CallOutcome,
     },
-    /// "The call of this number is only for who has that lock." Said right before it.
+    /// Precedes a `Call` that may run only while this lock is held on the called member.
     ForHolder {
         number: u64,
         lock: Name,

@@ -1,4 +1,4 @@
-//! What members and their coordinator, and voters among each other, say in datagrams. The order of
+//! The datagram messages between members and the coordinator, and between voters. The order of
 //! variants and fields is the wire format: append, never reorder.
 
 use std::net::SocketAddr;
@@ -10,10 +10,10 @@ use crate::bounded;
 use crate::event::Silence;
 use crate::members::{Instance, Name};
 
-/// A message about what is to be agreed, or was.
+/// A message about verdicts, views or consensus.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum CoordinatorMessage {
-    /// "I could not reach this one", to the coordinator.
+    /// To the coordinator: the sender could not reach `subject`.
     Report {
         seq: u32,
         subject: Name,
@@ -22,23 +22,23 @@ pub(crate) enum CoordinatorMessage {
         /// The accuser's health score.
         health: u8,
     },
-    /// "I have your report", from a coordinator in the lead.
+    /// From the coordinator: acknowledges a report.
     Reported { seq: u32 },
-    /// "Probe this one yourself now, and tell me."
+    /// Asks a witness to probe `subject` immediately and to report the result.
     ProbeRequest {
         subject: Name,
         instance: Instance,
-        /// Where it listens, as the coordinator knows it.
+        /// The subject's address, as the coordinator knows it.
         addr: Option<SocketAddr>,
     },
-    /// What a witness found.
+    /// A witness's result.
     ProbeReport {
         subject: Name,
         instance: Instance,
         finding: Finding,
         health: u8,
     },
-    /// Between voters: of the consensus, which reads it.
+    /// A consensus message between voters. The consensus layer decodes `bytes`.
     Consensus {
         configuration: u32,
         message_id: MessageId,
@@ -46,48 +46,49 @@ pub(crate) enum CoordinatorMessage {
         bytes: Vec<u8>,
         signature: Signature,
     },
-    /// The cut that led to this view.
+    /// The cut that produced `view`.
     Cut {
         view: View,
         #[serde(with = "bounded::bytes")]
         cut: Vec<u8>,
         signature: Signature,
     },
-    /// A question to the coordinator.
+    /// A request to the coordinator.
     Ask { seq: u32, question: Question },
-    /// Its answer.
+    /// The coordinator's reply.
     Told { seq: u32, reply: Reply },
-    /// "Let me form the cluster": from the first by name of those that expect each other.
+    /// Asks for permission to form the cluster. It is sent by the first, by name, of the expected
+    /// members.
     Found { seq: u32 },
-    /// "Do. I let no other one form it for a while."
+    /// Grants that permission, and promises not to grant it to another member for a while.
     Grant { seq: u32 },
-    /// "There is a new view", as the header shows; its cut fits no datagram and is to be pulled.
+    /// Announces the view in the header. Its cut does not fit into a datagram, and must be pulled.
     View,
-    /// "Let me form the cluster": to those whose seeds, and themselves, are the same hosts as mine,
-    /// of which this is the hash. Answered with a grant.
+    /// Asks for permission to form the cluster, from members with the same seed list. `list` is the
+    /// hash of the set of hosts made up of the seeds and the sender. Answered with `Grant`.
     Form { seq: u32, list: u64 },
 }
 
-/// What a coordinator is asked.
+/// A request to the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Question {
-    /// Which view is the last?
+    /// Returns the latest view.
     Current,
-    /// Remove this member; one that answers only with force.
+    /// Removes a member. One that still answers is removed only with `force`.
     Remove { name: Name, force: bool },
 }
 
-/// What it answers.
+/// The coordinator's reply to a [`Question`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Reply {
-    /// This is the last view.
+    /// The latest view.
     Current(View),
-    /// It is removed in this view.
+    /// The view that removed the member.
     Removed(View),
     /// No such member is in the view.
     NoSuchMember,
-    /// It answers.
+    /// The member still answers.
     StillAlive,
-    /// Not in the lead.
+    /// The receiver is not the coordinator.
     NotCoordinator,
 }

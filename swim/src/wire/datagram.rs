@@ -1,4 +1,4 @@
-//! Datagrams to bytes and back.
+//! Encoding and decoding of datagrams.
 
 use std::net::SocketAddr;
 
@@ -20,25 +20,25 @@ pub(crate) struct Datagram<'a> {
     pub(crate) updates: SmallVec<[Update<RecordRef<'a>, NameRef<'a>>; 2]>,
 }
 
-/// Why input was dropped. Nothing was changed; the sender is at fault, or of another kind.
+/// Why input was dropped. No state was changed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DropReason {
     Malformed,
     Version,
     Cluster,
     TooLong,
-    /// Not sealed, where all must be.
+    /// Not encrypted, although encryption is required.
     Unsealed,
-    /// Sealed with a key that this node does not have.
+    /// Encrypted with a key that this node does not have.
     Key,
-    /// It does not open: damaged, forged, for another member, or of another cluster with the same
-    /// key.
+    /// Failed to decrypt: damaged, forged, addressed to another member, or from another cluster
+    /// with the same key.
     Forged,
-    /// Heard before, too old to tell, or of a former life of its sender.
+    /// Already received, too old for the replay window, or from an earlier instance of its sender.
     Replayed,
 }
 
-/// Starts a datagram: everything but the updates, which are appended as they are.
+/// Starts a datagram with its version, header and message. Updates are appended afterwards.
 pub(crate) fn encode_head(header: &Header<'_>, message: &Message, buffer: &mut Vec<u8>) {
     buffer.clear();
     buffer.push(VERSION);
@@ -46,7 +46,7 @@ pub(crate) fn encode_head(header: &Header<'_>, message: &Message, buffer: &mut V
     append(message, buffer);
 }
 
-/// Appends an update as it stands in a datagram.
+/// Appends an update to a datagram.
 pub(crate) fn encode_update<R: Serialize, N: Serialize>(
     update: &Update<R, N>,
     buffer: &mut Vec<u8>,
@@ -54,7 +54,7 @@ pub(crate) fn encode_update<R: Serialize, N: Serialize>(
     append(update, buffer);
 }
 
-/// Decodes and checks a datagram of `cluster` fully before anybody acts on it.
+/// Decodes and validates a whole datagram, so that nothing acts on a partly valid one.
 pub(crate) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Datagram<'_>, DropReason> {
     if bytes.len() > limits::DATAGRAM_BYTES {
         return Err(DropReason::TooLong);
@@ -80,7 +80,7 @@ pub(crate) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Datagram<'_>, D
             reachable(record.addr)?;
         }
         if updates.is_empty() {
-            // The others are about as long.
+            // Assume that the other updates have about the same size.
             updates.reserve(bytes.len() / (bytes.len() - rest.len()).max(1));
         }
         updates.push(update);
@@ -93,7 +93,7 @@ pub(crate) fn decode(bytes: &[u8], cluster: ClusterId) -> Result<Datagram<'_>, D
     })
 }
 
-/// What the types alone do not refuse of a message.
+/// Validates the fields of a message that their types do not constrain.
 fn check(message: &Message) -> Result<(), DropReason> {
     match message {
         Message::PingRequest { target, .. } => reachable(target.addr),
@@ -131,7 +131,7 @@ fn check_message(message: &CoordinatorMessage) -> Result<(), DropReason> {
     }
 }
 
-/// What the types alone do not refuse of a record.
+/// Rejects an address that no member can have.
 pub(super) fn reachable(addr: SocketAddr) -> Result<(), DropReason> {
     if is_reachable(addr) {
         Ok(())
@@ -140,7 +140,7 @@ pub(super) fn reachable(addr: SocketAddr) -> Result<(), DropReason> {
     }
 }
 
-/// Whether one member may listen there: other addresses would make others send into the void.
+/// Whether a member can listen at `addr`. Traffic to any other address would reach no member.
 pub(crate) fn is_reachable(addr: SocketAddr) -> bool {
     addr.port() != 0 && !addr.ip().is_unspecified() && !addr.ip().is_multicast()
 }

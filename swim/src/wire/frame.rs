@@ -1,5 +1,5 @@
-//! Stream frames: a length, a version, a kind, a body, each checked against the limit of its kind
-//! before anything is stored.
+//! Stream frames. Each has a length, a version, a kind and a body. The length is checked against
+//! the limit for its kind as soon as the header arrives.
 
 use std::net::SocketAddr;
 
@@ -22,52 +22,51 @@ use crate::bounded::at_most;
 use crate::limits;
 use crate::members::{Instance, Name, Record, RecordRef};
 
-/// What a stream carries. Said with the records that the sender holds, heard with what stands in
-/// the stream.
+/// A frame on a stream. `R` is an owned record for sending, and a borrowed one for receiving.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Frame<R = Record> {
-    /// Stream probe.
+    /// A stream probe.
     Ping {
         cluster: Name,
         target: Instance,
         seq: u32,
     },
-    /// Its answer, with the digest of the answerer's table and what it knows of the views.
+    /// The reply to a stream probe, with the sender's table digest and view.
     Ack {
         seq: u32,
         digest: u64,
         outlook: Outlook,
     },
-    /// "Here are I and the digests of my buckets: what do you have that differs?"
+    /// Sends the sender's own record and bucket digests, and asks for the members that differ.
     Pull {
         cluster: Name,
         record: R,
         buckets: Vec<u64>,
     },
-    /// Members that differ, as `from` holds them. The first frame of an answer brings the
-    /// answerer's digests.
+    /// The members that differ, from the table of `from`. The first frame of a response also
+    /// carries the responder's digests.
     State {
         from: Name,
         buckets: Vec<u64>,
         members: Vec<Entry<R>>,
         last: bool,
     },
-    /// No.
+    /// Refuses the request on this stream.
     Refuse(Refusal),
-    /// "This view of that lineage is the last that I know: what came after it?"
+    /// Asks for everything after `view`, the latest view of this lineage that the sender knows.
     Catch {
         cluster: Name,
         lineage: Option<Lineage>,
         view: View,
     },
-    /// The cuts that led to the view `first` and those after it.
+    /// The cuts that produced the view `first` and the following views.
     Cuts {
         lineage: Lineage,
         first: View,
         cuts: Vec<Signed>,
     },
-    /// All of a roster, in parts; each has the same head. The last one is signed, if a voter sends
-    /// it.
+    /// One part of a full roster. All parts have the same head. The last part is signed if the
+    /// sender is a voter.
     Roster {
         head: Box<RosterHead>,
         standings: Vec<Standing>,
@@ -75,7 +74,7 @@ pub(crate) enum Frame<R = Record> {
         last: bool,
         signature: Option<Signature>,
     },
-    /// A message of the consensus that fits no datagram.
+    /// A consensus message that does not fit into a datagram.
     Consensus {
         cluster: Name,
         from: Name,
@@ -85,32 +84,32 @@ pub(crate) enum Frame<R = Record> {
         bytes: Vec<u8>,
         signature: Signature,
     },
-    /// "I, this life of `from`, am your buddy: let this stream stand, so that its end tells."
+    /// Asks a buddy to keep this stream open as a link, whose closing signals a failure.
     Link {
         cluster: Name,
         from: Name,
         instance: Instance,
         target: Instance,
     },
-    /// Yes.
+    /// Accepts a link.
     Linked,
-    /// "This stream ends because it is not needed any more."
+    /// Announces that a link is closed on purpose, because it is no longer needed.
     Unlink,
-    /// "These are the keys of the cluster, as I have them." Only where it is sealed.
+    /// The sender's keyring. It is sent only on encrypted streams.
     Keys {
         cluster: Name,
         generation: u64,
         keys: Vec<WireKey>,
     },
-    /// "And these are mine", without the keys.
+    /// The reply to `Keys`: the ids of the sender's keys.
     KeysHeld(HeldKeys),
-    /// "Which member do you know under this name?" Answered with a state of one member or none.
+    /// Asks which member has this name. The reply is a `State` with one member or none.
     WhoHas { cluster: Name, name: Name },
-    /// "I speak this protocol. Which do you?" Answered with the same.
+    /// Announces the sender's protocol version. The receiver replies with its own.
     Speaks { cluster: Name, protocol: u8 },
-    /// About calls.
+    /// A message about calls.
     Call(CallMessage),
-    /// "My end of this link is there, and I see yours there." Between voters.
+    /// Between voters: the addresses of both ends of this link, as the sender sees them.
     LinkEnd { own: SocketAddr, other: SocketAddr },
 }
 
@@ -176,7 +175,7 @@ struct ConsensusBody<'a> {
     signature: Signature,
 }
 
-/// Whose message it is, which stands before the message.
+/// The start of a consensus frame, which identifies the sender before the rest has arrived.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub(crate) struct ConsensusHead {
     pub(crate) cluster: Name,
@@ -185,16 +184,16 @@ pub(crate) struct ConsensusHead {
     pub(crate) configuration: u32,
 }
 
-/// As many bytes of a message's frame hold all of its [`ConsensusHead`].
+/// Maximum encoded size of a [`ConsensusHead`].
 const CONSENSUS_HEAD_BYTES: usize = 2 * (NAME_LENGTH_BYTES + limits::NAME_BYTES) + 4 + 5;
 
-/// Longest length of a name on the wire, in bytes.
+/// Maximum size of the length prefix of a name.
 const NAME_LENGTH_BYTES: usize = 2;
 
-/// Length (little-endian, of the body), version, kind.
+/// The size of a frame's header: the body length (little-endian), the version and the kind.
 const HEAD: usize = 6;
 
-/// A frame's bytes: the body's fields in the order in which the bodies above are read.
+/// Encodes a frame. The fields must be written in the order of the `*Body` structs above.
 pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
     let mut bytes = Wiped::from(vec![0; HEAD]);
     let kind = match frame {
@@ -334,8 +333,7 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
     bytes
 }
 
-/// Takes a stream's bytes as they come and gives frames. Holds at most one frame and what came
-/// with it.
+/// Splits a stream's bytes into frames. It buffers at most one frame plus the rest of one read.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FrameReader {
     buffer: Wiped,
@@ -343,29 +341,30 @@ pub(crate) struct FrameReader {
 }
 
 impl FrameReader {
-    /// More bytes of the stream, at most as many as one read of the caller.
+    /// Appends the bytes of one read.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.forget();
         self.buffer.extend_from_slice(bytes);
     }
 
-    /// Gives up what was given out.
+    /// Discards and zeroes the bytes of the frames that have been returned.
     pub(crate) fn forget(&mut self) {
         self.buffer.remove_front(std::mem::take(&mut self.start));
     }
 
-    /// Bytes held and not yet given out.
+    /// The number of buffered bytes.
     #[cfg(test)]
     pub(crate) fn held(&self) -> usize {
         self.buffer.len()
     }
 
-    /// What the frame is that has begun to arrive. `None` before its head has, or when it is none.
+    /// The kind of the frame that is arriving. `None` if its header is incomplete or the kind is
+    /// unknown.
     pub(crate) fn begun(&self) -> Option<FrameKind> {
         FrameKind::of(*self.buffer.get(self.start + HEAD - 1)?)
     }
 
-    /// Whose message has begun to arrive. `None` until enough of it is there to tell.
+    /// The head of the consensus frame that is arriving, or `None` until enough bytes are there.
     pub(crate) fn consensus_head(&self) -> Option<Result<ConsensusHead, DropReason>> {
         let body = self.buffer.get(self.start + HEAD..)?;
         match postcard::take_from_bytes(body) {
@@ -375,14 +374,14 @@ impl FrameReader {
         }
     }
 
-    /// The next whole frame when nothing is shared.
+    /// Like [`FrameReader::next_of`], with the latest protocol and no shared rosters.
     #[cfg(test)]
     pub(crate) fn next(&mut self) -> Result<Option<Frame<RecordRef<'_>>>, DropReason> {
         self.next_of(&Rosters::default(), limits::PROTOCOL.into())
     }
 
-    /// The next whole frame; `Ok(None)` until there is one. After an error the stream is useless.
-    /// Cuts that `rosters` know are not decoded again.
+    /// Returns the next complete frame, or `Ok(None)` if there is none yet. After an error, the
+    /// stream must be closed. Cuts that `rosters` has cached are not decoded again.
     pub(crate) fn next_of(
         &mut self,
         rosters: &Rosters,

@@ -1,8 +1,8 @@
-//! The kinds of stream frames: their numbers on the wire, and the largest body of each.
+//! The kinds of stream frame: their numbers on the wire and their size limits.
 
 use crate::limits;
 
-/// What a frame carries, as its head says.
+/// The kind of a frame, as given in its header.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
     Ping,
@@ -50,7 +50,7 @@ impl FrameKind {
         })
     }
 
-    /// The first protocol that has it.
+    /// The protocol version that introduced this kind.
     pub(crate) fn since(self) -> usize {
         match self {
             FrameKind::Ping
@@ -92,7 +92,7 @@ pub(super) const SPEAKS: u8 = 16;
 pub(super) const CALL: u8 = 17;
 pub(super) const LINK_END: u8 = 18;
 
-/// The largest body of a kind; `None` for a kind that does not exist.
+/// The maximum body size for a kind, or `None` if the kind is unknown.
 pub(super) fn limit(kind: u8) -> Option<usize> {
     match kind {
         PING | ACK | REFUSE | CATCH | LINK | LINKED | UNLINK | KEYS | KEYS_HELD | WHO_HAS

@@ -1,4 +1,5 @@
-//! The messages. The order of variants and fields is the wire format: append, never reorder.
+//! Datagram messages and updates. The order of variants and fields is the wire format: append,
+//! never reorder.
 
 use std::net::SocketAddr;
 
@@ -13,8 +14,7 @@ use crate::members::{
     Incarnation, Instance, Name, NameHash, NameRef, Rank, Record, RecordRef, Status,
 };
 
-/// The cluster's name on a datagram: its hash, so that a long name costs nothing. Streams carry
-/// the name itself.
+/// The hash of the cluster name, which keeps datagrams small. Streams carry the name itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ClusterId([u8; 8]);
 
@@ -24,7 +24,7 @@ impl ClusterId {
     }
 }
 
-/// Who sends, and the digest of the sender's table.
+/// Identifies the sender of a datagram, and summarizes its member table and view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Header<'a> {
     pub(crate) cluster: ClusterId,
@@ -36,19 +36,19 @@ pub(crate) struct Header<'a> {
     pub(crate) outlook: Outlook,
 }
 
-/// What the sender knows of the agreed views. The epoch follows from the view, in which it was
-/// committed.
+/// The sender's position in the agreed views. The epoch is omitted, because it follows from the
+/// view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outlook {
     pub(crate) lineage: LineageTag,
     pub(crate) view: View,
-    /// How long ago the quorum was last known to be held, in steps of
-    /// [`limits::QUORUM_AGE_STEP`], rounded up; 255: too long.
+    /// The time since the quorum was last confirmed, in units of [`limits::QUORUM_AGE_STEP`],
+    /// rounded up. 255 means longer ago or never.
     pub(crate) quorum_age: u8,
 }
 
 impl Default for Outlook {
-    /// Of one that is in no history.
+    /// The value for a member that belongs to no history yet.
     fn default() -> Outlook {
         Outlook {
             lineage: LineageTag::default(),
@@ -58,12 +58,12 @@ impl Default for Outlook {
     }
 }
 
-/// A lineage on a datagram: a short hash of it, zeros while there is none.
+/// A short hash of a lineage, for datagrams. It is all zeros if there is no lineage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LineageTag([u8; 4]);
 
 impl LineageTag {
-    /// Of a member that is in no history.
+    /// The tag of a member that belongs to no history yet.
     pub(crate) const NONE: LineageTag = LineageTag([0; 4]);
 
     pub(crate) fn of(lineage: Lineage) -> LineageTag {
@@ -71,7 +71,7 @@ impl LineageTag {
         bytes[..8].copy_from_slice(&lineage.family.to_le_bytes());
         bytes[8..].copy_from_slice(&lineage.generation.to_le_bytes());
         let [a, b, c, d, ..] = xxh3_64(&bytes).to_le_bytes();
-        // Never the tag of none.
+        // Set a bit, so that the tag never equals `NONE`.
         LineageTag([a | 1, b, c, d])
     }
 
@@ -80,76 +80,76 @@ impl LineageTag {
     }
 }
 
-/// What a datagram is for. Any of them may carry updates.
+/// The message of a datagram. Updates can follow any message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Message {
-    /// "Are you there?", to one life of a member.
+    /// A probe of one instance of a member.
     Ping { seq: u32, target: Instance },
-    /// "I am", to the sender of the ping, or from a relay for the target.
+    /// The reply to a ping, sent by the target or forwarded by a relay.
     Ack { seq: u32 },
-    /// From a relay: "I am here, but your target did not answer me."
+    /// From a relay: the target did not answer.
     Nack { seq: u32 },
-    /// "Ping this one for me."
+    /// Asks a relay to ping a member.
     PingRequest { seq: u32, target: RelayTarget },
     /// Updates only.
     Gossip,
-    /// "The life that you pinged is not here; I am."
+    /// The reply to a ping for another instance than the one that received it.
     Wrong { seq: u32 },
-    /// Something between members and their coordinator.
+    /// A message to or from the coordinator or a voter.
     Coordinator(CoordinatorMessage),
-    /// The ping of a period, from the predecessor on a ring to its successor.
+    /// A heartbeat: the periodic ping from a member to its successor on a ring.
     Beat {
         seq: u32,
         target: Instance,
         ring: u8,
     },
-    /// "I am", and when the next beat is best sent.
+    /// The reply to a heartbeat, with the preferred delay until the next one.
     BeatAck { seq: u32, next_ms: u32 },
 }
 
-/// Whom a relay is to ping.
+/// The member that a relay must ping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct RelayTarget {
-    /// How long the asker waits, in milliseconds.
+    /// How long the requester waits, in milliseconds.
     pub(crate) patience_ms: u16,
     pub(crate) addr: SocketAddr,
     pub(crate) instance: Instance,
-    /// For whom the relay is to seal the ping.
+    /// The relay needs this to encrypt the ping for the target.
     pub(crate) name: NameHash,
 }
 
-/// Something about a member, passed on from node to node. Said with what the sender holds, heard
-/// with what stands in the datagram.
+/// A gossiped update about a member. `R` and `N` are owned types for sending, and borrowed ones for
+/// receiving.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Update<R = Record, N = Name> {
-    /// The member is alive, and says this of itself.
+    /// The member is alive, and this is its record.
     Record(R),
-    /// Somebody holds this of a record that others are known to have.
+    /// A status for a record that the receivers are expected to have already.
     Claim {
         name: N,
         instance: Instance,
         incarnation: Incarnation,
         status: Status,
-        /// Who says so.
+        /// The member that made the claim.
         by: N,
-        /// To whom the host itself said that the process is gone.
+        /// The observers whose traffic the member's host has refused.
         #[serde(deserialize_with = "at_most::<{ limits::REFUSED }, _, _>")]
         refused: Vec<N>,
     },
 }
 
-/// A member as it stands in the sender's table.
+/// A member from the sender's table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Entry<R = Record> {
     pub(crate) record: R,
     pub(crate) status: Status,
-    /// How long it has been lost, in seconds: all forget it at about the same time, also those that
-    /// hear of it later. Zero for others.
+    /// How many seconds it has been unreachable, or zero for any other status. This lets all nodes
+    /// forget it at about the same time, even those that learn of it late.
     pub(crate) lost_for_s: u32,
 }
 
 impl<'a> Update<RecordRef<'a>, NameRef<'a>> {
-    /// The member it is about.
+    /// The member that the update is about.
     pub(crate) fn subject(&self) -> &'a str {
         match self {
             Update::Record(record) => record.name.as_str(),
@@ -164,15 +164,15 @@ impl Entry<RecordRef<'_>> {
     }
 }
 
-/// Why a stream is refused, in words that the other side can act on.
+/// Why a request on a stream is refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
-    /// Not this cluster.
+    /// The cluster name differs.
     Cluster,
     /// The table is full.
     Full,
-    /// The life that was asked for is not here.
+    /// The receiver is not the requested instance.
     Instance,
-    /// The address of whoever asks is of a kind to which this host has no way.
+    /// This host has no route to the address family of the requester's advertised address.
     NoWay,
 }

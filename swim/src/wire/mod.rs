@@ -1,8 +1,8 @@
-//! What travels: messages, their bytes, and the checks on what arrives.
+//! The wire format: messages, their encoding, and the validation of input.
 //!
-//! A datagram is `[version][header][message][update]*`, a stream frame `[length u32][version][kind]
-//! [body]`; headers, messages and bodies are `postcard`. [`sealing`] is around the plain datagram
-//! and the bytes of a stream.
+//! A datagram is `[version][header][message][update]*`, and a stream frame is `[length
+//! u32][version][kind][body]`. Headers, messages and bodies are encoded with `postcard`.
+//! [`sealing`] encrypts whole datagrams and the bytes of a stream.
 
 #[cfg(any(test, feature = "fuzz"))]
 pub(crate) mod accepted;
@@ -27,8 +27,8 @@ pub(crate) use message::{
     ClusterId, Entry, Header, LineageTag, Message, Outlook, Refusal, RelayTarget, Update,
 };
 
-/// The protocol version, first byte of every datagram and of every frame's payload.
+/// The version of the wire format, which is in every datagram and every frame header.
 pub(crate) const VERSION: u8 = 1;
 
-/// The first byte of a sealed datagram.
+/// The first byte of an encrypted datagram.
 pub(crate) const SEALED: u8 = VERSION | 0x80;

@@ -1,4 +1,4 @@
-//! What is on the wire: fixed bytes, hostile bytes, the largest that can be.
+//! Tests of the wire format: golden bytes, invalid input and maximum sizes.
 
 mod calls;
 mod golden;
@@ -20,7 +20,7 @@ use crate::members::{
     Apps, Incarnation, Instance, Name, Record, Status, Tags, fullest_apps, some_apps,
 };
 
-/// A header as a member of the cluster `muster` sends it.
+/// A header from a member of the cluster `muster`.
 const HEADER: fn() -> Header<'static> = || Header {
     cluster: cluster(),
     from: "n1",
@@ -49,14 +49,14 @@ fn one_frame(bytes: &[u8]) -> Result<Frame, DropReason> {
     }
 }
 
-/// The tags that take most bytes: as many as there may be, and as long together.
+/// The largest possible tags, in both number and size.
 fn fullest_tags() -> Tags {
     let each = limits::TAGS_BYTES / limits::TAGS;
     let tags = Tags::new((0..limits::TAGS).map(|n| (format!("{n:02}"), "v".repeat(each - 2))));
     tags.expect("tags at their limits are within them")
 }
 
-/// A member as a state frame tells it, lost for as long as a number holds.
+/// An entry of a state frame, with the largest possible `lost_for_s`.
 fn entry(record: Record, status: Status) -> Entry {
     Entry {
         record,
@@ -69,7 +69,7 @@ fn longest_name() -> Name {
     name(&"n".repeat(limits::NAME_BYTES))
 }
 
-/// The record that takes most bytes.
+/// The largest possible record.
 fn longest_record() -> Record {
     Record {
         name: longest_name(),

@@ -1,11 +1,9 @@
-//! Bytes that may be keys, or what is sealed for others: nothing of them stays in memory that was
-//! given back.
+//! A buffer for keys and plaintext, which leaves no copy of them in freed memory.
 
 use std::fmt;
 use std::ops::{Deref, DerefMut};
 
-/// A buffer that is zeroed when it is dropped, and in whatever part it gives up: what it is cut to,
-/// and what it outgrew.
+/// A buffer that zeroes every byte that it releases: when it is dropped, truncated or reallocated.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub(crate) struct Wiped(Vec<u8>);
 
@@ -24,7 +22,7 @@ impl Wiped {
         self.0.extend_from_slice(bytes);
     }
 
-    /// More zeroes at the end.
+    /// Appends `count` zeros.
     pub(crate) fn extend_zeroed(&mut self, count: usize) {
         self.reserve(count);
         self.0.resize(self.0.len() + count, 0);
@@ -37,7 +35,7 @@ impl Wiped {
         self.0.truncate(length);
     }
 
-    /// Gives up so many bytes at the front.
+    /// Removes the first `count` bytes.
     pub(crate) fn remove_front(&mut self, count: usize) {
         if count == 0 {
             return;
@@ -46,7 +44,7 @@ impl Wiped {
         self.truncate(self.0.len() - count);
     }
 
-    /// The bytes, for where nothing is sealed.
+    /// Returns the bytes without zeroing them, for unencrypted streams.
     pub(crate) fn into_plain(mut self) -> Vec<u8> {
         std::mem::take(&mut self.0)
     }
@@ -61,11 +59,9 @@ impl Wiped {
     }
 }
 
-/// What can be written to.
+/// A byte buffer that an encoder can append to.
 pub(crate) trait Buffer {
-    /// One more byte.
     fn add(&mut self, byte: u8);
-    /// More of them.
     fn add_all(&mut self, bytes: &[u8]);
 }
 
@@ -95,7 +91,8 @@ impl Drop for Wiped {
     }
 }
 
-/// As fast as any other zeroes, which `zeroize` on a `Vec` is not; the barrier keeps them.
+/// `fill` is much faster than `zeroize` on a `Vec`. The barrier keeps the compiler from removing
+/// the writes.
 fn zero(bytes: &mut [u8]) {
     #[cfg(test)]
     counting::ZEROED.set(counting::ZEROED.get() + bytes.len());
@@ -136,7 +133,8 @@ mod counting {
     }
 }
 
-/// What this thread has zeroed: nobody can look into memory that was given back.
+/// The number of bytes that this thread has zeroed. Tests count them, because they cannot inspect
+/// freed memory.
 #[cfg(test)]
 pub(crate) fn zeroed_so_far() -> usize {
     counting::ZEROED.get()
@@ -146,7 +144,7 @@ pub(crate) fn zeroed_so_far() -> usize {
 mod tests {
     use super::*;
 
-    /// How many bytes were zeroed meanwhile.
+    /// The number of bytes that `act` zeroes.
     fn zeroed(act: impl FnOnce()) -> usize {
         let before = zeroed_so_far();
         act();

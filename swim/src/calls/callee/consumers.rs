@@ -1,4 +1,4 @@
-//! Those who take the calls of a topic, and what each is given.
+//! The consumers of each topic, and the assignment of calls to them.
 
 use std::collections::VecDeque;
 
@@ -12,7 +12,7 @@ use crate::time::Time;
 use crate::wire::CallMessage;
 
 impl Calls {
-    /// Somebody takes calls of a topic, so many at a time.
+    /// Registers a consumer of `topic` that accepts `room` concurrent calls.
     pub(crate) fn attend(&mut self, topic: &Name, room: usize, now: Time) -> ConsumerId {
         self.callee.last += 1;
         let id = ConsumerId(self.callee.last);
@@ -27,7 +27,8 @@ impl Calls {
         id
     }
 
-    /// It is gone, and with it what it had begun.
+    /// Removes a consumer. Its calls are requeued, except that a call that has begun and may not be
+    /// redelivered ends with an unknown outcome.
     pub(crate) fn dismiss(&mut self, id: ConsumerId, now: Time) {
         let Some(consumer) = self.callee.consumers.remove(&id) else {
             return;
@@ -39,7 +40,7 @@ impl Calls {
         let had = self.callee.offers.iter();
         let had = had.filter(|(_, offer)| offer.stage.consumer() == Some(id));
         let had: Vec<OfferId> = had.map(|(offer, _)| *offer).collect();
-        // In their old order, before all that came later.
+        // Requeue them in their original order, ahead of all later calls.
         for offer in had.into_iter().rev() {
             let Some(held) = self.callee.offers.get_mut(&offer) else {
                 continue;
@@ -61,7 +62,7 @@ impl Calls {
         self.turn_away(&topic, now);
     }
 
-    /// Where nobody takes a topic any more, what waits is not done.
+    /// Refuses the queued calls of a topic that has no consumer left.
     pub(super) fn turn_away(&mut self, topic: &Name, now: Time) {
         let Some(held) = self.callee.topics.get_mut(topic) else {
             return;
@@ -69,7 +70,7 @@ impl Calls {
         if !held.consumers.is_empty() {
             return;
         }
-        // What may be done twice waits for the next one.
+        // Calls that may be redelivered wait for the next consumer.
         let offers = &self.callee.offers;
         let waits = |id: &OfferId| offers.get(id).is_some_and(|offer| offer.redeliver);
         let (kept, queue): (VecDeque<_>, VecDeque<_>) = held.queue.drain(..).partition(waits);
@@ -97,7 +98,7 @@ impl Calls {
         self.turn_away(&topic, now);
     }
 
-    /// Gives what waits to consumers that have room, each in its turn.
+    /// Offers queued calls to the consumers that have capacity, round-robin.
     pub(super) fn hand_out(&mut self, topic: &Name, now: Time) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
             let consumers = &self.callee.consumers;
@@ -132,8 +133,8 @@ impl Calls {
         }
     }
 
-    /// A consumer wants to begin. The answer comes as [`CallNews::Begun`]: it is known at once,
-    /// unless the caller must be asked whether it still waits.
+    /// A consumer asks to begin a call. The reply is [`CallNews::Begun`]. It is immediate unless
+    /// the caller must be asked whether it is still waiting.
     pub(crate) fn begin_offer(&mut self, id: OfferId, now: Time) -> Result<(), OfferError> {
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
         let Stage::Offered(consumer) = offer.stage else {
@@ -175,7 +176,7 @@ impl Calls {
         });
     }
 
-    /// Its consumer is done with a call.
+    /// Finishes a call with its consumer's answer.
     pub(crate) fn answer_offer(
         &mut self,
         id: OfferId,

@@ -1,4 +1,4 @@
-//! The streams of those that call.
+//! The incoming streams of callers.
 
 use super::{Callee, Life};
 use crate::calls::{CallOutput, Calls};
@@ -8,7 +8,7 @@ use crate::time::Time;
 use crate::wire::CallMessage;
 
 impl Calls {
-    /// Somebody opened a stream to call this member.
+    /// Registers a caller's new stream, and closes its previous one.
     pub(crate) fn on_caller(&mut self, stream: StreamId, life: Life, me: Instance, now: Time) {
         let message = self.callee.welcome(&life, me, now);
         if let Some(old) = self.callee.lines.insert(life, stream)
@@ -19,7 +19,7 @@ impl Calls {
         self.outputs.push_back(CallOutput::Send { stream, message });
     }
 
-    /// This process lives another life: those that call it are to know.
+    /// Notifies all callers that this process continues as a new instance.
     pub(crate) fn handle_new_life(&mut self, instance: Instance, now: Time) {
         for (life, stream) in &self.callee.lines {
             let message = self.callee.welcome(life, instance, now);
@@ -28,7 +28,7 @@ impl Calls {
         }
     }
 
-    /// It ended: the caller opens another one, if it still waits.
+    /// Forgets a closed stream. The caller reconnects if it is still waiting.
     pub(crate) fn on_caller_over(&mut self, stream: StreamId) {
         self.callee.lines.retain(|_, known| *known != stream);
     }

@@ -1,4 +1,4 @@
-//! The streams to those that are called.
+//! The outgoing streams to called members.
 
 use std::time::Duration;
 
@@ -11,17 +11,18 @@ use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::CallMessage;
 
-/// A line that broke is opened again after so long, and after twice as long each time.
+/// The delay before a broken connection is reopened. It doubles with each failure.
 const AGAIN: Duration = Duration::from_millis(20);
 
-/// It is tried at least so often.
+/// The maximum of that delay.
 const AGAIN_MAX: Duration = Duration::from_secs(1);
 
-/// A member that closes a line so often before it says a word knows no calls.
+/// A member that closes this many streams without sending anything does not support calls.
 const SPEECHLESS: u32 = 3;
 
 impl Calls {
-    /// Opens lines while there is room. Where others wait, one that is idle makes room.
+    /// Opens the waiting connections, up to the limit. At the limit, idle connections are closed to
+    /// make room.
     pub(super) fn open_lines(&mut self, cx: &Surroundings<'_>) {
         while let Some(to) = self.caller.waiting.first().cloned() {
             let lines = &mut self.caller.lines;
@@ -62,7 +63,8 @@ impl Calls {
         self.outputs.push_back(CallOutput::Close { stream });
     }
 
-    /// A stream for calls is being opened to a member; `None`: there is no room for one.
+    /// Records the stream that is being opened to a member. `None` means that no stream was
+    /// available.
     pub(crate) fn on_line_begun(&mut self, to: &Name, stream: Option<StreamId>, now: Time) {
         let Some(line) = self.caller.lines.get_mut(to) else {
             return;
@@ -73,7 +75,7 @@ impl Calls {
         }
     }
 
-    /// It can be spoken on.
+    /// Sends the greeting on a stream that has been established.
     pub(crate) fn on_line_open(&mut self, stream: StreamId, cx: &Surroundings<'_>) {
         let message = CallMessage::Hello {
             cluster: cx.cluster.clone(),
@@ -83,7 +85,7 @@ impl Calls {
         self.outputs.push_back(CallOutput::Send { stream, message });
     }
 
-    /// It ended.
+    /// Handles a closed stream, and schedules a retry if calls are pending.
     pub(crate) fn on_line_over(&mut self, stream: StreamId, end: StreamEnd, cx: &Surroundings<'_>) {
         let Some(name) = self.caller.line_of(stream) else {
             return;

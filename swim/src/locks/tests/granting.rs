@@ -1,4 +1,4 @@
-//! What a coordinator answers those that want locks.
+//! The coordinator's responses to lock requests.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -33,7 +33,7 @@ impl SeedHosts for NoSeeds {
     }
 }
 
-/// The first coordinator of a cluster, alone with those that ask it.
+/// The first coordinator of a cluster, without a node or a network.
 struct Coordinator {
     locks: Locks,
     config: Config,
@@ -41,7 +41,7 @@ struct Coordinator {
     me: Record,
     members: Table,
     now: Time,
-    /// How long its leases last.
+    /// The duration of its own lease.
     lease: Duration,
 }
 
@@ -114,7 +114,7 @@ impl Coordinator {
         self.ask(Request::Want { from, wants })
     }
 
-    /// Who else asks, after so long, and after all that was due by then.
+    /// Advances the time, and returns whether another member can then acquire the lock.
     fn other_has_it(&mut self, after: Duration) -> bool {
         self.now += after;
         self.does(Locks::handle_timeout);
@@ -149,8 +149,8 @@ fn held(response: &Response) -> Option<Token> {
     }
 }
 
-/// Leases are long while a cluster is young. A holder that was told of a long one may be stopped
-/// right after a shorter one was granted, and believes in the long one.
+/// Leases are long while a cluster is new. A holder that received a long lease may be suspended
+/// just after a shorter one was granted, and still rely on the long one.
 #[test]
 fn a_shorter_lease_takes_nothing_back() {
     let mut coordinator = Coordinator::new();
@@ -168,8 +168,8 @@ fn a_shorter_lease_takes_nothing_back() {
     assert!(coordinator.other_has_it(long - short));
 }
 
-/// A program that was stopped lost its lock, although its request was closed before the lease was
-/// over.
+/// A suspended program counts as having lost its lock, even if its request was closed before the
+/// lease expired.
 #[test]
 fn who_let_go_is_told_from_who_was_not_heard() {
     for (millis, cause) in [(250, LostCause::Freed), (2_000, LostCause::NotRenewed)] {
@@ -189,13 +189,13 @@ fn who_let_go_is_told_from_who_was_not_heard() {
         };
         let past = &locks[0].past[0];
         assert_eq!(past.cause, cause, "after {millis} ms");
-        // Nobody had it since it was heard of last.
+        // The lock counts as unheld since the holder's last renewal.
         let silent = if cause == LostCause::Freed { 0 } else { millis };
         assert_eq!(past.ended_ms, silent, "after {millis} ms");
     }
 }
 
-/// The coordinator is a second old, and the lock is held for an hour.
+/// The coordinator is one second old, and the lock has been held for an hour.
 #[test]
 fn since_when_it_is_held_is_known_also_to_a_newer_coordinator() {
     let mut coordinator = Coordinator::new();
@@ -227,7 +227,7 @@ fn since_when_it_is_held_is_known_also_to_a_newer_coordinator() {
     );
 }
 
-/// A host that lost its memory began a cluster of its own, with locks of the same names.
+/// A host that lost its storage may form its own cluster, with locks of the same names.
 #[test]
 fn who_is_of_another_history_gets_nothing() {
     let mut coordinator = Coordinator::new();

@@ -1,9 +1,10 @@
-//! What always holds of the table.
+//! The invariants of the member table.
 
 use super::{Digest, Kind, MemberId, Status, Table, digest, kind, limits, named};
 
 impl Table {
-    /// Whether index, lists, rings and digest say the same. Slow: for the simulator and tests.
+    /// Asserts that the index, lists, rings and digest are consistent. This is slow, and meant for
+    /// the simulator and tests.
     pub(crate) fn check_invariants(&self) {
         let mut digest = Digest::new();
         let (mut present, mut lost) = (0, 0);

@@ -1,17 +1,18 @@
-//! Whether there is room for another member, and who makes it.
+//! The capacity of the member table, and the choice of a member to evict.
 
 use std::net::IpAddr;
 
 use super::{Kind, Name, Statement, Table, kind, limits};
 
 impl Table {
-    /// Whether a member is known, or may become so.
+    /// Whether the member is already in the table, or can be added.
     pub(crate) fn has_room_for(&self, name: &Name, at: IpAddr) -> bool {
         let room = self.index.len() < limits::MEMBERS && !self.is_crowded(at);
         room || self.id(name.as_str()).is_some()
     }
 
-    /// Who has been gone for the longest time of those that `may_go`, once the table is full.
+    /// If the table is full, returns the member that has been unreachable or departed for the
+    /// longest time, among those that `may_go` accepts.
     pub(crate) fn longest_gone(&self, may_go: impl Fn(&Statement) -> bool) -> Option<Name> {
         if self.index.len() < limits::MEMBERS {
             return None;

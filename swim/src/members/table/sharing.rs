@@ -1,24 +1,24 @@
-//! Tables of a simulation, of which there are thousands.
+//! Sharing memory between the thousands of member tables of a simulation.
 
 use std::sync::Arc;
 
 use super::{MemberId, Name, Rings, Status, Table, named, spread};
 
 impl Table {
-    /// Makes room for so many members at once instead of little by little.
+    /// Reserves capacity for this many more members.
     pub(crate) fn reserve(&mut self, members: usize) {
         self.slots.reserve(members);
         Arc::make_mut(&mut self.index).reserve(members, |known| spread(known.hash));
         self.present.reserve(members);
     }
 
-    /// From now on copies of this table share what it holds.
+    /// Makes later clones of this table share its current contents.
     pub(crate) fn share(&mut self) {
         self.slots.share();
         self.present.share();
     }
 
-    /// The same members, all alive, as one of them holds them.
+    /// Returns the same table from the point of view of `me`. All members must be alive.
     pub(crate) fn seen_by(&self, me: &Name) -> Table {
         let mut table = self.clone();
         let id @ MemberId(own) = self.id(me.as_str()).expect("it is one of the members");

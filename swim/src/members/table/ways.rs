@@ -1,12 +1,12 @@
-//! How long messages take to members and back.
+//! Round-trip times to members.
 
 use super::Table;
 use crate::config::Config;
 use crate::detector::RoundTrip;
 
 impl Table {
-    /// What is known of the way to a member; of one that was never measured: to the slowest of the
-    /// successors.
+    /// The round-trip estimate for a member. If it has never been measured, returns that of the
+    /// slowest ring successor.
     pub(crate) fn round_trip_of(&self, name: &str, config: &Config) -> RoundTrip {
         let measured = |name: &str| {
             let measured = self.get(name).map(|member| member.round_trip);

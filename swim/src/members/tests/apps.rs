@@ -1,4 +1,4 @@
-//! Apps: their limits, their bytes, and what is told of a difference.
+//! The limits and encoding of apps, and the changes reported between two snapshots.
 
 use super::super::apps::{App, AppError, AppHealth, AppState, AppTurn, Apps, Attachment, Ending};
 use crate::limits;
@@ -30,7 +30,7 @@ fn apps(list: &[(&str, App)]) -> Apps {
     })
 }
 
-/// So many apps, one of each kind first.
+/// The first `count` of five sample apps, each in a different state.
 pub(crate) fn some_apps(count: usize) -> Apps {
     let kinds = [
         ("web", saying(3, AppHealth::Warning, "queue long")),
@@ -42,7 +42,7 @@ pub(crate) fn some_apps(count: usize) -> Apps {
     apps(&kinds[..count])
 }
 
-/// As many and as long apps as a member may have.
+/// The maximum number of apps, at the maximum size.
 pub(crate) fn fullest_apps() -> Apps {
     let each = (limits::APPS_BYTES - 1) / limits::APPS - 16;
     let note = "n".repeat(each - 2);
@@ -99,7 +99,7 @@ fn apps_are_read_as_they_were_written() {
     }
 }
 
-/// Bytes as another implementation would write them.
+/// Encodes the apps as another implementation would, without validation.
 #[test]
 fn apps_beyond_their_limits_or_out_of_order_are_refused() {
     type Foreign = (String, u64, (u8, (u8, String)));
@@ -125,7 +125,7 @@ fn apps_beyond_their_limits_or_out_of_order_are_refused() {
     assert!(!taken(&many));
 }
 
-/// All that an app can be at two looks, and what is told.
+/// Checks the reported changes for each pair of states before and after.
 #[test]
 fn each_attachment_is_up_once_and_down_once() {
     let (exited, lost) = (Ending::Exited { status: 3 }, Ending::Lost);

@@ -8,7 +8,7 @@ fn powers() -> impl Iterator<Item = usize> {
         .take_while(|count| *count <= DIGEST_BUCKETS)
 }
 
-/// Golden: other numbers would have two versions pull from each other for ever.
+/// Golden values: if they changed, two releases would pull from each other forever.
 #[test]
 fn digests_are_the_same_for_all_versions() {
     let mut digest = Digest::new();
@@ -64,7 +64,7 @@ fn the_digest_tells_lives_and_versions_apart() {
     assert_eq!(different.len(), all.len());
 }
 
-/// Or a twin, begun at the same instant elsewhere, would never be found.
+/// Otherwise a duplicate that started in the same microsecond on another host would go unnoticed.
 #[test]
 fn the_digest_tells_addresses_apart() {
     let total = |addr: &str| {
@@ -95,7 +95,7 @@ fn a_table_is_compared_in_about_four_members_a_bucket() {
 }
 
 proptest! {
-    /// Two nodes may compare in different numbers of buckets: halving joins neighbours.
+    /// Two nodes may use different bucket counts, so halving the count must merge adjacent buckets.
     #[test]
     fn every_number_of_buckets_says_the_same(
         statements in prop::collection::vec(any_statement("[a-z]{1,3}"), 0..40),

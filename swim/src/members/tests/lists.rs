@@ -32,7 +32,7 @@ fn present(table: &Table) -> BTreeSet<String> {
 }
 
 proptest! {
-    /// Whoever comes and goes meanwhile: nobody is visited twice in a round, nobody left out.
+    /// No member is visited twice in a round or skipped, whichever members join or leave meanwhile.
     #[test]
     fn a_round_visits_each_present_member_once(
         operations in prop::collection::vec(any_operation(), 0..120),
@@ -112,7 +112,7 @@ proptest! {
     }
 }
 
-/// Each of many is drawn in the long run: no member is never asked to relay.
+/// Every member must eventually be chosen as a relay.
 #[test]
 fn every_present_member_is_drawn_some_time() {
     let (mut table, mut rng) = (table(), Rng::new(1));

@@ -6,7 +6,7 @@ use crate::limits;
 
 type Held = (BTreeMap<String, Statement>, u64, Vec<u64>);
 
-/// What a table holds, whatever the order in which it came.
+/// The contents of a table, independent of the order of insertion.
 fn held(table: &Table) -> Held {
     let by_name = |member: &super::super::table::Member| {
         (
@@ -45,7 +45,7 @@ proptest! {
         prop_assert_eq!(better(&a, &a), a);
     }
 
-    /// Any order and repetition of the same statements makes the same table and digest.
+    /// Any order and repetition of the same statements produces the same table and digest.
     #[test]
     fn a_table_depends_on_what_it_heard_and_not_on_the_order(
         statements in prop::collection::vec(any_statement("[a-e]"), 0..30),
@@ -64,7 +64,7 @@ proptest! {
         prop_assert_eq!(merged(&shuffled), once);
     }
 
-    /// Forgetting somebody is as if nothing had been heard.
+    /// After a member is forgotten, the table is as if it had never been added.
     #[test]
     fn forgetting_leaves_no_trace(
         kept in prop::collection::vec(any_statement("[a-e]"), 0..20),
@@ -107,7 +107,7 @@ fn a_full_table_takes_nobody_new_but_still_changes() {
     assert!(matches!(taken, Merge::New(_)));
 }
 
-/// A state has lasted since it began, not since it was last confirmed.
+/// A confirmation of the same state does not reset `since`.
 #[test]
 fn since_is_when_the_state_or_the_life_began() {
     let at = |seconds: u64| Time::from_nanos(seconds * 1_000_000_000);
@@ -130,7 +130,7 @@ fn since_is_when_the_state_or_the_life_began() {
     }
 }
 
-/// Another life may run on another host: nothing measured of the old one holds.
+/// A new instance may run on another host, so earlier measurements do not apply.
 #[test]
 fn a_round_trip_is_that_of_one_life() {
     let mut table = table();
@@ -153,13 +153,13 @@ fn a_round_trip_is_that_of_one_life() {
     );
 }
 
-/// Addresses of which every sixteen differ in the last byte.
+/// A distinct address for each number.
 fn at(number: usize) -> std::net::SocketAddr {
     let host = std::net::Ipv4Addr::from_bits(0x0a00_0000 + number as u32);
     (host, 7946).into()
 }
 
-/// Whole clusters run behind one address.
+/// A whole cluster may run behind one address.
 #[test]
 fn an_address_has_as_many_members_that_are_there_as_it_has_ports() {
     let mut table = table();
@@ -177,7 +177,7 @@ fn an_address_has_as_many_members_that_are_there_as_it_has_ports() {
     assert!(!table.has_room_for(&name("another"), addr));
     assert!(table.has_room_for(&name("n0"), addr), "it is known");
     assert!(table.longest_gone(|_| true).is_none(), "all are there");
-    // Who leaves counts no more there, and is the first to be forgotten.
+    // A departed member no longer counts at its address, and is evicted first.
     for (at, n) in [(2, 7), (1, 9)] {
         let now = Time::ZERO + std::time::Duration::from_secs(at);
         table.merge(here(n, Status::Left), now);

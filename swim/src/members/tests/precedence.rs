@@ -3,8 +3,8 @@ use std::cmp::Ordering;
 use super::super::precedence;
 use super::*;
 
-/// Row against column: `>` when the row counts, `<` when the column does. `1.0` is incarnation 0 of
-/// instance 1; A alive, S suspect, U unreachable, L left.
+/// `>` means that the row's statement wins, and `<` that the column's does. `1.0` is instance 1,
+/// incarnation 0. A is alive, S suspect, U unreachable and L left.
 const TABLE: &str = "
           1.0      1.1      2.0      2.1
         A S U L  A S U L  A S U L  A S U L
@@ -89,7 +89,7 @@ fn the_table_keeps_the_winner_in_whichever_order_they_come() {
     }
 }
 
-/// Two lives of the same microsecond: somebody must win, and everywhere the same.
+/// Of two instances that started in the same microsecond, the same one must win everywhere.
 #[test]
 fn equal_ranks_are_told_apart_by_address_tags_and_apps() {
     let one = statement("a", 1, 0, Status::Alive);

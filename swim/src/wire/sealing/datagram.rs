@@ -1,4 +1,4 @@
-//! Datagrams, sealed and opened.
+//! Encryption and decryption of datagrams.
 
 use chacha20poly1305::{AeadInPlace, Tag, XNonce};
 
@@ -10,7 +10,7 @@ use crate::wire::{DropReason, SEALED, VERSION};
 const NONCE_BYTES: usize = 24;
 const TAG_BYTES: usize = 16;
 
-/// Before what is sealed: version, key number, nonce.
+/// The bytes before the ciphertext: version, key number and nonce.
 const HEAD_BYTES: usize = 2 + NONCE_BYTES;
 
 const _: () = assert!(
@@ -18,7 +18,7 @@ const _: () = assert!(
     "a plain datagram's version is not sealed"
 );
 
-/// Whence an opened datagram came, as far as its outside tells.
+/// The origin of a decrypted datagram, taken from its nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
     sender: NameHash,
@@ -27,8 +27,8 @@ pub(crate) struct Origin {
 }
 
 impl Seal {
-    /// Seals a plain datagram of the member `from` where it stands, if datagrams are sealed. Only
-    /// the member `to` opens it.
+    /// Encrypts a datagram from the member `from` in place, if encryption is on. It decrypts only
+    /// for the member `to`.
     pub(crate) fn seal_datagram(&mut self, from: &str, to: NameHash, datagram: &mut Vec<u8>) {
         if !self.seals() {
             return;
@@ -54,8 +54,8 @@ impl Seal {
         datagram.extend_from_slice(&tag);
     }
 
-    /// Opens a datagram to the member `me` into `plain`, which is then as it was before it was
-    /// sealed. Of a plain one, where those are understood, a copy.
+    /// Decrypts a datagram for the member `me` into `plain`. If plaintext is accepted, a plaintext
+    /// datagram is copied unchanged and has no origin.
     pub(crate) fn open_datagram(
         &self,
         me: NameHash,
@@ -110,9 +110,9 @@ impl Seal {
         Err(DropReason::Forged)
     }
 
-    /// An opened datagram says from whom it is: whether that is so, and it was not heard before.
-    /// Nothing is taken of a process that was not heard yet and is in a life before `current`, the
-    /// one that is known of its sender.
+    /// Checks that a decrypted datagram's sender matches its nonce, and that it is not a replay.
+    /// `current` is the sender's known instance. A process that has not been seen before is
+    /// rejected if it claims an earlier instance.
     pub(crate) fn hear(
         &mut self,
         origin: Origin,
@@ -138,7 +138,8 @@ impl Seal {
         }
     }
 
-    /// What is sealed with a datagram to this member, and is not all sent: both sides know it.
+    /// The associated data of a datagram. The receiver and the cluster name are not transmitted,
+    /// because both sides know them.
     fn associated(&self, number: u8, to: NameHash) -> smallvec::SmallVec<[u8; 128]> {
         let mut bytes = smallvec::SmallVec::new();
         bytes.extend_from_slice(&[SEALED, number]);

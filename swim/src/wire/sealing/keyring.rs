@@ -1,4 +1,4 @@
-//! Keys and the ring that holds them.
+//! Cluster keys and the keyring.
 
 use std::fmt;
 use std::str::FromStr;
@@ -12,14 +12,14 @@ use crate::bounded::at_most;
 use crate::limits;
 use crate::time::Time;
 
-/// A key of a cluster: 32 random bytes, as text in base64. Never shown but by [`Key::reveal`], and
-/// zeroed when it is dropped. It stays where it is: what is moved, and left behind in lists that
-/// grow or close up, is where to find it.
+/// A cluster key: 32 random bytes, with base64 as its text form. Only [`Key::reveal`] exposes it,
+/// and it is zeroed when dropped. The bytes are boxed, so moving a key or resizing a list of keys
+/// leaves no copy behind.
 ///
 /// ```
 /// use muster_swim::{Key, KeyError};
 ///
-/// // In a program these bytes are random.
+/// // A real program must use random bytes.
 /// let key = Key::new([1; 32]);
 /// assert_eq!(Key::parse(&key.reveal())?, key);
 /// assert_eq!(format!("{key:?}"), format!("Key({})", key.id()));
@@ -30,7 +30,7 @@ pub struct Key(Box<[u8; KEY_BYTES]>);
 
 const KEY_BYTES: usize = 32;
 
-/// Names a key without telling anything of it: the first eight bytes of a keyed hash, as text
+/// Identifies a key without revealing it. It is the first eight bytes of a keyed hash, written as
 /// sixteen hexadecimal digits.
 ///
 /// ```
@@ -43,7 +43,7 @@ const KEY_BYTES: usize = 32;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KeyId([u8; 8]);
 
-/// Why a key, or a change of a keyring, is refused. Nothing was changed; the caller is at fault.
+/// Why a key or a change to a keyring was refused. Nothing was changed.
 ///
 /// ```
 /// use muster_swim::{Key, KeyError};
@@ -54,43 +54,43 @@ pub struct KeyId([u8; 8]);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// Not 32 bytes in base64.
+    /// The text is not 32 bytes in base64.
     #[error(
         "a key must be 32 bytes in base64 (44 characters); create one with `muster keys generate`"
     )]
     Malformed,
-    /// Not sixteen hexadecimal digits.
+    /// The id is not sixteen hexadecimal digits.
     #[error("a key id must be 16 hexadecimal digits; `muster keys list` shows this cluster's ids")]
     MalformedId,
-    /// A ring without a key.
+    /// The keyring would have no key.
     #[error("a keyring must have at least one key")]
     Empty,
-    /// More than [`limits::KEYS`].
+    /// The keyring would have more than [`limits::KEYS`] keys.
     #[error("a keyring can have at most {max} keys; remove one first", max = limits::KEYS)]
     TooMany,
-    /// It is in the ring already.
+    /// The key is already in the keyring.
     #[error("key {0} is already in the keyring")]
     Known(KeyId),
-    /// It is not in the ring.
+    /// The key is not in the keyring.
     #[error("key {0} is not in the keyring; `muster keys list` shows the installed keys")]
     Unknown(KeyId),
-    /// It seals what is sent.
+    /// The key is the primary key, which encrypts outgoing traffic.
     #[error("key {0} is the primary key, which encrypts traffic: switch to another key first")]
     IsPrimary(KeyId),
-    /// It is the only one.
+    /// The key is the only one in the keyring.
     #[error("key {0} is the only key: add another key and switch to it first")]
     Last(KeyId),
 }
 
 impl Key {
-    /// A key of these bytes, which must have been drawn at random.
+    /// Creates a key from these bytes, which must be random.
     pub fn new(mut bytes: [u8; KEY_BYTES]) -> Key {
         let key = Key(Box::new(bytes));
         bytes.zeroize();
         key
     }
 
-    /// Reads a key's text.
+    /// Parses a key from base64.
     pub fn parse(text: &str) -> Result<Key, KeyError> {
         let mut key = Key::new([0; KEY_BYTES]);
         let length = Base64::decode(text, &mut *key.0).map(<[u8]>::len);
@@ -100,12 +100,12 @@ impl Key {
         }
     }
 
-    /// The key's text, for its file alone.
+    /// Returns the key in base64. Use this only to write the key file.
     pub fn reveal(&self) -> Zeroizing<String> {
         Zeroizing::new(Base64::encode_string(&*self.0))
     }
 
-    /// What names it.
+    /// The key's id.
     pub fn id(&self) -> KeyId {
         let hash = self.derive("muster key id");
         let mut id = [0; 8];
@@ -131,7 +131,7 @@ impl fmt::Debug for Key {
 }
 
 impl KeyId {
-    /// The byte that names the key on the wire. Two keys may share it.
+    /// The byte that identifies the key on the wire. Two keys may have the same one.
     pub(crate) fn number(self) -> u8 {
         self.0[0]
     }
@@ -162,8 +162,8 @@ impl FromStr for KeyId {
     }
 }
 
-/// The keys of a cluster as one member has them, 1 to [`limits::KEYS`]. The first is the primary
-/// one, which seals; all open.
+/// One member's copy of the cluster's keys, of which there are 1 to [`limits::KEYS`]. The first is
+/// the primary key, which encrypts. All of them decrypt.
 ///
 /// ```
 /// use muster_swim::{Key, KeyError, Keyring};
@@ -182,13 +182,13 @@ pub struct Keyring {
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Held {
     key: Key,
-    /// When it is forgotten. Never of the primary one.
+    /// When the key expires. Never set for the primary key.
     until: Option<Time>,
-    /// It was added and nobody has sealed with it since. Never the primary one.
+    /// Whether the key was added and has not been the primary key since.
     is_new: bool,
 }
 
-/// A key of a ring, without the key.
+/// The metadata of a key in a keyring.
 ///
 /// ```
 /// use muster_swim::{Key, KeyError, Keyring};
@@ -200,24 +200,24 @@ struct Held {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyInfo {
-    /// What names it.
+    /// The key's id.
     pub id: KeyId,
-    /// When it is forgotten, if it is.
+    /// When the key expires, if it has been removed with a grace period.
     pub until: Option<Time>,
-    /// Whether it was added and has not been used since.
+    /// Whether the key was added and has not been the primary key since.
     pub is_new: bool,
 }
 
-/// Which keys a member has, and what it does with them; see the example of
+/// The keys that a member has, and its plaintext policy; see the example of
 /// [`KeyHolder`](crate::KeyHolder).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HeldKeys {
-    /// How often its ring was changed.
+    /// The number of changes to its keyring.
     pub generation: u64,
-    /// Its keys, the primary one first.
+    /// The ids of its keys, starting with the primary key.
     #[serde(deserialize_with = "at_most::<{ limits::KEYS }, _, _>")]
     pub ids: Vec<KeyId>,
-    /// Whether it seals, and what it does about what is not sealed.
+    /// How it treats unencrypted traffic.
     pub plaintext: Plaintext,
 }
 
@@ -231,12 +231,12 @@ impl HeldKeys {
     }
 }
 
-/// A key on its way to another member, sealed.
+/// A key as it is sent to another member on an encrypted stream.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WireKey {
     #[serde(serialize_with = "write_key", deserialize_with = "read_key")]
     key: Key,
-    /// In how many seconds it is forgotten, if it is.
+    /// The seconds until the key expires, if it does.
     left_s: Option<u32>,
     is_new: bool,
 }
@@ -257,8 +257,8 @@ fn read_key<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Key, D::Error>
 }
 
 impl Keyring {
-    /// A ring of these keys, the primary one first; each with the time when it is forgotten. No
-    /// generation is beyond [`limits::KEY_CHANGES`].
+    /// Creates a keyring from keys and their optional expiry times. The first key is the primary
+    /// key. The generation is capped at [`limits::KEY_CHANGES`].
     pub fn new(generation: u64, keys: Vec<(Key, Option<Time>)>) -> Result<Keyring, KeyError> {
         if keys.is_empty() {
             return Err(KeyError::Empty);
@@ -278,14 +278,14 @@ impl Keyring {
         Ok(Keyring { generation, held })
     }
 
-    /// The same, where those were added and have not been used since.
+    /// Marks the keys with these ids as new: added, but not yet used for encryption.
     ///
     /// ```
     /// use muster_swim::{Key, KeyError, KeyId, Keyring};
     ///
     /// let (old, new) = (Key::new([1; 32]), Key::new([2; 32]));
     /// let ring = Keyring::new(1, vec![(old, None)])?.with(new)?;
-    /// // What a program writes to its file, and reads again when it starts:
+    /// // A program stores these in its key file, and restores the keyring at startup:
     /// let keys: Vec<_> = ring.keys().map(|key| (key.clone(), None)).collect();
     /// let new: Vec<KeyId> = ring.infos().filter(|info| info.is_new).map(|info| info.id).collect();
     /// assert_eq!(Keyring::new(ring.generation(), keys)?.with_new(&new), ring);
@@ -299,7 +299,6 @@ impl Keyring {
         self
     }
 
-    /// Asserts what must always hold.
     pub(crate) fn check_invariants(&self) {
         assert!((1..=limits::KEYS).contains(&self.held.len()));
         assert!(self.generation <= limits::KEY_CHANGES);
@@ -312,17 +311,17 @@ impl Keyring {
         }
     }
 
-    /// Counts the changes; see the example of [`Keyring::with_new`].
+    /// The number of changes to the keyring; see the example of [`Keyring::with_new`].
     pub fn generation(&self) -> u64 {
         self.generation
     }
 
-    /// The keys, the primary one first; see the example of [`Keyring::with_new`].
+    /// The keys, starting with the primary key; see the example of [`Keyring::with_new`].
     pub fn keys(&self) -> impl Iterator<Item = &Key> {
         self.held.iter().map(|held| &held.key)
     }
 
-    /// The keys without the keys, the primary one first; see the example of [`KeyInfo`].
+    /// The metadata of each key, starting with the primary key; see the example of [`KeyInfo`].
     pub fn infos(&self) -> impl Iterator<Item = KeyInfo> + '_ {
         self.held.iter().map(|held| KeyInfo {
             id: held.key.id(),
@@ -331,16 +330,16 @@ impl Keyring {
         })
     }
 
-    /// What names the key that seals.
+    /// The id of the primary key.
     pub fn primary(&self) -> KeyId {
-        // A ring is never empty.
+        // A keyring is never empty.
         self.held
             .first()
             .map_or(KeyId([0; 8]), |held| held.key.id())
     }
 
-    /// The same with one more key, which opens and does not seal. One that was about to be
-    /// forgotten stays.
+    /// Returns a copy with one more key, for decryption only. If the key is already present and
+    /// about to expire, its expiry is cancelled.
     pub fn with(&self, key: Key) -> Result<Keyring, KeyError> {
         let mut held = self.held.clone();
         if let Some(at) = held.iter().position(|held| held.key == key) {
@@ -355,7 +354,7 @@ impl Keyring {
         Ok(self.changed(held))
     }
 
-    /// The same with this key as the primary one.
+    /// Returns a copy with this key as the primary key.
     pub fn with_primary(&self, id: KeyId) -> Result<Keyring, KeyError> {
         let at = self.place_of(id)?;
         let mut held = self.held.clone();
@@ -365,7 +364,7 @@ impl Keyring {
         Ok(self.changed(held))
     }
 
-    /// The same without this key, at once or from `until`.
+    /// Returns a copy in which this key is removed, either immediately or at `until`.
     ///
     /// ```
     /// use muster_swim::{Key, KeyError, Keyring};
@@ -392,12 +391,13 @@ impl Keyring {
         Ok(self.changed(held))
     }
 
-    /// The same keys as one more change: they count before what others have under this generation.
+    /// Returns the same keys with the next generation, which outranks other keyrings of the current
+    /// one.
     pub(crate) fn renewed(&self) -> Keyring {
         self.changed(self.held.clone())
     }
 
-    /// Whether it has this key, and keeps it.
+    /// Whether the keyring has this key, and it is not about to expire.
     pub(crate) fn keeps(&self, id: KeyId) -> bool {
         let mut infos = self.infos();
         infos.any(|info| info.id == id && info.until.is_none())
@@ -413,8 +413,8 @@ impl Keyring {
         at.ok_or(KeyError::Unknown(id))
     }
 
-    /// The same without the keys whose time is over; `None` when there are none. Everybody does
-    /// that by itself, so that it is no change of the cluster's.
+    /// Returns a copy without the expired keys, or `None` if none has expired. The generation stays
+    /// the same, because every member expires keys by itself.
     pub(crate) fn expired(&self, now: Time) -> Option<Keyring> {
         let is_over = |held: &Held| held.until.is_some_and(|until| until <= now);
         self.held.iter().any(is_over).then(|| Keyring {
@@ -428,15 +428,15 @@ impl Keyring {
         })
     }
 
-    /// When the next key is forgotten.
+    /// When the next key expires.
     pub(crate) fn next_expiry(&self) -> Option<Time> {
         self.held.iter().filter_map(|held| held.until).min()
     }
 
-    /// Whether it counts before another one: it was changed more often, or as often and has all of
-    /// the other's keys and more. So a file that was changed by hand counts for its own member, and
-    /// gives others what they lack, but takes nothing from them. Keys that are about to be
-    /// forgotten count for nothing: nobody gets them back from one whose clock is behind.
+    /// Whether this keyring should replace `other`: it has a higher generation, or the same
+    /// generation and a strict superset of the keys. A key file that was edited by hand thus
+    /// applies to its own member and can add keys to others, but never removes any. Expiring keys
+    /// are ignored, so a member whose clock is behind cannot bring them back.
     pub(crate) fn outranks(&self, other: &Keyring) -> bool {
         let has = |key: &Key| self.lasting().any(|ours| ours == key);
         let is_more = self.lasting().count() > other.lasting().count() && other.lasting().all(has);
@@ -448,7 +448,7 @@ impl Keyring {
         lasting.map(|held| &held.key)
     }
 
-    /// What it looks like on a stream.
+    /// Converts the keys to their wire form.
     pub(crate) fn to_wire(&self, now: Time) -> Vec<WireKey> {
         let left = |until: Time| u32::try_from(until.since(now).as_secs()).unwrap_or(u32::MAX);
         let wire = |held: &Held| WireKey {
@@ -459,7 +459,7 @@ impl Keyring {
         self.held.iter().map(wire).collect()
     }
 
-    /// Reads one from a stream.
+    /// Builds a keyring from its wire form.
     pub(crate) fn from_wire(
         generation: u64,
         keys: &[WireKey],

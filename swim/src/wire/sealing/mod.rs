@@ -1,16 +1,17 @@
-//! Sealing: nothing can be read, forged, replayed or joined without a key of the cluster
+//! Encryption. Without a cluster key, nobody can read, forge or replay traffic, or join
 //! (design: Closed by default, Wire).
 //!
-//! A sealed datagram is `[version | 0x80][key number][nonce, 24 bytes][sealed][tag, 16 bytes]`: a
-//! plain one without its version, under XChaCha20-Poly1305. The nonce is
-//! `[sender, 8][life, 8][counter, 8]`: a hash of the sender's name, a random number drawn when its
-//! process began, and a counter. It is never used twice, needs no clock, and tells which datagrams
-//! of this sender came before (a window as in RFC 4303, section 3.4.3). The version, the key
-//! number, a hash of the receiver's name and the cluster's name are associated data.
+//! An encrypted datagram is `[version | 0x80][key number][nonce, 24 bytes][ciphertext][tag, 16
+//! bytes]`. The ciphertext is the plain datagram without its version, under XChaCha20-Poly1305. The
+//! nonce is `[sender, 8][process, 8][counter, 8]`: a hash of the sender's name, a random number
+//! chosen when its process started, and a counter. It is never reused, needs no clock, and orders
+//! the sender's datagrams for a replay window as in RFC 4303, section 3.4.3. The associated data is
+//! the version, the key number, a hash of the receiver's name and the cluster name.
 //!
-//! A sealed stream is `[version][key number][0xff, 0xff]`, then messages `[length, u16][bytes]`:
-//! the two of the handshake `Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s`, then its transport (Noise,
-//! revision 34, sections 7.5 and 9). No plain frame begins like that.
+//! An encrypted stream starts with `[version][key number][0xff, 0xff]`, which no plain frame does.
+//! Messages of the form `[length, u16][bytes]` follow: the two messages of the handshake
+//! `Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s`, and then transport messages (Noise, revision 34,
+//! sections 7.5 and 9).
 
 mod datagram;
 mod keyring;
@@ -39,7 +40,7 @@ pub(crate) use stream::{Channel, Fault};
 use crate::members::Name;
 use crate::time::Time;
 
-/// What is done about traffic that is not sealed, while there is a key.
+/// How a node that has a key treats unencrypted traffic.
 ///
 /// ```
 /// use muster_swim::Plaintext;
@@ -49,17 +50,19 @@ use crate::time::Time;
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Plaintext {
-    /// It is dropped, and none is sent.
+    /// Encrypt all traffic, and drop unencrypted traffic.
     #[default]
     Refuse,
-    /// It is understood, and none is sent: the second step of turning encryption on.
+    /// Encrypt all traffic, but also accept unencrypted traffic. This is the second step of
+    /// enabling encryption.
     Accept,
-    /// It is understood and sent, what is sealed is understood as well: the first step.
+    /// Send unencrypted traffic, and accept both kinds. This is the first step of enabling
+    /// encryption.
     Send,
 }
 
 impl Plaintext {
-    /// The word for it.
+    /// The value used in settings and JSON.
     pub fn as_str(self) -> &'static str {
         match self {
             Plaintext::Refuse => "refuse",
@@ -69,7 +72,7 @@ impl Plaintext {
     }
 }
 
-/// All that a node needs to seal and to open.
+/// A node's encryption state: its keys, its nonce counter and its replay windows.
 pub(crate) struct Seal {
     cluster: Name,
     keys: Option<Keys>,
@@ -80,7 +83,7 @@ pub(crate) struct Seal {
     windows: Windows,
 }
 
-/// A keyring with what is derived from it, in the same order.
+/// A keyring and the derived keys, in the same order.
 struct Keys {
     ring: Keyring,
     derived: Vec<Derived>,
@@ -89,12 +92,12 @@ struct Keys {
 struct Derived {
     id: KeyId,
     datagrams: XChaCha20Poly1305,
-    /// The pre-shared key of streams.
+    /// The Noise pre-shared key for streams.
     streams: Zeroizing<[u8; 32]>,
 }
 
 impl Seal {
-    /// Without a key: nothing is sealed.
+    /// Starts without a key, so nothing is encrypted.
     pub(crate) fn new(cluster: Name, entropy: [u8; 32]) -> Seal {
         let mut rng = StdRng::from_seed(entropy);
         Seal {
@@ -112,7 +115,7 @@ impl Seal {
         self.keys.as_ref().map(|keys| &keys.ring)
     }
 
-    /// Whether what is sealed under this key still opens.
+    /// Whether traffic under this key can still be decrypted.
     pub(crate) fn has(&self, id: KeyId) -> bool {
         let ring = self.keyring();
         ring.is_some_and(|ring| ring.keys().any(|key| key.id() == id))
@@ -122,7 +125,7 @@ impl Seal {
         self.plaintext
     }
 
-    /// From now on these keys, or none.
+    /// Replaces the keyring and the plaintext policy.
     pub(crate) fn set(&mut self, ring: Option<Keyring>, plaintext: Plaintext) {
         self.plaintext = plaintext;
         self.keys = ring.map(|ring| Keys {
@@ -131,7 +134,7 @@ impl Seal {
         });
     }
 
-    /// Forgets the keys whose time is over; whether there were any.
+    /// Drops the expired keys, and returns whether there were any.
     pub(crate) fn expire(&mut self, now: Time) -> bool {
         let ring = self.keyring().and_then(|ring| ring.expired(now));
         let expires = ring.is_some();
@@ -141,7 +144,7 @@ impl Seal {
         expires
     }
 
-    /// Whether what is sent is sealed.
+    /// Whether outgoing traffic is encrypted.
     pub(crate) fn seals(&self) -> bool {
         match self.plaintext {
             Plaintext::Refuse | Plaintext::Accept => self.keys.is_some(),
@@ -149,7 +152,7 @@ impl Seal {
         }
     }
 
-    /// Whether what is not sealed is understood.
+    /// Whether unencrypted traffic is accepted.
     pub(crate) fn takes_plain(&self) -> bool {
         match self.plaintext {
             Plaintext::Refuse => self.keys.is_none(),
@@ -157,7 +160,7 @@ impl Seal {
         }
     }
 
-    /// A number that nobody can guess.
+    /// A cryptographically secure random number.
     pub(crate) fn draw(&mut self) -> u32 {
         self.rng.random()
     }
@@ -166,7 +169,7 @@ impl Seal {
         self.keys.as_ref()?.derived.first()
     }
 
-    /// The keys that have this number, as a rule one or none.
+    /// The keys with this number. There is usually at most one.
     fn numbered(&self, number: u8) -> impl Iterator<Item = &Derived> {
         let each = self.keys.iter().flat_map(|keys| &keys.derived);
         each.filter(move |derived| derived.id.number() == number)
@@ -174,7 +177,7 @@ impl Seal {
 }
 
 impl Derived {
-    /// A key is used for nothing but to derive others from it.
+    /// The cluster key is used only to derive other keys.
     fn of(key: &Key) -> Derived {
         let datagrams = key.derive("muster datagrams");
         Derived {

@@ -1,28 +1,28 @@
-//! Which datagrams of a sender were heard already, and which messages of a voter.
+//! Replay protection for datagrams and for the messages of voters.
 
 use std::collections::BTreeMap;
 
 use crate::limits;
 use crate::members::{Instance, NameHash};
 
-/// Which process of it: drawn at random when that began.
+/// Identifies a sending process. It is chosen at random when the process starts.
 pub(super) type Life = [u8; 8];
 
-/// Datagrams that may come so much later than a newer one of their sender.
+/// The size of the window: how far a datagram may lag behind the newest one from its sender.
 const WIDTH: u64 = 128;
 
-/// What was heard of one process (RFC 4303, section 3.4.3).
+/// The replay window of one process (RFC 4303, section 3.4.3).
 #[derive(Clone, Copy, Debug)]
 struct Window {
     life: Life,
     instance: Instance,
     top: u64,
-    /// Bit `n`: `top - n` was heard.
+    /// Bit `n` is set if the counter `top - n` was received.
     heard: u128,
 }
 
-/// The windows of all senders. Of each two lives are kept, as two members may share a name for a
-/// while, until the older one has learned of it.
+/// The replay windows of all senders. Each name has two, because two processes may share a name
+/// until the older one finds out.
 #[derive(Debug, Default)]
 pub(crate) struct Windows {
     of: BTreeMap<NameHash, [Option<Window>; 2]>,
@@ -52,18 +52,21 @@ impl Window {
 }
 
 impl Windows {
-    /// Whether a datagram may be news, as far as can be told before it is opened.
+    /// A cheap check before decryption. Returns false if the datagram is certainly a replay.
     pub(super) fn may_be_new(&self, sender: NameHash, life: Life, counter: u64) -> bool {
         let windows = self.of.get(&sender).into_iter().flatten().flatten();
         let mut same = windows.filter(|window| window.life == life);
         same.next().is_none_or(|window| window.is_new(counter))
     }
 
-    /// Takes note of a datagram that was opened, of a sender whose life `current` is known from
-    /// elsewhere, if it is; false when it was heard before, too many newer ones were, or it is the
-    /// first of a life before one that is known. Such a one was recorded, or a newer member has its
-    /// name: that it hears from those that knew it, or on a stream. Only of a sender that is not
-    /// known from elsewhere do the windows tell, which never forget, and which others could fill.
+    /// Records an authenticated datagram, and returns whether to accept it. `current` is the
+    /// sender's instance, if it is known from another source.
+    ///
+    /// A datagram is rejected if it is a duplicate, is older than the window, or is the first from
+    /// a process with an earlier instance than the known one. In the last case it is either a
+    /// replay, or its sender has been replaced and will learn so from members that knew it, or on a
+    /// stream. The windows supply the known instance only if `current` is `None`, because they
+    /// never forget one, and other key holders could fill them with false instances.
     pub(crate) fn hear(
         &mut self,
         sender: NameHash,
@@ -94,7 +97,7 @@ impl Windows {
         {
             return false;
         }
-        // The older one gives way, and never that of the life that is known.
+        // Replace the older window, but never that of the known instance.
         let is_known = |window: &Window| Some(window.instance) == current;
         windows.sort_by_key(|window| window.map(|window| (is_known(&window), window.instance)));
         windows[0] = Some(Window {
@@ -106,8 +109,8 @@ impl Windows {
         true
     }
 
-    /// Makes room for a sender. Only somebody who has the key can have invented so many, and need
-    /// not replay anything; were the new one refused, no newcomer would be heard any more.
+    /// Evicts a sender to make room. Only a key holder can invent this many senders, and it has no
+    /// need to replay anything. Rejecting the new sender instead would lock out all new members.
     fn forget_one(&mut self, sender: NameHash) {
         let next = self
             .of
@@ -146,7 +149,7 @@ mod tests {
         assert!(!heard(&mut windows, 1, 1, 72), "too old to tell");
     }
 
-    /// One is enough: whoever speaks in an older life for the first time was recorded in it.
+    /// Once a newer instance is known, the first datagram from an older one must be a replay.
     #[test]
     fn an_older_life_than_a_known_one_is_a_replay() {
         let mut windows = Windows::default();
@@ -154,7 +157,7 @@ mod tests {
         assert!(!heard(&mut windows, 1, 10, 100));
         assert!(!heard(&mut windows, 1, 19, 101));
         assert!(heard(&mut windows, 3, 20, 1), "two began at one instant");
-        // Of some the life is known, and no process was heard.
+        // The sender's instance is known, but no datagram from it has been received yet.
         let mut hear = |life: u8, current| {
             let lives = (Instance(10), Some(Instance(current)));
             windows.hear(NameHash::of("n2"), [life; 8], lives, 1)
@@ -164,7 +167,7 @@ mod tests {
         assert!(hear(2, 9), "a restart that is not known yet");
     }
 
-    /// Others can say that a sender is in any life: none of that keeps out the one that is known.
+    /// A key holder can claim any instance for a sender. That must not lock out the known one.
     #[test]
     fn a_life_that_is_known_is_heard_whatever_was_said() {
         let mut windows = Windows::default();
@@ -196,7 +199,7 @@ mod tests {
         assert!(heard(&mut windows, 2, 20, 2));
     }
 
-    /// Whoever has the key can invent senders: they take a bounded room, and nobody's place.
+    /// A key holder can invent senders. They must use bounded memory, and must not lock out others.
     #[test]
     fn however_many_senders_there_were_a_new_one_is_heard() {
         let mut windows = Windows::default();

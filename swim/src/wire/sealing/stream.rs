@@ -1,4 +1,4 @@
-//! Streams, sealed and opened.
+//! Encryption and decryption of streams.
 
 use std::fmt;
 
@@ -16,41 +16,42 @@ use crate::wire::{DropReason, VERSION};
 
 const PATTERN: &str = "Noise_NNpsk0_25519_ChaChaPoly_BLAKE2s";
 
-/// After version and key number: no plain frame is as long as that would say.
+/// Follows the version and the key number. Read as part of a plain frame's length, it would exceed
+/// every limit.
 const MARK: [u8; 2] = [0xff, 0xff];
 
-/// The beginning of a sealed stream.
+/// The size of the prefix that starts an encrypted stream.
 const PREAMBLE_BYTES: usize = 4;
 
-/// "I cannot open what you say": the only thing said without a seal where all is sealed. It is no
-/// secret, nobody acts on it, and whoever got a key wrong can be told.
+/// The reply to a stream that cannot be decrypted. It is the only plaintext that an encrypting node
+/// sends. It reveals nothing, and serves only to give a peer with the wrong key a useful error.
 const CANNOT: [u8; PREAMBLE_BYTES] = [VERSION, 0, 0xfe, 0xff];
 
-/// Of a message on a stream.
+/// The size of the length prefix of each message.
 const LENGTH_BYTES: usize = 2;
 const TAG_BYTES: usize = 16;
 
-/// Either message of the handshake: an ephemeral key and a tag (Noise, section 7.5, NNpsk0).
+/// The size of each handshake message: an ephemeral key and a tag (Noise, section 7.5, NNpsk0).
 const HANDSHAKE_BYTES: usize = 48;
 
-/// Most bytes in one message: a stream holds no more than one that is not yet whole.
+/// Maximum plaintext size of one message. A stream buffers at most one incomplete message.
 const CHUNK_BYTES: usize = 16 * 1024;
 
-/// How a stream is read and written.
+/// The encryption state of one stream.
 pub(crate) struct Channel {
     stage: Stage,
-    /// What came and is no whole message yet.
+    /// Received bytes that do not yet form a complete message.
     held: Vec<u8>,
     key: Option<KeyId>,
 }
 
 enum Stage {
-    /// Somebody opened it; the first bytes tell whether it is sealed.
+    /// An incoming stream. Its first bytes will show whether it is encrypted.
     Called,
-    /// This node opened it, and waits for the answer to its handshake.
+    /// An outgoing stream that waits for the handshake response.
     Calling(Box<HandshakeState>),
     Sealed(Box<TransportState>),
-    /// This node opened it, nothing is sealed, and no answer has come yet.
+    /// An outgoing plaintext stream that has not received a response yet.
     Asking,
     Plain,
 }
@@ -72,30 +73,30 @@ impl fmt::Debug for Channel {
     }
 }
 
-/// What came of bytes that arrived.
+/// The result of processing received bytes.
 #[derive(Debug, Default)]
 pub(crate) struct Taken {
-    /// What they said, opened.
+    /// The decrypted data.
     pub(crate) plain: Wiped,
-    /// What is to be sent at once.
+    /// Bytes to send immediately.
     pub(crate) reply: Vec<u8>,
-    /// This node opened the stream, and may say now what it opened it for.
+    /// Set when the handshake of an outgoing stream completes, so that its request can be sent.
     pub(crate) is_open: bool,
-    /// Why the stream is of no use any more.
+    /// Set if the stream must be closed.
     pub(crate) fault: Option<Fault>,
 }
 
-/// Why a stream is of no use.
+/// Why a stream must be closed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// What came is no part of a stream of ours.
+    /// The received bytes are invalid.
     Dropped(DropReason),
-    /// The other side says that it cannot open what this node said.
+    /// The peer replied that it cannot decrypt this node's traffic.
     Cannot,
 }
 
 impl Channel {
-    /// A stream that somebody else opened.
+    /// Creates the state of an incoming stream.
     pub(crate) fn called() -> Channel {
         Channel::at(Stage::Called)
     }
@@ -108,8 +109,9 @@ impl Channel {
         }
     }
 
-    /// A stream that this node opened, and what is to be sent on it first. What asks for a key, by
-    /// its place in the ring, is sealed as soon as there is one, also while nothing else is.
+    /// Creates the state of an outgoing stream, and returns the first bytes to send. `key` selects
+    /// a key by its position in the keyring. It forces encryption whenever there is a keyring, even
+    /// if other traffic is sent in plaintext.
     pub(crate) fn call(seal: &mut Seal, key: Option<usize>) -> (Channel, Vec<u8>) {
         if !(seal.seals() || key.is_some() && seal.keys.is_some()) {
             return (Channel::at(Stage::Asking), Vec::new());
@@ -129,12 +131,12 @@ impl Channel {
                 channel.key = Some(key);
                 (channel, first)
             }
-            // Never opens; nothing is said on it.
+            // This channel never opens, so nothing is sent on it.
             None => (Channel::called(), Vec::new()),
         }
     }
 
-    /// Whether what was opened for can be said.
+    /// Whether data can be sent.
     pub(crate) fn is_open(&self) -> bool {
         match self.stage {
             Stage::Sealed(_) | Stage::Asking | Stage::Plain => true,
@@ -142,18 +144,18 @@ impl Channel {
         }
     }
 
-    /// The key under which it is sealed.
+    /// The key that encrypts the stream, once it is open.
     pub(crate) fn key(&self) -> Option<KeyId> {
         self.key.filter(|_| self.is_open())
     }
 
-    /// Bytes that are held and no whole message yet.
+    /// The number of buffered bytes.
     #[cfg(test)]
     pub(crate) fn held(&self) -> usize {
         self.held.len()
     }
 
-    /// What is to be sent to say this. Nothing before the stream is open.
+    /// Returns the bytes to send for `plain`. They are empty if the stream is not open yet.
     pub(crate) fn seal(&mut self, plain: Wiped) -> Vec<u8> {
         let transport = match &mut self.stage {
             Stage::Asking | Stage::Plain => return plain.into_plain(),
@@ -175,8 +177,8 @@ impl Channel {
         sealed
     }
 
-    /// Takes bytes as they come. A stream ends with its key: whoever still holds one that was
-    /// opened under a key which is gone is neither heard nor told anything.
+    /// Processes received bytes. A stream fails once its key has been removed, so a peer cannot
+    /// keep using an old key through a stream that is already open.
     pub(crate) fn take(&mut self, seal: &mut Seal, data: &[u8]) -> Taken {
         let mut taken = Taken::default();
         if self.key.is_some_and(|key| !seal.has(key)) {
@@ -226,13 +228,13 @@ impl Channel {
         }
         self.held.drain(..at);
         if self.held.is_empty() {
-            // A link stands for long and says nothing.
+            // Free the buffer, because a link stays open and idle for a long time.
             self.held = Vec::new();
         }
         taken
     }
 
-    /// The first bytes of somebody who opened a stream.
+    /// Handles the first bytes of an incoming stream.
     fn on_call(seal: &mut Seal, rest: &[u8], taken: &mut Taken) -> Step {
         let Some(preamble) = rest.first_chunk::<PREAMBLE_BYTES>() else {
             return Step::Wait;
@@ -279,15 +281,15 @@ impl Channel {
 }
 
 enum Step {
-    /// More must come.
+    /// More bytes are needed.
     Wait,
-    /// So many bytes were taken.
+    /// This many bytes were consumed.
     Used(usize),
-    /// The same, and the stream is sealed now.
+    /// This many bytes were consumed, and the handshake of an incoming stream is complete.
     Sealed(usize, Box<TransportState>, Option<KeyId>),
-    /// The same, and the handshake that this node began is complete.
+    /// This many bytes were consumed, and the handshake of an outgoing stream is complete.
     Answered(usize),
-    /// The stream is not sealed.
+    /// The stream is not encrypted.
     Plain,
 }
 
@@ -297,7 +299,7 @@ fn refuse(taken: &mut Taken, reason: DropReason) -> Step {
     Step::Wait
 }
 
-/// The answer to a handshake that this node began.
+/// Handles the response to this node's handshake.
 fn on_answer(handshake: &mut HandshakeState, rest: &[u8], taken: &mut Taken) -> Step {
     if rest.starts_with(&CANNOT) {
         taken.fault = Some(Fault::Cannot);
@@ -318,7 +320,7 @@ fn on_answer(handshake: &mut HandshakeState, rest: &[u8], taken: &mut Taken) -> 
     }
 }
 
-/// The answer where nothing is sealed: frames, unless the other side cannot read ours.
+/// Handles the first response on a plaintext stream: either frames, or the peer's rejection.
 fn on_plain_answer(rest: &[u8], taken: &mut Taken) -> Step {
     if rest.starts_with(&CANNOT) {
         taken.fault = Some(Fault::Cannot);
@@ -337,7 +339,7 @@ fn finished(stage: Stage) -> Option<Box<TransportState>> {
     }
 }
 
-/// A message of a sealed stream.
+/// Decrypts one transport message.
 fn on_message(transport: &mut TransportState, rest: &[u8], taken: &mut Taken) -> Step {
     let Some((length, body)) = rest.split_first_chunk::<LENGTH_BYTES>() else {
         return Step::Wait;
@@ -362,8 +364,8 @@ fn on_message(transport: &mut TransportState, rest: &[u8], taken: &mut Taken) ->
     }
 }
 
-/// A whole message of the handshake, and how many bytes it takes. Anything else than its one length
-/// is refused before it is waited for.
+/// Returns a complete handshake message and its size including the length prefix. A wrong length is
+/// rejected without waiting for the body.
 fn handshake_message<'a>(rest: &'a [u8], taken: &mut Taken) -> Option<(&'a [u8], usize)> {
     let (length, body) = rest.split_first_chunk::<LENGTH_BYTES>()?;
     if usize::from(u16::from_le_bytes(*length)) != HANDSHAKE_BYTES {
@@ -388,7 +390,8 @@ fn length_of(length: usize) -> [u8; LENGTH_BYTES] {
         .to_le_bytes()
 }
 
-/// A handshake at its beginning. `None` never happens: what it is made of are constants.
+/// Builds the initial handshake state. It never returns `None`, because its parameters are
+/// constants.
 fn begin(seal: &Seal, key: &Derived, rng: [u8; 32], initiates: bool) -> Option<HandshakeState> {
     let params = PATTERN.parse().ok()?;
     let mut prologue = b"muster stream".to_vec();
@@ -406,7 +409,8 @@ fn begin(seal: &Seal, key: &Derived, rng: [u8; 32], initiates: bool) -> Option<H
     handshake.ok()
 }
 
-/// snow's primitives, with the node's own randomness: the core asks no operating system.
+/// Provides snow's default primitives with the node's own random numbers, because the core must not
+/// call the operating system.
 struct Resolver([u8; 32]);
 
 struct Drawn(StdRng);

@@ -1,4 +1,4 @@
-//! What is sealed opens with its key alone, once, and whole.
+//! Encrypted data decrypts only with its key, only once, and only if it is intact.
 
 use proptest::prelude::*;
 
@@ -24,7 +24,7 @@ fn seal(entropy: u8, keys: &[u8]) -> Seal {
     seal_of("prod", entropy, keys, Plaintext::Refuse)
 }
 
-/// What `n1` says to `n2`.
+/// Encrypts a datagram from `n1` to `n2`.
 fn sealed(seal: &mut Seal, body: &[u8]) -> Vec<u8> {
     let mut datagram = vec![VERSION];
     datagram.extend_from_slice(body);
@@ -49,7 +49,7 @@ fn opened_by(
     Ok(plain.split_off(1))
 }
 
-/// Nobody else takes it, also with the key: it may have been recorded on its way.
+/// Other members reject it even though they have the key, because it may be a redirected recording.
 #[test]
 fn a_datagram_is_opened_by_the_one_it_was_sealed_for() {
     let mut sender = seal(1, &[1]);
@@ -102,7 +102,7 @@ fn the_same_words_are_never_sealed_alike() {
     let mut sender = seal(1, &[1]);
     let first = sealed(&mut sender, b"words");
     let second = sealed(&mut sender, b"words");
-    // Of another process of the same member, too.
+    // The same holds for another process of the same member.
     let third = sealed(&mut seal(2, &[1]), b"words");
     assert_ne!(first[2..26], second[2..26]);
     assert_ne!(first[2..26], third[2..26]);
@@ -133,7 +133,7 @@ fn plain_is_taken_as_told() {
     }
 }
 
-/// Both ends of a stream, on which bytes come cut anyhow.
+/// Both ends of a stream whose bytes can be split at any point.
 struct Pair {
     seals: [Seal; 2],
     ends: [Channel; 2],
@@ -172,7 +172,7 @@ impl Pair {
 
 #[test]
 fn a_stream_says_what_was_said_however_it_is_cut() {
-    // More than one message of the stream holds.
+    // Longer than one transport message.
     let words: Vec<u8> = (0..70_000_u32)
         .map(|at| at.to_le_bytes()[0] ^ 0x5a)
         .collect();
@@ -313,7 +313,7 @@ fn of_two_rings_the_one_that_was_changed_more_counts_or_the_one_that_has_more() 
             "{a:?} {b:?}"
         );
     }
-    // Nothing is beyond the last generation, and nobody panics there.
+    // The generation saturates without a panic.
     let last = ring(u64::MAX, &[1]);
     assert_eq!(last.generation(), limits::KEY_CHANGES);
     let next = last.with(Key::new([2; 32])).expect("another key");

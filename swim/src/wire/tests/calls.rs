@@ -1,4 +1,4 @@
-//! Every kind of message about calls, once.
+//! A sample of each kind of call message.
 
 use super::name;
 use crate::calls::{CallOutcome, NotDone, Unknown};
@@ -24,7 +24,7 @@ fn outcome(outcome: CallOutcome) -> CallMessage {
     }
 }
 
-/// A new kind does not compile before it stands in this chain.
+/// Enumerates all kinds of message. The exhaustive match forces a new kind to be added here.
 pub(super) fn after(message: &CallMessage) -> Option<CallMessage> {
     let number = 70_000;
     Some(match message {

@@ -1,5 +1,4 @@
-//! Golden vectors: the bytes of every message, kept as files. A change here is a change of
-//! protocol.
+//! Golden vectors: the bytes of every message, stored in files. Changing them changes the protocol.
 
 use std::fmt::Write;
 use std::path::PathBuf;
@@ -18,7 +17,7 @@ struct Vector {
     bytes: Vec<u8>,
 }
 
-/// All of them. The chains below make sure that every kind has one.
+/// All vectors. The enumerations below ensure that every kind of message has one.
 fn vectors() -> Vec<Vector> {
     let mut vectors = Vec::new();
     for message in chain(
@@ -101,7 +100,7 @@ pub(super) fn chain<T>(first: T, after: impl Fn(&T) -> Option<T>) -> Vec<T> {
     all
 }
 
-/// Every kind of message once. A new one does not compile before it stands in this chain.
+/// Enumerates all kinds of message. The exhaustive match forces a new kind to be added here.
 fn message_after(message: &Message) -> Option<Message> {
     let target = RelayTarget {
         patience_ms: 550,
@@ -218,7 +217,7 @@ fn claim(status: Status) -> Update {
     }
 }
 
-/// Every status once. A new one does not compile before it stands in this chain.
+/// Enumerates all statuses, like [`message_after`].
 fn status_after(status: &Status) -> Option<Status> {
     match status {
         Status::Alive => Some(Status::Suspect),
@@ -234,7 +233,7 @@ fn updates() -> Vec<Update> {
     updates
 }
 
-/// A new kind of update does not compile before it has a file.
+/// The exhaustive match forces a new kind of update to get a file.
 fn update_file(update: &Update) -> String {
     match update {
         Update::Record(record) if record.addr.is_ipv4() => "record-ipv4".to_owned(),
@@ -243,7 +242,7 @@ fn update_file(update: &Update) -> String {
     }
 }
 
-/// Every kind of frame once. A new one does not compile before it stands in this chain.
+/// Enumerates all kinds of frame, like [`message_after`].
 fn frame_after(frame: &Frame) -> Option<Frame> {
     let (cluster, target) = (name("muster"), Instance(1_767_225_600_000_002));
     match frame {
@@ -406,7 +405,7 @@ fn no_file_is_without_its_message() {
     assert_eq!(kept, made);
 }
 
-/// From the files, so that a peer which wrote them is understood.
+/// Decodes the files themselves, to show that a peer that sends these bytes is understood.
 #[test]
 fn every_file_is_understood() {
     for message in chain(
@@ -446,7 +445,7 @@ fn every_file_is_understood() {
     }
 }
 
-/// The bytes of all vectors, for those who damage them.
+/// The bytes of all vectors, for tests that corrupt them.
 pub(super) fn all() -> Vec<(String, Vec<u8>)> {
     vectors()
         .into_iter()
@@ -466,7 +465,7 @@ fn blessing() -> bool {
     std::env::var_os("MUSTER_BLESS").is_some()
 }
 
-/// Lines that say what it is, then rows of sixteen bytes.
+/// Formats a vector as a comment, followed by rows of sixteen bytes.
 fn as_text(about: &str, bytes: &[u8]) -> String {
     let mut text = String::from("#");
     let mut column = 1;
@@ -496,7 +495,7 @@ fn kept(file: &str) -> Vec<u8> {
         .collect()
 }
 
-/// Three keys, of which one is forgotten in an hour and one is new.
+/// Three keys, of which one expires in an hour and one is new.
 fn keys_frame() -> Frame {
     let later = Time::from_nanos(3_600_000_000_000);
     let keys = [(7, None), (8, Some(later)), (9, None)];

@@ -1,4 +1,4 @@
-//! Damaged, foreign and random bytes: refused with a reason, never a panic.
+//! Damaged, foreign and random bytes are rejected with a reason, and never cause a panic.
 
 use proptest::prelude::*;
 
@@ -21,7 +21,7 @@ fn no_truncation_of_a_message_is_taken_for_it() {
                     "{file}, {length} bytes: it waits"
                 );
             } else if let Ok(decoded) = decode(cut, cluster()) {
-                // Cut between two updates, what remains is a whole datagram.
+                // A datagram that is truncated between two updates is still valid.
                 let whole = decode(&bytes, cluster()).expect("a golden datagram");
                 assert_eq!(decoded.message, whole.message, "{file}, {length} bytes");
                 assert!(
@@ -145,7 +145,7 @@ fn an_address_nobody_can_listen_at_is_malformed() {
     }
 }
 
-/// Bytes as another implementation would write them: limits are the reader's own business.
+/// Encodes records as another implementation would: the receiver must enforce the limits itself.
 #[test]
 fn names_and_tags_beyond_their_limits_are_malformed() {
     type Tag = (String, String);
@@ -229,7 +229,7 @@ fn digests_in_other_numbers_than_a_power_of_two_are_malformed() {
     assert_eq!(accepted, [1, 2, 4, 8, 16, 32, 64, 128, 256]);
 }
 
-/// The smallest frame claims a body of any length: refused by its head alone.
+/// A frame that declares an excessive length is rejected from its header alone.
 #[test]
 fn a_frame_longer_than_its_kind_is_refused_before_its_body() {
     let (small, pull, state) = (
@@ -296,7 +296,7 @@ proptest! {
         let _ = accept_datagram(&bytes, cluster());
     }
 
-    /// Behind a good header most random bytes reach the decoding of messages and updates.
+    /// A valid header lets most random inputs reach the decoding of messages and updates.
     #[test]
     fn random_updates_behind_a_header_stay_within_limits(
         bytes in prop::collection::vec(any::<u8>(), 0..400),
@@ -322,7 +322,7 @@ proptest! {
         accept_stream(&bytes);
     }
 
-    /// However the network cuts a stream, its frames are the same.
+    /// The frames do not depend on how the network splits the stream.
     #[test]
     fn a_stream_cut_anyhow_gives_the_same_frames(
         order in prop::collection::vec(any::<prop::sample::Index>(), 1..12),

@@ -1,4 +1,5 @@
-//! What is agreed, told by a peer that keeps no limits: lists that are too long, or claim to be.
+//! Cuts and rosters from a peer that ignores the limits: lists that are too long, or declare that
+//! they are.
 
 use std::sync::Arc;
 
@@ -21,7 +22,7 @@ const CUTS: u8 = 7;
 const ROSTER: u8 = 8;
 const LETTER: u8 = 9;
 
-/// A frame as another implementation would write it.
+/// Decodes a frame as another implementation would encode it, without validation.
 fn foreign(kind: u8, body: &impl Serialize) -> Result<Frame, DropReason> {
     foreign_bytes(kind, &postcard::to_stdvec(body).expect("it serializes"))
 }
@@ -109,7 +110,7 @@ fn more_cuts_than_anybody_keeps_are_malformed() {
     assert_eq!(cuts(vec![Cut::default(); 3000]), refused);
 }
 
-/// A configuration without voters, or with one that counts twice, could never decide.
+/// A configuration with no voters, or with a duplicate voter, could never decide.
 #[test]
 fn voters_are_some_but_few_and_none_is_there_twice() {
     let seven = ["a", "b", "c", "d", "e", "f", "g"];
@@ -170,14 +171,15 @@ fn short_removal(at: usize) -> crate::agreement::Removal {
     }
 }
 
-/// A list that claims what its bytes cannot hold ends in an error, and no room was made for it.
+/// A list that declares more elements than its bytes can hold fails to decode, without allocating
+/// for them.
 #[test]
 fn a_list_that_claims_to_be_huge_is_malformed() {
     for claimed in [300, 100_000, u64::from(u32::MAX), u64::MAX] {
         let claim = postcard::to_stdvec(&claimed).expect("it serializes");
         for (kind, before) in [
             (CUTS, to_bytes(&(samples::lineage(), View(1)))),
-            // One cut, without leader and voters, of so many changes.
+            // One cut without a leader or voters, followed by the declared number of changes.
             (
                 CUTS,
                 to_bytes(&(samples::lineage(), View(1), 1u8, 0u8, 0u8)),
@@ -189,7 +191,7 @@ fn a_list_that_claims_to_be_huge_is_malformed() {
             for rest in [0, 2, 400] {
                 let body = [&before[..], &claim, &vec![0; rest]].concat();
                 let refused = Err(DropReason::Malformed);
-                // A message of so many bytes as are there is one.
+                // A message whose declared length matched the remaining bytes would be valid.
                 let whole = kind == LETTER && claimed == rest as u64;
                 assert_eq!(foreign_bytes(kind, &body), refused, "{kind}: {claimed}");
                 assert!(!whole);

@@ -1,4 +1,4 @@
-//! Samples of what is agreed: one of each kind, and the largest that can be.
+//! Samples of the agreement messages: one of each kind, and the largest possible ones.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(super) fn outlook() -> Outlook {
     }
 }
 
-/// Every kind of message once. A new one does not compile before it stands in this chain.
+/// Enumerates all kinds of message. The exhaustive match forces a new kind to be added here.
 pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorMessage> {
     let (seq, subject, instance) = (70_000, name("n2"), LIFE);
     match message {
@@ -86,7 +86,7 @@ fn report(silence: Silence) -> CoordinatorMessage {
     }
 }
 
-/// Its kind, and what it can say.
+/// The file name for this kind of message, and a sample of each of its variations.
 pub(super) fn message_samples(
     message: &CoordinatorMessage,
 ) -> (&'static str, Vec<(String, CoordinatorMessage)>) {
@@ -233,7 +233,7 @@ pub(super) fn cut() -> Cut {
     }
 }
 
-/// Every kind of change once. A new one does not compile before it stands in this chain.
+/// One change of each kind. The exhaustive match forces a new kind to be added here.
 fn changes() -> Vec<Change> {
     let first = Change::Up {
         name: name("n4"),
@@ -264,7 +264,7 @@ fn changes() -> Vec<Change> {
     })
 }
 
-/// Every reason once.
+/// One of each reason.
 fn reasons() -> Vec<Reason> {
     super::golden::chain(Reason::Unreached, |reason| match reason {
         Reason::Unreached => Some(Reason::Disputed),
@@ -289,7 +289,7 @@ fn evidence(reason: Reason) -> Evidence {
     }
 }
 
-/// Cuts as they follow each other: whatever a cut can say, and a cut that says nothing.
+/// A sequence of cuts: one with every change, one with every reason, and an empty one.
 fn cuts() -> Vec<Signed> {
     let degraded = |reason| Change::Degraded {
         name: name("n5"),
@@ -336,7 +336,7 @@ fn removal(of: &str, verdict: Verdict) -> Removal {
     }
 }
 
-/// Every kind of frame about what is agreed, once, with its file.
+/// The samples of an agreement frame, with their file names.
 pub(super) fn frame_samples(frame: &Frame) -> Vec<(String, Frame)> {
     match frame {
         Frame::Catch { cluster, .. } => {
@@ -436,7 +436,7 @@ pub(super) fn message() -> Frame {
     }
 }
 
-/// The head that takes most bytes.
+/// The largest possible roster head.
 pub(super) fn longest_head() -> RosterHead {
     let voter = |number: usize| Voter {
         name: numbered(number),
@@ -462,7 +462,7 @@ pub(super) fn longest_head() -> RosterHead {
     }
 }
 
-/// A name of the longest kind, another one for each number.
+/// A name of the maximum length, distinct for each number.
 pub(super) fn numbered(number: usize) -> Name {
     name(&format!("{number:0>width$}", width = limits::NAME_BYTES))
 }
@@ -487,7 +487,7 @@ pub(super) fn longest_removal(number: usize) -> Removal {
     }
 }
 
-/// The change that takes most bytes, with so many testimonies.
+/// The largest possible change with this many testimonies.
 pub(super) fn longest_change(number: usize, testimonies: usize) -> Change {
     let testimony = Testimony {
         by: longest_name(),

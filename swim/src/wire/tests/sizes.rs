@@ -1,4 +1,4 @@
-//! The largest that can be: every bound in `limits` that one encoder promises another holds.
+//! The largest possible messages stay within the bounds in `limits`.
 
 use std::sync::Arc;
 
@@ -85,7 +85,7 @@ fn the_longest_head_is_what_the_limit_says() {
     }
 }
 
-/// A claim stands in for a record that is too long, so that a claim must always fit.
+/// A claim is sent in place of a record that is too long, so a claim must always fit.
 #[test]
 fn the_longest_claim_fits_into_any_datagram_and_the_longest_record_does_not() {
     assert!(encoded(&longest_claim()).len() <= limits::UPDATE_BYTES);
@@ -104,7 +104,7 @@ fn sealing_has_its_room() {
     );
 }
 
-/// What a sender can fill a datagram with, a receiver must take.
+/// A receiver must accept any datagram that a sender can fill.
 #[test]
 fn a_datagram_full_of_the_smallest_updates_is_accepted() {
     let smallest = Update::Claim {
@@ -168,7 +168,8 @@ fn the_largest_frames_keep_the_limits_of_their_kinds() {
     }
 }
 
-/// A state frame is closed at its fill mark: the longest entry must still fit behind it.
+/// A state frame is finished once it reaches its fill mark, so the largest entry must fit after
+/// that mark.
 #[test]
 fn one_more_member_fits_behind_the_fill_mark_of_a_state_frame() {
     let member = entry(longest_record(), Status::Left);
@@ -179,7 +180,8 @@ fn one_more_member_fits_behind_the_fill_mark_of_a_state_frame() {
     );
 }
 
-/// What voters and coordinators put into a datagram fits beside the longest name, and is taken.
+/// The largest messages of voters and coordinators fit into a datagram with the longest sender
+/// name, and decode.
 #[test]
 fn the_largest_message_and_cut_of_a_datagram_fit() {
     for message in [
@@ -231,7 +233,7 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
     }
 }
 
-/// The head is repeated in every part; names are as long as they may be.
+/// Every part repeats the head, and all names have the maximum length.
 #[test]
 fn the_largest_part_of_a_roster_keeps_its_limit() {
     let standings: Vec<_> = (0..limits::ROSTER_PART)
@@ -254,7 +256,7 @@ fn the_largest_part_of_a_roster_keeps_its_limit() {
     }
 }
 
-/// Whatever a member keeps of the cuts, it can tell all of it to one that is as far behind.
+/// A member must be able to send all the cuts that it keeps to a member that is that far behind.
 #[test]
 fn all_cuts_that_are_kept_fit_into_one_frame() {
     let founder = Voter {
@@ -262,7 +264,7 @@ fn all_cuts_that_are_kept_fit_into_one_frame() {
         id: VoterId(1),
     };
     let mut history = History::new(Roster::genesis(samples::lineage(), founder));
-    // About as many bytes each as lets the most cuts of the most bytes be kept.
+    // Size the cuts so that the history approaches both its count limit and its byte limit.
     let testimonies = [limits::TESTIMONIES, 0];
     let mut largest = 0;
     for at in 0..2 * limits::CUTS {

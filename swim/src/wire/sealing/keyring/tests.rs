@@ -1,4 +1,4 @@
-//! What becomes of a ring when it is changed, and which of two counts.
+//! Changes to a keyring, and the precedence between two keyrings.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn at(seconds: u64) -> Time {
     Time::ZERO + Duration::from_secs(seconds)
 }
 
-/// Each key as its number, with `+` when it is new and the second at which it is forgotten.
+/// Formats each key as its number, followed by `+` if it is new and `@SECOND` if it expires.
 fn shown(ring: &Keyring) -> Vec<String> {
     let number = |id| (0..=u8::MAX).find(|number| key(*number).id() == id);
     let infos = ring.infos().map(|info| {
@@ -44,7 +44,7 @@ fn a_rotation_tells_the_new_key_from_the_old_one_at_each_step() {
     let gone = retired.expired(at(60)).expect("its time is over");
     assert_eq!((shown(&gone), gone.generation()), (vec!["2".to_owned()], 7));
     assert_eq!(retired.expired(at(59)), None);
-    // It travels as it is.
+    // The wire form preserves both marks.
     let told = Keyring::from_wire(7, &added.to_wire(at(0)), at(0)).expect("a ring");
     assert_eq!(shown(&told), ["1", "2+"]);
     let told = Keyring::from_wire(7, &retired.to_wire(at(10)), at(1010)).expect("a ring");
@@ -74,7 +74,7 @@ fn what_cannot_be_done_is_refused_with_the_reason() {
     let full = ring(1, &[1, 2, 3, 4, 5, 6, 7, 8]);
     assert_eq!(full.with(key(9)), Err(KeyError::TooMany));
     let full = full.without(two, Some(at(9))).expect("it may go");
-    // No ninth place is needed for one that is there.
+    // Adding a key that is already present needs no ninth slot.
     assert!(full.with(key(2)).is_ok());
 }
 
@@ -89,7 +89,7 @@ fn of_equally_many_changes_the_ring_with_more_lasting_keys_counts() {
         (ring(2, &[1]), ring(2, &[1]), false),
         (ring(2, &[1, 2]), ring(2, &[1, 3]), false),
         (ring(2, &[2, 3]), ring(2, &[1]), false),
-        // One that is about to be forgotten is brought back to nobody.
+        // An expiring key is never restored to a member that has dropped it.
         (old.clone(), ring(2, &[1]), false),
         (ring(2, &[1]), old, false),
     ];
