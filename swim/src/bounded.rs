@@ -14,9 +14,9 @@ where
     T: Deserialize<'de>,
     D: Deserializer<'de>,
 {
-    struct Few<T, const MOST: usize>(PhantomData<T>);
+    struct BoundedVec<T, const MOST: usize>(PhantomData<T>);
 
-    impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for Few<T, MOST> {
+    impl<'de, T: Deserialize<'de>, const MOST: usize> Visitor<'de> for BoundedVec<T, MOST> {
         type Value = Vec<T>;
 
         fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -26,22 +26,22 @@ where
         fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Vec<T>, A::Error> {
             // The hint is `None` if the input is too short for the declared length. Decoding then
             // fails below.
-            let claimed = list.size_hint().unwrap_or(0);
-            if claimed > MOST {
-                return Err(A::Error::invalid_length(claimed, &self));
+            let declared = list.size_hint().unwrap_or(0);
+            if declared > MOST {
+                return Err(A::Error::invalid_length(declared, &self));
             }
-            let mut taken = Vec::with_capacity(claimed);
+            let mut elements = Vec::with_capacity(declared);
             while let Some(element) = list.next_element()? {
-                if taken.len() == MOST {
+                if elements.len() == MOST {
                     return Err(A::Error::invalid_length(MOST + 1, &self));
                 }
-                taken.push(element);
+                elements.push(element);
             }
-            Ok(taken)
+            Ok(elements)
         }
     }
 
-    deserializer.deserialize_seq(Few::<T, MOST>(PhantomData))
+    deserializer.deserialize_seq(BoundedVec::<T, MOST>(PhantomData))
 }
 
 /// Encodes a `Vec<u8>` in the same format as a sequence, but with a single copy.

@@ -273,8 +273,8 @@ impl Config {
             s(30),
         );
         // Only the protocols of the papers may run without rings or suspicion.
-        let is_whole = self.parts == Parts::default();
-        let suspicion_min = if is_whole { ms(50) } else { ms(0) };
+        let has_default_parts = self.parts == Parts::default();
+        let suspicion_min = if has_default_parts { ms(50) } else { ms(0) };
         range("suspicion", self.suspicion, suspicion_min, s(300));
         range("gossip_interval", self.gossip_interval, ms(1), s(10));
         range("reconnect_interval", self.reconnect_interval, s(1), s(3600));
@@ -292,7 +292,12 @@ impl Config {
                 });
             }
         };
-        count("rings", self.rings, usize::from(is_whole), limits::RINGS);
+        count(
+            "rings",
+            self.rings,
+            usize::from(has_default_parts),
+            limits::RINGS,
+        );
         count("indirect_probes", self.indirect_probes, 0, 16);
         count(
             "suspicion_max_factor",

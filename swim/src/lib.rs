@@ -43,7 +43,7 @@
     test,
     allow(
         clippy::disallowed_macros,
-        reason = "a test counts on its thread what is zeroed: memory that was given back is gone"
+        reason = "a test counts zeroed bytes in a thread-local, as it cannot inspect freed memory"
     )
 )]
 
@@ -60,7 +60,7 @@ mod ledgers;
 #[cfg(any(feature = "sim", feature = "fuzz"))]
 #[cfg_attr(
     not(feature = "fuzz"),
-    allow(unreachable_pub, reason = "`fuzz` shows it to others")
+    allow(unreachable_pub, reason = "only the `fuzz` feature exports it")
 )]
 mod lies;
 mod lifecycle;
@@ -112,4 +112,4 @@ pub use node::{
 pub use rng::Seed;
 pub use stats::{Dropped, Stats};
 pub use time::Time;
-pub use wire::sealing::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};
+pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};

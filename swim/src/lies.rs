@@ -19,7 +19,7 @@ pub struct Person {
 
 /// A message with its claimed sender, which may be forged.
 #[derive(Clone, Debug)]
-pub(crate) struct Word<'a> {
+pub(crate) struct FalseMessage<'a> {
     pub(crate) by: &'a Person,
     pub(crate) message: Message,
     pub(crate) updates: Vec<Update>,
@@ -42,7 +42,7 @@ pub(crate) fn slander<'a>(
     liar: &'a Person,
     victim: &'a Person,
     (lineage, view): (Lineage, View),
-) -> Vec<Word<'a>> {
+) -> Vec<FalseMessage<'a>> {
     let now = victim.incarnation;
     let next = Incarnation(now.0.saturating_add(1));
     let mut updates = Vec::new();
@@ -65,7 +65,7 @@ pub(crate) fn slander<'a>(
         finding: Finding::Unreached(Silence::CutOff),
         health: 0,
     };
-    let goodbye = claim(victim, now, Status::Left, &victim.name);
+    let leave = claim(victim, now, Status::Left, &victim.name);
     let removal = Cut {
         changes: vec![Change::Left {
             name: subject,
@@ -81,17 +81,17 @@ pub(crate) fn slander<'a>(
         cut,
         signature,
     };
-    let says = |by, message, updates| Word {
+    let send = |by, message, updates| FalseMessage {
         by,
         message,
         updates,
     };
     vec![
-        says(liar, Message::Gossip, updates),
-        says(liar, Message::Coordinator(report), Vec::new()),
-        says(liar, Message::Coordinator(testimony), Vec::new()),
-        says(victim, Message::Gossip, vec![goodbye]),
-        says(liar, Message::Coordinator(cut.clone()), Vec::new()),
-        says(victim, Message::Coordinator(cut), Vec::new()),
+        send(liar, Message::Gossip, updates),
+        send(liar, Message::Coordinator(report), Vec::new()),
+        send(liar, Message::Coordinator(testimony), Vec::new()),
+        send(victim, Message::Gossip, vec![leave]),
+        send(liar, Message::Coordinator(cut.clone()), Vec::new()),
+        send(victim, Message::Coordinator(cut), Vec::new()),
     ]
 }

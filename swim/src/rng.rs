@@ -45,7 +45,7 @@ impl Rng {
 
     /// A number below `end`, which must not be zero.
     pub(crate) fn below(&mut self, end: usize) -> usize {
-        debug_assert!(end > 0, "nothing lies below zero");
+        debug_assert!(end > 0, "the range must not be empty");
         self.0.random_range(0..end as u64) as usize
     }
 

@@ -236,7 +236,7 @@ impl Dropped {
             DropReason::Version => self.version += 1,
             DropReason::Cluster => self.cluster += 1,
             DropReason::TooLong => self.too_long += 1,
-            DropReason::Unsealed => self.unsealed += 1,
+            DropReason::Unencrypted => self.unsealed += 1,
             DropReason::Key => self.key += 1,
             DropReason::Forged => self.forged += 1,
             DropReason::Replayed => self.replayed += 1,

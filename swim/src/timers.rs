@@ -79,7 +79,7 @@ impl<T: Clone + Ord + Hash> Timers<T> {
         assert_eq!(
             self.order.len(),
             self.deadlines.len(),
-            "every timer stands in order once"
+            "each timer is in the ordered set once"
         );
     }
 }

@@ -9,7 +9,7 @@ use super::surroundings::Context;
 use super::{Output, Replica, Timer, View};
 use crate::limits;
 use crate::members::{Name, NameHash};
-use crate::rates::Share;
+use crate::rates::RateKey;
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag, Question, Reply};
 
@@ -137,7 +137,7 @@ impl Replica {
         at: SocketAddr,
         cx: &mut Context<'_>,
     ) {
-        if !cx.may_ask(Share::calls(from.as_str(), at.ip())) {
+        if !cx.may_ask(RateKey::calls(from.as_str(), at.ip())) {
             return;
         }
         if let Some(reply) = self.reply_to(question, from, cx) {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::limits;
 use crate::members::{Name, Status};
-use crate::rates::Share;
+use crate::rates::RateKey;
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::wiped::Wiped;
@@ -217,7 +217,7 @@ impl Replica {
         }
         self.catching.shown = Some((view, from.to_owned()));
         if !self.catching.rests(PATIENCE, cx.now)
-            && cx.may_ask(Share::Views(at.ip()))
+            && cx.may_ask(RateKey::Views(at.ip()))
             && self.catch_up(at, PATIENCE, cx)
         {
             let name = from.to_owned();

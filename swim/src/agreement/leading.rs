@@ -219,7 +219,7 @@ impl Replica {
             let record = &held.record;
             (held.status, record.instance, record.returns)
         });
-        let by_itself = cx.left_by_itself(name);
+        let by_itself = cx.left_directly(name);
         let condemned =
             held.is_some_and(|(_, instance, _)| roster.is_condemned(name.as_str(), instance));
         let since = self.term.as_ref().map_or(cx.now, |term| term.since);
@@ -416,10 +416,12 @@ impl Replica {
         let standings = self.roster().map(|roster| roster.standings());
         let members = standings.map_or(0, |standings| standings.len());
         let mut witnesses = cx.members.buddies_of(subject);
-        let random = cx.members.some_present(RANDOM_WITNESSES, cx.rng, |other| {
-            let held = &other.statement;
-            held.status == Status::Alive && held.record.name != *subject
-        });
+        let random = cx
+            .members
+            .random_present(RANDOM_WITNESSES, cx.rng, |other| {
+                let held = &other.statement;
+                held.status == Status::Alive && held.record.name != *subject
+            });
         witnesses.extend(random);
         witnesses.insert(cx.me.name.clone());
         witnesses.remove(subject);

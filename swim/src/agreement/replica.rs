@@ -23,7 +23,7 @@ use super::{Epoch, History, Lineage, Roster, Rosters, View, VoterId, VoterKey};
 use crate::members::{Name, NameHash};
 use crate::time::Time;
 use crate::timers::Timers;
-use crate::wire::sealing::Windows;
+use crate::wire::encryption::Windows;
 use crate::wire::{CoordinatorMessage, LineageTag};
 
 /// This member's copy of what all agreed, and its part in deciding: as one that learns, as a voter,

@@ -311,7 +311,7 @@ impl Replica {
             name: standing.name.clone(),
             id: known.map_or(held.record.voter, |voter| voter.id),
         };
-        if voter.id == VoterId::NEVER || cx.left_by_itself(&standing.name) {
+        if voter.id == VoterId::NEVER || cx.left_directly(&standing.name) {
             return None;
         }
         let votes = voters.contains(&voter);

@@ -7,11 +7,11 @@ use std::ops::Deref;
 use crate::config::Config;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status, Table};
-use crate::rates::{Rates, Share};
+use crate::rates::{RateKey, RateLimiter};
 use crate::rng::Rng;
 use crate::stats::Stats;
 use crate::time::Time;
-use crate::wire::sealing::Seal;
+use crate::wire::encryption::Crypto;
 
 /// What is to be seen: the replica changes none of it.
 #[derive(Clone, Copy)]
@@ -47,10 +47,10 @@ pub(crate) trait SeedHosts {
 
 impl Surroundings<'_> {
     /// Whether this member has a member's goodbye from the member itself.
-    pub(crate) fn left_by_itself(&self, name: &Name) -> bool {
+    pub(crate) fn left_directly(&self, name: &Name) -> bool {
         let held = self.members.get(name.as_str());
         let left = held.filter(|member| member.statement.status == Status::Left);
-        left.is_some_and(|member| member.left_by_itself || *name == self.me.name)
+        left.is_some_and(|member| member.left_directly || *name == self.me.name)
     }
 
     /// Whether this member can send to an address of that kind at all.
@@ -64,8 +64,8 @@ pub(crate) struct Context<'a> {
     pub(crate) around: Surroundings<'a>,
     pub(crate) rng: &'a mut Rng,
     pub(crate) stats: &'a mut Stats,
-    pub(crate) rates: &'a mut Rates,
-    pub(crate) seal: &'a mut Seal,
+    pub(crate) rates: &'a mut RateLimiter,
+    pub(crate) seal: &'a mut Crypto,
     /// The number of the last question or ping.
     pub(crate) last_seq: &'a mut u32,
 }
@@ -85,7 +85,7 @@ impl Context<'_> {
     }
 
     /// Whether whoever has this share may ask once more; counts it when not.
-    pub(crate) fn may_ask(&mut self, share: Share) -> bool {
-        self.rates.may_ask(share, self.around.now, self.stats)
+    pub(crate) fn may_ask(&mut self, share: RateKey) -> bool {
+        self.rates.allow(share, self.around.now, self.stats)
     }
 }

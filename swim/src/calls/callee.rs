@@ -1,13 +1,13 @@
 //! The receiving side of calls: topics, their consumers, and the state of each incoming call.
 
+mod connections;
 mod consumers;
-mod lines;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::any::{self, LimitedCall};
-use super::inner::{self, is_inner};
+use super::internal::{self, is_internal};
 use super::{CallNews, CallOutcome, CallOutput, Calls, ConsumerId, NotDone, OfferId, Unknown};
 use crate::limits;
 use crate::locks::Token;
@@ -18,10 +18,10 @@ use crate::timers::Timers;
 use crate::wire::CallMessage;
 
 /// Identifies a calling process: its member's name and its session.
-pub(super) type Life = (Name, Instance);
+pub(super) type CallerId = (Name, Instance);
 
 /// If a call may be older than this, its caller is first asked whether it is still waiting.
-const FRESH: Duration = Duration::from_millis(100);
+const MAX_UNCONFIRMED_AGE: Duration = Duration::from_millis(100);
 
 /// No call begins within this time of its deadline, so that the caller learns the outcome in time.
 const SLACK: Duration = Duration::from_millis(10);
@@ -44,20 +44,20 @@ pub(super) struct Callee {
     topics: BTreeMap<Name, Topic>,
     offers: BTreeMap<OfferId, Incoming>,
     /// Offers by caller and call number.
-    numbers: BTreeMap<(Life, u64), OfferId>,
+    numbers: BTreeMap<(CallerId, u64), OfferId>,
     /// The highest call number of each caller, and when it arrived. This keeps a call from running
     /// again after it has been forgotten.
-    highest: BTreeMap<Life, (u64, Time)>,
+    highest: BTreeMap<CallerId, (u64, Time)>,
     /// Offers by topic and idempotency key.
     keys: BTreeMap<(Name, Name), OfferId>,
     /// The stream of each caller.
-    lines: BTreeMap<Life, StreamId>,
+    connections: BTreeMap<CallerId, StreamId>,
     /// This member's own identity as a caller, for calls to itself.
-    pub(super) own: Option<Life>,
+    pub(super) own: Option<CallerId>,
     /// Once set, no further call begins.
     is_leaving: bool,
     /// The lock that an announced call requires. The call itself follows immediately.
-    for_holders: BTreeMap<(Life, u64), (Name, Token)>,
+    for_holders: BTreeMap<(CallerId, u64), (Name, Token)>,
     /// The combined size of all stored bodies and answers.
     bytes: usize,
     timers: Timers<Timer>,
@@ -67,7 +67,7 @@ pub(super) struct Callee {
 struct Consumer {
     topic: Name,
     /// How many more concurrent calls it accepts.
-    room: usize,
+    capacity: usize,
 }
 
 #[derive(Debug, Default)]
@@ -82,7 +82,7 @@ struct Incoming {
     from: Name,
     /// The waiting callers, with their call numbers. There are several only if they used the same
     /// idempotency key.
-    callers: Vec<(Life, u64)>,
+    callers: Vec<(CallerId, u64)>,
     topic: Name,
     key: Option<Name>,
     redeliver: bool,
@@ -103,11 +103,11 @@ struct Incoming {
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Stage {
     /// The call may be old. It is not queued until its caller confirms that it is still waiting.
-    Unsure,
+    Unconfirmed,
     Queued,
     Offered(ConsumerId),
     /// A consumer wants to begin, and the caller has been asked whether it is still waiting.
-    Asking(ConsumerId),
+    Confirming(ConsumerId),
     Begun(ConsumerId),
     Done(CallOutcome),
 }
@@ -115,7 +115,7 @@ enum Stage {
 impl Incoming {
     /// Whether a later call with the same key is a duplicate of this one. It is not if this one
     /// ended without beginning.
-    fn stands(&self) -> bool {
+    fn absorbs_duplicates(&self) -> bool {
         !matches!(self.stage, Stage::Done(CallOutcome::NotDone(_)))
     }
 }
@@ -123,16 +123,16 @@ impl Incoming {
 impl Stage {
     fn consumer(&self) -> Option<ConsumerId> {
         match self {
-            Stage::Offered(consumer) | Stage::Asking(consumer) | Stage::Begun(consumer) => {
+            Stage::Offered(consumer) | Stage::Confirming(consumer) | Stage::Begun(consumer) => {
                 Some(*consumer)
             }
-            Stage::Unsure | Stage::Queued | Stage::Done(_) => None,
+            Stage::Unconfirmed | Stage::Queued | Stage::Done(_) => None,
         }
     }
 }
 
 /// The parameters of an incoming call.
-struct Wanted {
+struct CallRequest {
     topic: Name,
     key: Option<Name>,
     redeliver: bool,
@@ -146,7 +146,7 @@ struct Wanted {
 
 impl Callee {
     pub(super) fn is_idle(&self) -> bool {
-        self.offers.is_empty() && self.consumers.is_empty() && self.lines.is_empty()
+        self.offers.is_empty() && self.consumers.is_empty() && self.connections.is_empty()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Time> {
@@ -154,9 +154,9 @@ impl Callee {
     }
 
     /// Begins an internal call, which this member serves itself. Returns its topic and body.
-    pub(super) fn begin_inner(&mut self, id: OfferId) -> Option<(Name, Vec<u8>)> {
+    pub(super) fn begin_internal(&mut self, id: OfferId) -> Option<(Name, Vec<u8>)> {
         let offer = self.offers.get_mut(&id)?;
-        offer.stage = Stage::Begun(inner::ITSELF);
+        offer.stage = Stage::Begun(internal::INTERNAL_CONSUMER);
         offer.has_begun = true;
         self.bytes -= offer.body.len();
         Some((offer.topic.clone(), std::mem::take(&mut offer.body)))
@@ -179,7 +179,7 @@ impl Calls {
         if let Some(consumer) = offer.stage.consumer()
             && let Some(consumer) = self.callee.consumers.get_mut(&consumer)
         {
-            consumer.room += 1;
+            consumer.capacity += 1;
         }
         self.callee.bytes -= offer.body.len();
         offer.body = Vec::new();
@@ -201,10 +201,10 @@ impl Calls {
         self.callee.timers.cancel(&Timer::Expire(id));
         let forgotten = offer.until.max(now) + kept;
         self.callee.timers.set(Timer::Forget(id), forgotten);
-        for (life, number) in callers {
+        for (caller_id, number) in callers {
             let (outcome, stamp) = (outcome.clone(), now.as_nanos());
-            self.tell_caller(
-                &life,
+            self.send_to_caller(
+                &caller_id,
                 CallMessage::Outcome {
                     number,
                     stamp,
@@ -240,15 +240,20 @@ impl Calls {
     }
 
     /// Handles a message on a caller's stream.
-    pub(crate) fn on_caller_line(&mut self, stream: StreamId, message: CallMessage, now: Time) {
-        let mut lines = self.callee.lines.iter();
-        let life = lines.find(|(_, known)| **known == stream);
-        if let Some(life) = life.map(|(life, _)| life.clone()) {
-            self.on_caller_says(&life, message, now);
+    pub(crate) fn on_caller_stream(&mut self, stream: StreamId, message: CallMessage, now: Time) {
+        let mut connections = self.callee.connections.iter();
+        let caller_id = connections.find(|(_, known)| **known == stream);
+        if let Some(caller_id) = caller_id.map(|(caller_id, _)| caller_id.clone()) {
+            self.on_caller_message(&caller_id, message, now);
         }
     }
 
-    pub(super) fn on_caller_says(&mut self, life: &Life, message: CallMessage, now: Time) {
+    pub(super) fn on_caller_message(
+        &mut self,
+        caller_id: &CallerId,
+        message: CallMessage,
+        now: Time,
+    ) {
         let until = |echo: u64, left_ms: u32| {
             // The caller received the echoed timestamp before it sent this message, so it waits for
             // at least `left_ms` after that timestamp.
@@ -277,8 +282,8 @@ impl Calls {
                     None => (topic, body, None),
                 };
                 // An internal call does no harm if it runs late.
-                let is_old = now.since(heard) > FRESH && !is_inner(&topic);
-                let wanted = Wanted {
+                let is_old = now.since(heard) > MAX_UNCONFIRMED_AGE && !is_internal(&topic);
+                let wanted = CallRequest {
                     topic,
                     key,
                     redeliver,
@@ -288,8 +293,8 @@ impl Calls {
                     wait,
                     is_old,
                 };
-                self.on_call(life, number, wanted, now);
-                if is_old && let Some(id) = self.callee.numbers.get(&(life.clone(), number)) {
+                self.on_call(caller_id, number, wanted, now);
+                if is_old && let Some(id) = self.callee.numbers.get(&(caller_id.clone(), number)) {
                     self.ask_callers(*id, now);
                 }
             }
@@ -297,8 +302,8 @@ impl Calls {
                 number,
                 echo,
                 left_ms,
-            } => self.on_waits(life, number, until(echo, left_ms), now),
-            CallMessage::Forget { number } => self.on_forget(life, number, now),
+            } => self.on_waits(caller_id, number, until(echo, left_ms), now),
+            CallMessage::Forget { number } => self.on_forget(caller_id, number, now),
             CallMessage::ForHolder {
                 number,
                 lock,
@@ -306,8 +311,8 @@ impl Calls {
             } => {
                 // Keep one entry per caller: the call follows immediately.
                 let for_holders = &mut self.callee.for_holders;
-                for_holders.retain(|(caller, _), _| caller != life);
-                for_holders.insert((life.clone(), number), (lock, token));
+                for_holders.retain(|(caller, _), _| caller != caller_id);
+                for_holders.insert((caller_id.clone(), number), (lock, token));
             }
             CallMessage::Hello { .. }
             | CallMessage::Welcome { .. }
@@ -317,8 +322,8 @@ impl Calls {
         }
     }
 
-    fn on_call(&mut self, life: &Life, number: u64, wanted: Wanted, now: Time) {
-        let caller = (life.clone(), number);
+    fn on_call(&mut self, caller_id: &CallerId, number: u64, wanted: CallRequest, now: Time) {
+        let caller = (caller_id.clone(), number);
         let holder = self.callee.for_holders.remove(&caller);
         if let Some(id) = self.callee.numbers.get(&caller) {
             // The call was resent after a broken stream, so resend its state.
@@ -326,10 +331,12 @@ impl Calls {
             let stamp = now.as_nanos();
             match stage {
                 Some(Stage::Begun(_)) => {
-                    self.tell_caller(life, CallMessage::Begun { number, stamp });
+                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp });
                 }
-                Some(Stage::Done(outcome)) => self.refuse(life, number, outcome, now),
-                Some(Stage::Unsure | Stage::Queued | Stage::Offered(_) | Stage::Asking(_))
+                Some(Stage::Done(outcome)) => self.send_outcome(caller_id, number, outcome, now),
+                Some(
+                    Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_),
+                )
                 | None => {}
             }
             return;
@@ -337,7 +344,7 @@ impl Calls {
         if self
             .callee
             .highest
-            .get(life)
+            .get(caller_id)
             .is_some_and(|(highest, _)| number <= *highest)
         {
             // The call has finished, and its outcome has been forgotten.
@@ -345,23 +352,30 @@ impl Calls {
         }
         let key = wanted.key.clone().map(|key| (wanted.topic.clone(), key));
         let same = key.as_ref().and_then(|key| self.callee.keys.get(key));
-        let same = same.filter(|id| self.callee.offers.get(id).is_some_and(Incoming::stands));
+        let same = same.filter(|id| {
+            self.callee
+                .offers
+                .get(id)
+                .is_some_and(Incoming::absorbs_duplicates)
+        });
         if let Some(id) = same.copied()
             && let Some(offer) = self.callee.offers.get_mut(&id)
         {
-            self.callee.highest.insert(life.clone(), (number, now));
+            self.callee.highest.insert(caller_id.clone(), (number, now));
             offer.callers.push(caller.clone());
             offer.until = offer.until.max(wanted.until);
             let (stage, until) = (offer.stage.clone(), offer.until);
             if matches!(stage, Stage::Queued | Stage::Offered(_)) {
-                self.callee.timers.set(Timer::Expire(id), early(until));
+                self.callee.timers.set(Timer::Expire(id), expiry(until));
             }
             self.callee.numbers.insert(caller, id);
             let stamp = now.as_nanos();
             match stage {
-                Stage::Begun(_) => self.tell_caller(life, CallMessage::Begun { number, stamp }),
-                Stage::Done(outcome) => self.refuse(life, number, outcome, now),
-                Stage::Unsure | Stage::Queued | Stage::Offered(_) | Stage::Asking(_) => {}
+                Stage::Begun(_) => {
+                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp })
+                }
+                Stage::Done(outcome) => self.send_outcome(caller_id, number, outcome, now),
+                Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_) => {}
             }
             return;
         }
@@ -369,7 +383,7 @@ impl Calls {
         let queue = self.callee.topics.get(&wanted.topic);
         let refused = match queue {
             _ if self.callee.is_leaving => Some(NotDone::Leaving),
-            _ if is_inner(&wanted.topic) => None,
+            _ if is_internal(&wanted.topic) => None,
             _ if !self.holds(holder.as_ref(), now) => Some(NotDone::NotHolder),
             None => Some(NotDone::NoConsumer),
             Some(topic) if topic.consumers.is_empty() => Some(NotDone::NoConsumer),
@@ -379,9 +393,9 @@ impl Calls {
             Some(_) => None,
         };
         if let Some(why) = refused {
-            return self.refuse(life, number, CallOutcome::NotDone(why), now);
+            return self.send_outcome(caller_id, number, CallOutcome::NotDone(why), now);
         }
-        self.note_number(life, number, now);
+        self.note_number(caller_id, number, now);
         self.callee.last += 1;
         let id = OfferId(self.callee.last);
         let topic = wanted.topic.clone();
@@ -390,11 +404,11 @@ impl Calls {
         if let Some(key) = key {
             self.callee.keys.insert(key, id);
         }
-        let (is_old, is_inner) = (wanted.is_old, is_inner(&wanted.topic));
+        let (is_old, is_internal) = (wanted.is_old, is_internal(&wanted.topic));
         self.callee.offers.insert(
             id,
             Incoming {
-                from: life.0.clone(),
+                from: caller_id.0.clone(),
                 callers: vec![caller],
                 topic,
                 key: wanted.key,
@@ -405,11 +419,11 @@ impl Calls {
                 wait: wanted.wait,
                 holder,
                 has_begun: false,
-                stage: Stage::Unsure,
+                stage: Stage::Unconfirmed,
             },
         );
-        if is_inner {
-            self.take_in(id);
+        if is_internal {
+            self.serve_internal(id);
         } else if is_old {
             let answered = now + limits::CALL_ASK;
             self.callee.timers.set(Timer::Expire(id), answered);
@@ -428,8 +442,8 @@ impl Calls {
             return self.close(id, CallOutcome::NotDone(NotDone::NoConsumer), now);
         };
         let consumers = &self.callee.consumers;
-        let has_room = |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.room > 0);
-        let must_wait = !held.consumers.iter().any(has_room);
+        let has_capacity = |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.capacity > 0);
+        let must_wait = !held.consumers.iter().any(has_capacity);
         let may_wait =
             held.queue.len() < limits::CALLS_QUEUED && offer.wait != Some(Duration::ZERO);
         if must_wait && !may_wait {
@@ -437,7 +451,7 @@ impl Calls {
         }
         offer.stage = Stage::Queued;
         held.queue.push_back(id);
-        let ends = early(offer.until);
+        let ends = expiry(offer.until);
         self.callee.timers.set(Timer::Expire(id), ends);
         if let Some(wait) = offer.wait.filter(|_| must_wait && offer.answers) {
             self.callee.timers.set(Timer::Return(id), now + wait);
@@ -446,15 +460,15 @@ impl Calls {
             // Callers that want no answer get their outcome now.
             for caller in std::mem::take(&mut offer.callers) {
                 self.callee.numbers.remove(&caller);
-                self.refuse(&caller.0, caller.1, CallOutcome::Told, now);
+                self.send_outcome(&caller.0, caller.1, CallOutcome::Told, now);
             }
         }
-        self.hand_out(&topic, now);
+        self.assign_queued(&topic, now);
     }
 
-    fn note_number(&mut self, life: &Life, number: u64, now: Time) {
+    fn note_number(&mut self, caller_id: &CallerId, number: u64, now: Time) {
         let highest = &mut self.callee.highest;
-        highest.insert(life.clone(), (number, now));
+        highest.insert(caller_id.clone(), (number, now));
         if highest.len() > limits::CALLERS {
             highest.retain(|_, (_, at)| now.since(*at) < limits::CALL_KEPT);
         }
@@ -477,10 +491,10 @@ impl Calls {
         lock.is_none_or(|lock| self.held.get(lock).is_some_and(|until| now < *until))
     }
 
-    fn refuse(&mut self, life: &Life, number: u64, outcome: CallOutcome, now: Time) {
+    fn send_outcome(&mut self, caller_id: &CallerId, number: u64, outcome: CallOutcome, now: Time) {
         let stamp = now.as_nanos();
-        self.tell_caller(
-            life,
+        self.send_to_caller(
+            caller_id,
             CallMessage::Outcome {
                 number,
                 stamp,
@@ -492,18 +506,18 @@ impl Calls {
     fn ask_callers(&mut self, id: OfferId, now: Time) {
         let callers = self.callee.offers.get(&id).map(|offer| &offer.callers);
         let stamp = now.as_nanos();
-        for (life, number) in callers.cloned().unwrap_or_default() {
-            self.tell_caller(&life, CallMessage::Ask { number, stamp });
+        for (caller_id, number) in callers.cloned().unwrap_or_default() {
+            self.send_to_caller(&caller_id, CallMessage::Ask { number, stamp });
         }
     }
 
-    fn tell_caller(&mut self, life: &Life, message: CallMessage) {
-        match self.callee.lines.get(life) {
+    fn send_to_caller(&mut self, caller_id: &CallerId, message: CallMessage) {
+        match self.callee.connections.get(caller_id) {
             Some(stream) => {
                 let stream = *stream;
                 self.outputs.push_back(CallOutput::Send { stream, message });
             }
-            None if self.callee.own.as_ref() == Some(life) => {
+            None if self.callee.own.as_ref() == Some(caller_id) => {
                 self.outputs.push_back(CallOutput::Local { message });
             }
             None => {}
@@ -511,8 +525,13 @@ impl Calls {
     }
 
     /// A caller confirms that it is still waiting.
-    fn on_waits(&mut self, life: &Life, number: u64, until: Time, now: Time) {
-        let Some(id) = self.callee.numbers.get(&(life.clone(), number)).copied() else {
+    fn on_waits(&mut self, caller_id: &CallerId, number: u64, until: Time, now: Time) {
+        let Some(id) = self
+            .callee
+            .numbers
+            .get(&(caller_id.clone(), number))
+            .copied()
+        else {
             return;
         };
         let Some(offer) = self.callee.offers.get_mut(&id) else {
@@ -520,20 +539,22 @@ impl Calls {
         };
         offer.until = offer.until.max(until);
         match offer.stage {
-            Stage::Unsure if now + SLACK < offer.until => self.enqueue(id, now),
+            Stage::Unconfirmed if now + SLACK < offer.until => self.enqueue(id, now),
             Stage::Queued | Stage::Offered(_) => {
                 self.callee
                     .timers
-                    .set(Timer::Expire(id), early(offer.until));
+                    .set(Timer::Expire(id), expiry(offer.until));
             }
-            Stage::Asking(consumer) if now + SLACK < offer.until => self.start(id, consumer, now),
-            Stage::Unsure | Stage::Asking(_) | Stage::Begun(_) | Stage::Done(_) => {}
+            Stage::Confirming(consumer) if now + SLACK < offer.until => {
+                self.start(id, consumer, now)
+            }
+            Stage::Unconfirmed | Stage::Confirming(_) | Stage::Begun(_) | Stage::Done(_) => {}
         }
     }
 
     /// A caller has stopped waiting, or has received the outcome.
-    fn on_forget(&mut self, life: &Life, number: u64, now: Time) {
-        let caller = (life.clone(), number);
+    fn on_forget(&mut self, caller_id: &CallerId, number: u64, now: Time) {
+        let caller = (caller_id.clone(), number);
         let Some(id) = self.callee.numbers.remove(&caller) else {
             return;
         };
@@ -547,7 +568,7 @@ impl Calls {
         match offer.stage {
             Stage::Done(_) if offer.key.is_none() => self.forget(id),
             Stage::Done(_) | Stage::Begun(_) => {}
-            Stage::Unsure | Stage::Queued | Stage::Offered(_) | Stage::Asking(_) => {
+            Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_) => {
                 self.expire(id, now);
             }
         }
@@ -560,19 +581,19 @@ impl Calls {
         };
         let topic = offer.topic.clone();
         match offer.stage {
-            Stage::Asking(_) => self.news.push_back(CallNews::Begun {
+            Stage::Confirming(_) => self.news.push_back(CallNews::Begun {
                 offer: id,
                 may: false,
             }),
-            Stage::Unsure | Stage::Queued | Stage::Offered(_) => {}
+            Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) => {}
             Stage::Begun(_) | Stage::Done(_) => return,
         }
         if let Some(held) = self.callee.topics.get_mut(&topic) {
             held.queue.retain(|known| *known != id);
         }
         self.close(id, CallOutcome::NotDone(NotDone::Expired), now);
-        self.hand_out(&topic, now);
-        self.turn_away(&topic, now);
+        self.assign_queued(&topic, now);
+        self.refuse_queued(&topic, now);
     }
 
     /// Refuses all calls that have not begun, and all future ones.
@@ -604,9 +625,9 @@ impl Calls {
 
     /// Expires the calls of an instance that has ended, and closes its streams.
     pub(crate) fn on_caller_gone(&mut self, name: &Name, gone: Instance, now: Time) {
-        let is_gone = |life: &Life| life.0 == *name && life.1 <= gone;
+        let is_gone = |caller_id: &CallerId| caller_id.0 == *name && caller_id.1 <= gone;
         let numbers = self.callee.numbers.iter();
-        let numbers = numbers.filter(|((life, _), _)| is_gone(life));
+        let numbers = numbers.filter(|((caller_id, _), _)| is_gone(caller_id));
         let offers: Vec<OfferId> = numbers.map(|(_, offer)| *offer).collect();
         for offer in offers {
             // If the caller is in fact still running, it learns that the call was not done.
@@ -615,16 +636,20 @@ impl Calls {
                 self.expire(offer, now);
             }
         }
-        let lines = self.callee.lines.iter().filter(|(life, _)| is_gone(life));
-        let lines: Vec<StreamId> = lines.map(|(_, stream)| *stream).collect();
-        for stream in lines {
-            self.on_caller_over(stream);
+        let connections = self
+            .callee
+            .connections
+            .iter()
+            .filter(|(caller_id, _)| is_gone(caller_id));
+        let connections: Vec<StreamId> = connections.map(|(_, stream)| *stream).collect();
+        for stream in connections {
+            self.on_caller_closed(stream);
             self.outputs.push_back(CallOutput::Close { stream });
         }
     }
 }
 
 /// When a call that has not begun expires: early enough for its caller to learn of it in time.
-fn early(until: Time) -> Time {
+fn expiry(until: Time) -> Time {
     Time::from_nanos(until.as_nanos().saturating_sub(SLACK.as_nanos() as u64))
 }

@@ -16,14 +16,14 @@ use crate::time::Time;
 use crate::timers::Timers;
 use crate::wire::CallMessage;
 
-mod lines;
+mod connections;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
     /// The deadline of a call.
     Deadline(u64),
     /// A connection is retried, or closed because it is idle.
-    Line(Name),
+    Connection(Name),
 }
 
 #[derive(Debug, Default)]
@@ -34,7 +34,7 @@ pub(super) struct Caller {
     open: BTreeMap<u64, Open>,
     /// For each call, the number of members that have no outcome yet.
     calls: BTreeMap<CallId, usize>,
-    lines: BTreeMap<Name, Line>,
+    connections: BTreeMap<Name, Connection>,
     /// Members that wait for a connection until one more stream may be opened.
     waiting: BTreeSet<Name>,
     timers: Timers<Timer>,
@@ -45,11 +45,11 @@ pub(super) struct Caller {
 struct Open {
     call: CallId,
     to: Name,
-    what: Arc<NewCall>,
+    params: Arc<NewCall>,
     until: Time,
     /// The instance to which it was sent, and the last stream used. The stream is `None` for a call
     /// to this member itself.
-    said: Option<(Instance, Option<StreamId>)>,
+    sent_to: Option<(Instance, Option<StreamId>)>,
     begun: bool,
     /// How long it may wait there for a consumer; `None`: until the deadline.
     wait: Option<Duration>,
@@ -58,13 +58,13 @@ struct Open {
 }
 
 impl Open {
-    fn new(call: CallId, to: Name, what: Arc<NewCall>, now: Time) -> Open {
+    fn new(call: CallId, to: Name, params: Arc<NewCall>, now: Time) -> Open {
         Open {
             call,
             to,
-            until: now + what.deadline,
-            what,
-            said: None,
+            until: now + params.deadline,
+            params,
+            sent_to: None,
             begun: false,
             wait: None,
             candidates: None,
@@ -73,7 +73,7 @@ impl Open {
 
     /// The topic and body that the member is sent.
     fn content(&self) -> (Name, Vec<u8>) {
-        let (topic, body) = (self.what.topic.clone(), self.what.body.clone());
+        let (topic, body) = (self.params.topic.clone(), self.params.body.clone());
         let Some(wait) = self.wait else {
             return (topic, body);
         };
@@ -98,14 +98,14 @@ impl Open {
         else {
             return false;
         };
-        (self.to, self.wait, self.said, self.begun) = (next.member, next.wait, None, false);
+        (self.to, self.wait, self.sent_to, self.begun) = (next.member, next.wait, None, false);
         true
     }
 }
 
 /// The connection to a called member.
 #[derive(Debug, Default)]
-struct Line {
+struct Connection {
     stage: Stage,
     numbers: BTreeSet<u64>,
     /// The number of consecutive attempts that failed before the member sent anything.
@@ -137,7 +137,7 @@ impl Stage {
         }
     }
 
-    fn takes_room(self) -> bool {
+    fn uses_stream(self) -> bool {
         matches!(self, Stage::Opening(_) | Stage::Up { .. })
     }
 }
@@ -159,7 +159,7 @@ impl Caller {
     }
 
     pub(super) fn is_idle(&self) -> bool {
-        self.open.is_empty() && self.lines.is_empty()
+        self.open.is_empty() && self.connections.is_empty()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Time> {
@@ -167,20 +167,23 @@ impl Caller {
     }
 
     /// The lowest call number that the member cannot have received from this process.
-    fn next_said_to(&self, name: &Name) -> u64 {
-        let line = self.lines.get(name);
-        let mut numbers = line.into_iter().flat_map(|line| &line.numbers).copied();
-        let is_unsaid = |number: &u64| {
+    fn next_unsent(&self, name: &Name) -> u64 {
+        let connection = self.connections.get(name);
+        let mut numbers = connection
+            .into_iter()
+            .flat_map(|connection| &connection.numbers)
+            .copied();
+        let is_unsent = |number: &u64| {
             self.open
                 .get(number)
-                .is_some_and(|call| call.said.is_none())
+                .is_some_and(|call| call.sent_to.is_none())
         };
-        numbers.find(is_unsaid).unwrap_or(self.last_number + 1)
+        numbers.find(is_unsent).unwrap_or(self.last_number + 1)
     }
 
-    fn line_of(&self, stream: StreamId) -> Option<Name> {
-        let mut lines = self.lines.iter();
-        let found = lines.find(|(_, line)| line.stage.stream() == Some(stream));
+    fn member_of_stream(&self, stream: StreamId) -> Option<Name> {
+        let mut connections = self.connections.iter();
+        let found = connections.find(|(_, connection)| connection.stage.stream() == Some(stream));
         found.map(|(name, _)| name.clone())
     }
 }
@@ -231,9 +234,9 @@ impl Calls {
         cx: &Surroundings<'_>,
     ) -> Result<CallId, CallError> {
         let id = self.caller.register(members.len())?;
-        let what = Arc::new(call);
+        let params = Arc::new(call);
         for to in members {
-            self.say(Open::new(id, to, Arc::clone(&what), cx.now), cx);
+            self.send_call(Open::new(id, to, Arc::clone(&params), cx.now), cx);
         }
         Ok(id)
     }
@@ -253,68 +256,68 @@ impl Calls {
             candidates: Some(candidates),
             ..Open::new(id, member, Arc::new(call), cx.now)
         };
-        self.say(open, cx);
+        self.send_call(open, cx);
         Ok(id)
     }
 
-    fn say(&mut self, open: Open, cx: &Surroundings<'_>) {
+    fn send_call(&mut self, open: Open, cx: &Surroundings<'_>) {
         self.caller.last_number += 1;
         let (number, to) = (self.caller.last_number, open.to.clone());
         let deadline = Timer::Deadline(number);
         self.caller.timers.set(deadline, open.until);
         self.caller.open.insert(number, open);
-        let line = self.caller.lines.entry(to.clone()).or_default();
-        line.numbers.insert(number);
+        let connection = self.caller.connections.entry(to.clone()).or_default();
+        connection.numbers.insert(number);
         if to == cx.me.name {
-            line.stage = Stage::Own;
+            connection.stage = Stage::Own;
         }
-        match line.stage {
+        match connection.stage {
             Stage::Down => {
                 self.caller.waiting.insert(to);
-                self.open_lines(cx);
+                self.open_connections(cx);
             }
-            Stage::Up { .. } | Stage::Own => self.say_all(&to, cx),
+            Stage::Up { .. } | Stage::Own => self.send_pending(&to, cx),
             Stage::Opening(_) => {}
         }
     }
 
     /// Handles a message from a called member.
-    pub(crate) fn on_line(
+    pub(crate) fn on_callee_stream(
         &mut self,
         stream: StreamId,
         message: CallMessage,
         cx: &Surroundings<'_>,
     ) {
-        if let Some(name) = self.caller.line_of(stream) {
-            self.on_callee_says(&name, message, cx);
+        if let Some(name) = self.caller.member_of_stream(stream) {
+            self.on_callee_message(&name, message, cx);
         }
     }
 
-    pub(super) fn on_callee_says(
+    pub(super) fn on_callee_message(
         &mut self,
         name: &Name,
         message: CallMessage,
         cx: &Surroundings<'_>,
     ) {
         match message {
-            CallMessage::Welcome { last, .. } if last >= self.caller.next_said_to(name) => {
-                self.outputs.push_back(CallOutput::Copied);
+            CallMessage::Welcome { last, .. } if last >= self.caller.next_unsent(name) => {
+                self.outputs.push_back(CallOutput::CloneDetected);
             }
             CallMessage::Welcome {
                 instance, stamp, ..
             } => {
-                let Some(line) = self.caller.lines.get_mut(name) else {
+                let Some(connection) = self.caller.connections.get_mut(name) else {
                     return;
                 };
-                if let Some(stream) = line.stage.stream() {
+                if let Some(stream) = connection.stage.stream() {
                     let echo = stamp;
-                    line.stage = Stage::Up {
+                    connection.stage = Stage::Up {
                         stream,
                         instance,
                         echo,
                     };
-                    line.fails = 0;
-                    self.say_all(name, cx);
+                    connection.fails = 0;
+                    self.send_pending(name, cx);
                 }
             }
             CallMessage::Ask { number, stamp } => {
@@ -358,14 +361,19 @@ impl Calls {
     }
 
     fn note_stamp(&mut self, name: &Name, stamp: u64) {
-        let line = self.caller.lines.get_mut(name);
-        if let Some(Stage::Up { echo, .. }) = line.map(|line| &mut line.stage) {
+        let connection = self.caller.connections.get_mut(name);
+        if let Some(Stage::Up { echo, .. }) = connection.map(|connection| &mut connection.stage) {
             *echo = (*echo).max(stamp);
         }
     }
 
     fn send_to(&mut self, name: &Name, message: CallMessage) {
-        match self.caller.lines.get(name).map(|line| line.stage) {
+        match self
+            .caller
+            .connections
+            .get(name)
+            .map(|connection| connection.stage)
+        {
             Some(Stage::Up { stream, .. }) => {
                 self.outputs.push_back(CallOutput::Send { stream, message });
             }
@@ -375,11 +383,11 @@ impl Calls {
     }
 
     /// Sends, in order, all calls to a member that have not been sent on the current stream.
-    fn say_all(&mut self, name: &Name, cx: &Surroundings<'_>) {
-        let Some(line) = self.caller.lines.get(name) else {
+    fn send_pending(&mut self, name: &Name, cx: &Surroundings<'_>) {
+        let Some(connection) = self.caller.connections.get(name) else {
             return;
         };
-        let (instance, echo, stream) = match line.stage {
+        let (instance, echo, stream) = match connection.stage {
             Stage::Up {
                 stream,
                 instance,
@@ -388,29 +396,33 @@ impl Calls {
             Stage::Own => (cx.me.instance, cx.now.as_nanos(), None),
             Stage::Down | Stage::Opening(_) => return,
         };
-        for number in line.numbers.clone() {
+        for number in connection.numbers.clone() {
             let Some(open) = self.caller.open.get_mut(&number) else {
                 continue;
             };
-            match open.said {
-                Some((life, _)) if life != instance => {
+            match open.sent_to {
+                Some((sent_instance, _)) if sent_instance != instance => {
                     let outcome = CallOutcome::Unknown(Unknown::MemberGone);
                     self.finish(number, outcome, cx);
                     continue;
                 }
                 Some((_, on)) if on == stream => continue,
                 Some(_) => {}
-                None if open.what.instance.is_some_and(|wanted| wanted != instance) => {
+                None if open
+                    .params
+                    .instance
+                    .is_some_and(|wanted| wanted != instance) =>
+                {
                     self.finish(number, CallOutcome::NotDone(NotDone::OtherLife), cx);
                     continue;
                 }
                 None => {}
             }
-            open.said = Some((instance, stream));
-            let what = Arc::clone(&open.what);
+            open.sent_to = Some((instance, stream));
+            let params = Arc::clone(&open.params);
             let (topic, body) = open.content();
             let left_ms = left_ms(open.until, cx.now);
-            if let Target::Holder { lock, token, .. } = &what.target {
+            if let Target::Holder { lock, token, .. } = &params.target {
                 let (lock, token) = (lock.clone(), *token);
                 self.send_to(
                     name,
@@ -426,9 +438,9 @@ impl Calls {
                 echo,
                 left_ms,
                 topic,
-                key: what.key.clone(),
-                redeliver: what.redeliver,
-                answers: what.answers,
+                key: params.key.clone(),
+                redeliver: params.redeliver,
+                answers: params.answers,
                 body,
             };
             self.send_to(name, message);
@@ -442,26 +454,26 @@ impl Calls {
             return;
         };
         self.caller.timers.cancel(&Timer::Deadline(number));
-        if open.said.is_some() {
+        if open.sent_to.is_some() {
             self.send_to(&open.to, CallMessage::Forget { number });
         }
-        if let Some(line) = self.caller.lines.get_mut(&open.to) {
-            line.numbers.remove(&number);
-            if line.numbers.is_empty() {
-                let idle = Timer::Line(open.to.clone());
+        if let Some(connection) = self.caller.connections.get_mut(&open.to) {
+            connection.numbers.remove(&number);
+            if connection.numbers.is_empty() {
+                let idle = Timer::Connection(open.to.clone());
                 self.caller.timers.set(idle, cx.now + limits::CALL_IDLE);
             }
         }
         if let CallOutcome::NotDone(why) = outcome
             && open.move_on(why, cx.now)
         {
-            return self.say(open, cx);
+            return self.send_call(open, cx);
         }
         let call = open.call;
         self.report(CallNews::Told {
             call,
             member: open.to,
-            instance: open.said.map(|(instance, _)| instance),
+            instance: open.sent_to.map(|(instance, _)| instance),
             outcome,
         });
         if let Some(missing) = self.caller.calls.get_mut(&call) {
@@ -471,7 +483,7 @@ impl Calls {
                 self.report(CallNews::Over { call });
             }
         }
-        self.open_lines(cx);
+        self.open_connections(cx);
     }
 
     pub(super) fn expire_calls(&mut self, cx: &Surroundings<'_>) {
@@ -479,7 +491,7 @@ impl Calls {
             match timer {
                 Timer::Deadline(number) => {
                     let open = self.caller.open.get(&number);
-                    let outcome = match open.map(|open| (open.said, open.begun)) {
+                    let outcome = match open.map(|open| (open.sent_to, open.begun)) {
                         Some((None, _)) => CallOutcome::NotDone(NotDone::Unreached),
                         Some((Some(_), true)) => CallOutcome::Unknown(Unknown::AtWork),
                         Some((Some(_), false)) => CallOutcome::Unknown(Unknown::Silent),
@@ -487,19 +499,19 @@ impl Calls {
                     };
                     self.finish(number, outcome, cx);
                 }
-                Timer::Line(name) => {
-                    let Some(line) = self.caller.lines.get(&name) else {
+                Timer::Connection(name) => {
+                    let Some(connection) = self.caller.connections.get(&name) else {
                         continue;
                     };
-                    match (line.numbers.is_empty(), line.stage) {
+                    match (connection.numbers.is_empty(), connection.stage) {
                         (false, Stage::Down) => {
                             self.caller.waiting.insert(name);
-                            self.open_lines(cx);
+                            self.open_connections(cx);
                         }
                         (true, stage) => match stage.stream() {
-                            Some(stream) => self.close_line(stream),
+                            Some(stream) => self.close_connection(stream),
                             None => {
-                                self.caller.lines.remove(&name);
+                                self.caller.connections.remove(&name);
                             }
                         },
                         (false, Stage::Opening(_) | Stage::Up { .. } | Stage::Own) => {}
@@ -510,9 +522,9 @@ impl Calls {
     }
 
     /// Ends a call to a member that is not alive, because no reply will come.
-    fn give_over(&mut self, number: u64, cx: &Surroundings<'_>) {
-        let said = self.caller.open.get(&number).and_then(|open| open.said);
-        let outcome = match said {
+    fn fail_unreachable(&mut self, number: u64, cx: &Surroundings<'_>) {
+        let sent_to = self.caller.open.get(&number).and_then(|open| open.sent_to);
+        let outcome = match sent_to {
             Some(_) => CallOutcome::Unknown(Unknown::Silent),
             None => CallOutcome::NotDone(NotDone::Unreached),
         };
@@ -527,7 +539,7 @@ impl Calls {
                 continue;
             };
             open.candidates = None;
-            let outcome = match open.said {
+            let outcome = match open.sent_to {
                 Some(_) => CallOutcome::Unknown(Unknown::Leaving),
                 None => CallOutcome::NotDone(NotDone::Leaving),
             };
@@ -555,7 +567,7 @@ impl Calls {
     /// Ends the calls to an instance that has ended: as `unknown` if they were sent, and as
     /// `not-done` otherwise.
     pub(crate) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &Surroundings<'_>) {
-        let Some(line) = self.caller.lines.get(name) else {
+        let Some(connection) = self.caller.connections.get(name) else {
             return;
         };
         let is_newer = |held: &Name| {
@@ -565,10 +577,12 @@ impl Calls {
                 held.record.instance > gone && held.status == Status::Alive
             })
         };
-        for number in line.numbers.clone() {
-            let said = self.caller.open.get(&number).and_then(|open| open.said);
-            let outcome = match said {
-                Some((life, _)) if life <= gone => CallOutcome::Unknown(Unknown::MemberGone),
+        for number in connection.numbers.clone() {
+            let sent_to = self.caller.open.get(&number).and_then(|open| open.sent_to);
+            let outcome = match sent_to {
+                Some((sent_instance, _)) if sent_instance <= gone => {
+                    CallOutcome::Unknown(Unknown::MemberGone)
+                }
                 Some(_) => continue,
                 None if is_newer(name) => continue,
                 None => CallOutcome::NotDone(NotDone::MemberGone),

@@ -8,7 +8,7 @@
 mod any;
 mod callee;
 mod caller;
-mod inner;
+mod internal;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -28,7 +28,7 @@ use any::Candidates;
 pub(crate) use any::LimitedCall;
 use callee::Callee;
 use caller::Caller;
-pub(crate) use inner::{Inner, Service};
+pub(crate) use internal::{Internal, Service};
 
 /// Identifies an outgoing call. A node never reuses an id. See the example of
 /// [`Node::call`](crate::Node::call).
@@ -327,7 +327,7 @@ pub(crate) enum CallOutput {
     /// This member is calling itself: pass the message to [`Calls::handle_local`].
     Local { message: CallMessage },
     /// Another process has made calls under this process's identity, so one of them is a clone.
-    Copied,
+    CloneDetected,
 }
 
 /// The calling and the receiving side of a member's calls.
@@ -341,8 +341,8 @@ pub(crate) struct Calls {
     outputs: VecDeque<CallOutput>,
     news: VecDeque<CallNews>,
     /// The pending internal calls, with their service and request id.
-    errands: BTreeMap<CallId, (Service, u64)>,
-    inner: VecDeque<Inner>,
+    internal_calls: BTreeMap<CallId, (Service, u64)>,
+    internal: VecDeque<Internal>,
     /// The locks that local programs hold, and when their leases expire.
     held: BTreeMap<(Name, Token), Time>,
 }
@@ -350,9 +350,9 @@ pub(crate) struct Calls {
 impl Calls {
     /// Offer ids start at the instance number, so that a late answer to a call of an earlier
     /// instance cannot match a call of this one.
-    pub(crate) fn new(life: Instance) -> Calls {
+    pub(crate) fn new(instance: Instance) -> Calls {
         let mut calls = Calls::default();
-        calls.callee.last = life.0;
+        calls.callee.last = instance.0;
         calls
     }
 
@@ -411,11 +411,11 @@ impl Calls {
             | CallMessage::Call { .. }
             | CallMessage::Waits { .. }
             | CallMessage::ForHolder { .. }
-            | CallMessage::Forget { .. } => self.on_caller_says(&me, message, cx.now),
+            | CallMessage::Forget { .. } => self.on_caller_message(&me, message, cx.now),
             CallMessage::Welcome { .. }
             | CallMessage::Ask { .. }
             | CallMessage::Begun { .. }
-            | CallMessage::Outcome { .. } => self.on_callee_says(&me.0, message, cx),
+            | CallMessage::Outcome { .. } => self.on_callee_message(&me.0, message, cx),
         }
     }
 

@@ -147,7 +147,7 @@ impl Round {
 
     /// Whether to ping again because the host refuses traffic although no link was closed. A
     /// firewall does that briefly while it is being reloaded.
-    pub(crate) fn insists(&self, now: Time) -> bool {
+    pub(crate) fn should_ping_again(&self, now: Time) -> bool {
         let refused = self.port_refused || self.stream == StreamProbe::Refused;
         refused && !self.ended && now.since(self.sent) < REFUSED
     }

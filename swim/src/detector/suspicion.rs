@@ -87,7 +87,7 @@ impl Suspicion {
     /// Whether half of the minimum duration has passed, which is long enough for a live member to
     /// refute it. A node that always runs late never expires a suspicion itself, and must then rely
     /// on other members.
-    pub(crate) fn is_ripe(&self, now: Time) -> bool {
+    pub(crate) fn had_time_to_refute(&self, now: Time) -> bool {
         now.since(self.heard) >= self.min / 2
     }
 

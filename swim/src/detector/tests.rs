@@ -32,7 +32,7 @@ fn suspicion_shrinks_with_the_logarithm_of_confirmations() {
 }
 
 #[test]
-fn suspicion_without_anybody_to_confirm_is_as_short_as_it_gets() {
+fn a_suspicion_that_nobody_can_confirm_has_the_minimum_duration() {
     assert_eq!(duration(ms(2000), ms(12_000), 0, 0), ms(2000));
     let suspicion = Suspicion::new(name("a"), 2, &Config::lan(), Time::ZERO);
     assert_eq!(suspicion.deadline(), Time::ZERO + Config::lan().suspicion);
@@ -137,7 +137,7 @@ fn a_member_has_one_round_at_a_time() {
 }
 
 #[test]
-fn rounds_have_a_number() {
+fn the_number_of_rounds_is_limited() {
     let mut probes = Probes::default();
     let start = |probes: &mut Probes, seq: u32| {
         let target = name(&format!("n{seq}"));
@@ -153,7 +153,7 @@ fn rounds_have_a_number() {
 }
 
 #[test]
-fn only_the_life_that_was_pinged_and_the_relays_asked_can_answer() {
+fn only_the_pinged_instance_and_its_relays_can_answer() {
     let answer = |from: &str, instance| widened().acked(1, from, Instance(instance));
     assert!(matches!(
         answer("target", 5),
@@ -271,7 +271,7 @@ fn a_relay_nacks_once_and_still_passes_on_a_late_answer() {
 }
 
 #[test]
-fn relays_have_a_number() {
+fn the_number_of_relayed_pings_is_limited() {
     let mut relays = Relays::default();
     for seq in 0..limits::RELAYS as u32 {
         assert!(relays.start(seq, relay(5)));
@@ -288,7 +288,7 @@ const fn at(millis: u64) -> Time {
 }
 
 #[test]
-fn a_beat_that_does_not_come_is_overdue_after_its_grace_and_named_once_for_each() {
+fn a_missed_heartbeat_is_reported_once_after_the_grace_period() {
     let a = name("a");
     let mut expected = Expected::new(1);
     assert_eq!(expected.first(), None);
@@ -300,7 +300,7 @@ fn a_beat_that_does_not_come_is_overdue_after_its_grace_and_named_once_for_each(
 }
 
 #[test]
-fn whoever_was_told_when_to_come_is_expected_then() {
+fn a_heartbeat_is_expected_at_the_appointed_time() {
     let a = name("a");
     let mut expected = Expected::new(2);
     for ring in 0..2 {
@@ -319,7 +319,7 @@ fn whoever_was_told_when_to_come_is_expected_then() {
 }
 
 #[test]
-fn another_predecessor_and_another_life_begin_anew() {
+fn a_new_predecessor_or_instance_resets_the_deadline() {
     let (a, b) = (name("a"), name("b"));
     let mut expected = Expected::new(1);
     let steps = [
@@ -339,7 +339,7 @@ fn another_predecessor_and_another_life_begin_anew() {
 }
 
 #[test]
-fn time_in_which_this_node_slept_is_nobodys_silence() {
+fn a_pause_of_this_node_postpones_the_deadlines() {
     let a = name("a");
     let mut expected = Expected::new(1);
     expected.watch(0, Some((&a, Instance(1))), at(1000));
@@ -354,7 +354,7 @@ fn name(text: &str) -> Name {
 
 /// The refusal may come from a firewall.
 #[test]
-fn a_refusal_alone_is_asked_again_for_a_second() {
+fn a_refusal_alone_is_retried_for_one_second() {
     let mut probes = widened();
     assert!(matches!(
         probes.streamed(1, StreamProbe::Refused),
@@ -366,10 +366,10 @@ fn a_refusal_alone_is_asked_again_for_a_second() {
     let round = probes.get(1).expect("it runs").clone();
     let at = |ms| Time::ZERO + Duration::from_millis(ms);
     assert_eq!(
-        [at(999), at(1000)].map(|now| round.insists(now)),
+        [at(999), at(1000)].map(|now| round.should_ping_again(now)),
         [true, false]
     );
     assert_eq!(round.silence(), Silence::CutOff);
     probes.ended(&round.target, round.instance);
-    assert!(!probes.get(1).expect("it runs").insists(at(0)));
+    assert!(!probes.get(1).expect("it runs").should_ping_again(at(0)));
 }

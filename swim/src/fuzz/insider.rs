@@ -8,7 +8,7 @@ use super::world::{Datagram, World, address, cluster, name};
 use crate::limits;
 use crate::members::{Incarnation, Instance, Name, NameHash};
 use crate::node::{Node, StreamId};
-use crate::wire::sealing::{Channel, Keyring, Plaintext, Seal};
+use crate::wire::encryption::{Channel, Crypto, Keyring, Plaintext};
 use crate::wire::{self, ClusterId, Header, Outlook, VERSION};
 
 /// The insider's host number, which is above those of the nodes.
@@ -20,36 +20,40 @@ const STREAMS: usize = 8;
 /// A peer that has the key but does not follow the protocol.
 #[derive(Debug)]
 pub(super) struct Insider {
-    seal: Seal,
+    seal: Crypto,
     /// The view information from the last datagram that it observed.
     outlook: Outlook,
     /// Its streams by host and stream id, each with the bytes that are still to be sent.
     streams: BTreeMap<(usize, StreamId), (Channel, Vec<u8>)>,
-    opened: Vec<u8>,
+    decrypted: Vec<u8>,
 }
 
 impl Insider {
     pub(super) fn new(keys: Option<Keyring>, plaintext: Plaintext) -> Insider {
-        let mut seal = Seal::new(cluster(), [9; 32]);
+        let mut seal = Crypto::new(cluster(), [9; 32]);
         seal.set(keys, plaintext);
         Insider {
             seal,
             outlook: Outlook::default(),
             streams: BTreeMap::new(),
-            opened: Vec::new(),
+            decrypted: Vec::new(),
         }
     }
 
     /// Observes a datagram from a node, and asserts that it can be decoded.
-    pub(super) fn overhear(&mut self, datagram: &Datagram) {
+    pub(super) fn observe(&mut self, datagram: &Datagram) {
         let (to, datagram) = (receiver(datagram.to), &datagram.bytes);
-        let mut opened = std::mem::take(&mut self.opened);
+        let mut decrypted = std::mem::take(&mut self.decrypted);
         // The node's keys may have changed.
-        if self.seal.open_datagram(to, datagram, &mut opened).is_ok() {
-            let said = wire::decode(&opened, ClusterId::of(&cluster()));
+        if self
+            .seal
+            .decrypt_datagram(to, datagram, &mut decrypted)
+            .is_ok()
+        {
+            let said = wire::decode(&decrypted, ClusterId::of(&cluster()));
             self.outlook = said.expect("a node says what others take").header.outlook;
         }
-        self.opened = opened;
+        self.decrypted = decrypted;
     }
 
     /// A node opened a stream to the insider.
@@ -91,7 +95,7 @@ impl Insider {
     ) -> Option<Vec<u8>> {
         let (to, mut plain) = (receiver(datagram.to), Vec::new());
         self.seal
-            .open_datagram(to, &datagram.bytes, &mut plain)
+            .decrypt_datagram(to, &datagram.bytes, &mut plain)
             .ok()?;
         let at = script.below(plain.len().max(1));
         match script.below(4) {
@@ -109,14 +113,14 @@ impl Insider {
                 }
             }
         }
-        Some(self.sealed(plain, to))
+        Some(self.encrypted(plain, to))
     }
 
-    fn sealed(&mut self, mut plain: Vec<u8>, to: NameHash) -> Vec<u8> {
+    fn encrypted(&mut self, mut plain: Vec<u8>, to: NameHash) -> Vec<u8> {
         plain.truncate(limits::PLAIN_DATAGRAM_BYTES);
         let said = wire::decode(&plain, ClusterId::of(&cluster()));
         let from = said.map_or_else(|_| "x".to_owned(), |said| said.header.from.to_owned());
-        self.seal.seal_datagram(&from, to, &mut plain);
+        self.seal.encrypt_datagram(&from, to, &mut plain);
         plain
     }
 }
@@ -176,7 +180,7 @@ impl World {
         Datagram {
             from: addr,
             to: address(to),
-            bytes: self.insider.sealed(plain, receiver(address(to))),
+            bytes: self.insider.encrypted(plain, receiver(address(to))),
         }
     }
 
@@ -187,7 +191,7 @@ impl World {
     }
 
     /// The insider opens a stream to a node.
-    pub(super) fn intrude(&mut self, at: usize) {
+    pub(super) fn connect_insider(&mut self, at: usize) {
         let from = address(HOST);
         let stream = self.call(at, |node, now| node.handle_stream_accepted(from, now));
         if let Some(Some(stream)) = stream {

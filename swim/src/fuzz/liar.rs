@@ -3,20 +3,20 @@
 use crate::agreement::{Lineage, View};
 use crate::lies::{Person, slander};
 use crate::members::{Name, NameHash};
-use crate::wire::sealing::{Keyring, Plaintext, Seal};
+use crate::wire::encryption::{Crypto, Keyring, Plaintext};
 use crate::wire::{self, ClusterId, Header, LineageTag, Outlook};
 
 /// Produces false messages that are encrypted with the cluster key.
 #[derive(Debug)]
 pub struct Liar {
     cluster: Name,
-    seal: Seal,
+    seal: Crypto,
 }
 
 impl Liar {
     /// Creates a liar with the cluster's keys. Each liar needs fresh `entropy`.
     pub fn new(cluster: Name, keys: Keyring, entropy: [u8; 32]) -> Liar {
-        let mut seal = Seal::new(cluster.clone(), entropy);
+        let mut seal = Crypto::new(cluster.clone(), entropy);
         seal.set(Some(keys), Plaintext::Refuse);
         Liar { cluster, seal }
     }
@@ -29,31 +29,30 @@ impl Liar {
         (liar, victim): (&Person, &Person),
         (lineage, view): (Lineage, View),
     ) -> Vec<Vec<u8>> {
-        let words = slander(liar, victim, (lineage, view)).into_iter();
-        words
-            .map(|word| {
-                let header = Header {
-                    cluster: ClusterId::of(&self.cluster),
-                    from: word.by.name.as_str(),
-                    instance: word.by.instance,
-                    incarnation: word.by.incarnation,
-                    digest: [0; 8],
-                    outlook: Outlook {
-                        lineage: LineageTag::of(lineage),
-                        view,
-                        quorum_age: 0,
-                    },
-                };
-                let mut bytes = Vec::new();
-                wire::encode_head(&header, &word.message, &mut bytes);
-                for update in &word.updates {
-                    wire::encode_update(update, &mut bytes);
-                }
-                let to = NameHash::of(to.as_str());
-                self.seal
-                    .seal_datagram(word.by.name.as_str(), to, &mut bytes);
-                bytes
-            })
-            .collect()
+        let lies = slander(liar, victim, (lineage, view)).into_iter();
+        lies.map(|lie| {
+            let header = Header {
+                cluster: ClusterId::of(&self.cluster),
+                from: lie.by.name.as_str(),
+                instance: lie.by.instance,
+                incarnation: lie.by.incarnation,
+                digest: [0; 8],
+                outlook: Outlook {
+                    lineage: LineageTag::of(lineage),
+                    view,
+                    quorum_age: 0,
+                },
+            };
+            let mut bytes = Vec::new();
+            wire::encode_head(&header, &lie.message, &mut bytes);
+            for update in &lie.updates {
+                wire::encode_update(update, &mut bytes);
+            }
+            let to = NameHash::of(to.as_str());
+            self.seal
+                .encrypt_datagram(lie.by.name.as_str(), to, &mut bytes);
+            bytes
+        })
+        .collect()
     }
 }

@@ -10,7 +10,7 @@ use crate::event::State;
 use crate::members::{AppHealth, Ending, Name};
 use crate::node::{KeyChange, Node, StreamEnd, StreamId};
 use crate::time::Time;
-use crate::wire::sealing::{Key, Keyring, Plaintext};
+use crate::wire::encryption::{Key, Keyring, Plaintext};
 
 /// Runs the input as a sequence of steps on a few nodes, and checks their invariants after each
 /// step.
@@ -93,7 +93,7 @@ fn step(world: &mut World, script: &mut Script<'_>) {
             let from = address(script.below(9));
             world.call(at, |node, now| node.handle_datagram(from, bytes, now));
         }
-        18 => world.intrude(script.below(world.hosts.len())),
+        18 => world.connect_insider(script.below(world.hosts.len())),
         19..22 => world.forge_frame(script),
         22 => {
             if let Some((at, stream)) = world.insider.stream(script) {
@@ -104,7 +104,7 @@ fn step(world: &mut World, script: &mut Script<'_>) {
         23 => close(world, script),
         24 => (0..=script.below(16)).for_each(|_| world.deliver_segment()),
         25 => (0..world.hosts.len()).for_each(|at| world.answer(at)),
-        26 => mishap(world, script),
+        26 => inject_fault(world, script),
         _ => command(world, script),
     }
 }
@@ -123,7 +123,7 @@ fn close(world: &mut World, script: &mut Script<'_>) {
     world.call(at, |node, now| node.handle_stream_closed(stream, end, now));
 }
 
-fn mishap(world: &mut World, script: &mut Script<'_>) {
+fn inject_fault(world: &mut World, script: &mut Script<'_>) {
     let at = script.below(world.hosts.len());
     match script.below(6) {
         0 => world.cut = script.byte(),

@@ -8,28 +8,28 @@ use crate::config::Config;
 use crate::members::NameHash;
 use crate::node::{Node, StreamId};
 use crate::wire::ClusterId;
-use crate::wire::accepted::{accept_datagram, accept_stream, frames, frames_in_pieces};
-use crate::wire::sealing::{Channel, Plaintext, Seal};
+use crate::wire::checks::{accept_datagram, accept_stream, frames, frames_in_pieces};
+use crate::wire::encryption::{Channel, Crypto, Plaintext};
 
 /// Delivers the input to a node as a datagram, both in plaintext and encrypted.
 pub fn datagram(input: &[u8]) {
     let taken = accept_datagram(input, ClusterId::of(&cluster()));
-    let mut sealed = input.to_vec();
+    let mut encrypted = input.to_vec();
     if taken.is_ok() {
-        seal("n1").seal_datagram("n1", NameHash::of("n1"), &mut sealed);
+        seal("n1").encrypt_datagram("n1", NameHash::of("n1"), &mut encrypted);
     }
     // Forming an encrypted cluster is slow, so do it for only some inputs.
-    let seals = input.len().is_multiple_of(8);
-    for keys in [false].into_iter().chain(seals.then_some(true)) {
+    let encrypts = input.len().is_multiple_of(8);
+    for keys in [false].into_iter().chain(encrypts.then_some(true)) {
         let mut world = pair(keys);
-        for bytes in [input, &sealed] {
+        for bytes in [input, &encrypted] {
             world.call(0, |node, now| {
                 node.handle_datagram(address(8), bytes, now);
             });
         }
         world.live(Duration::from_millis(20));
     }
-    opens_only_as_it_was_sealed(input);
+    assert_decrypts_only_intact(input);
 }
 
 /// Only decodes the input as a datagram.
@@ -42,20 +42,20 @@ pub fn decode_stream(input: &[u8]) {
     accept_stream(input);
 }
 
-fn opens_only_as_it_was_sealed(input: &[u8]) {
-    let mut sealed = b"\x01".to_vec();
-    sealed.extend(input.iter().take(crate::limits::PLAIN_DATAGRAM_BYTES - 1));
-    let (plain, mut opened) = (sealed.clone(), Vec::new());
+fn assert_decrypts_only_intact(input: &[u8]) {
+    let mut encrypted = b"\x01".to_vec();
+    encrypted.extend(input.iter().take(crate::limits::PLAIN_DATAGRAM_BYTES - 1));
+    let (plain, mut decrypted) = (encrypted.clone(), Vec::new());
     let to = NameHash::of("n2");
-    seal("n1").seal_datagram("n1", to, &mut sealed);
+    seal("n1").encrypt_datagram("n1", to, &mut encrypted);
     let other = seal("n2");
-    let origin = other.open_datagram(NameHash::of("n3"), &sealed, &mut opened);
+    let origin = other.decrypt_datagram(NameHash::of("n3"), &encrypted, &mut decrypted);
     assert!(origin.is_err(), "nor does it open to others");
-    let origin = other.open_datagram(to, &sealed, &mut opened);
-    assert!(origin.is_ok() && opened == plain, "it opens as it was");
-    let place = usize::from(input.first().copied().unwrap_or_default()) % sealed.len();
-    sealed[place] ^= 1 << (input.len() % 8);
-    let origin = other.open_datagram(to, &sealed, &mut opened);
+    let origin = other.decrypt_datagram(to, &encrypted, &mut decrypted);
+    assert!(origin.is_ok() && decrypted == plain, "it opens as it was");
+    let place = usize::from(input.first().copied().unwrap_or_default()) % encrypted.len();
+    encrypted[place] ^= 1 << (input.len() % 8);
+    let origin = other.decrypt_datagram(to, &encrypted, &mut decrypted);
     assert!(origin.is_err(), "what was changed does not open");
 }
 
@@ -90,7 +90,7 @@ fn feed(world: &mut World, stream: StreamId, input: &[u8]) {
 pub fn handshake(input: &[u8]) {
     for keys in [true, false] {
         let mut world = World::new(setup(keys), 1);
-        world.intrude(0);
+        world.connect_insider(0);
         if let Some((at, stream)) = world.insider.stream(&mut super::script::Script(&[])) {
             world.call(at, |node: &mut Node, now| {
                 node.handle_stream_data(stream, input, now);
@@ -98,22 +98,22 @@ pub fn handshake(input: &[u8]) {
             world.check();
         }
     }
-    takes_anything(Channel::called, input);
-    takes_anything(|| Channel::call(&mut seal("n1"), Some(0)).0, input);
-    meddled(input);
+    assert_split_invariant(Channel::called, input);
+    assert_split_invariant(|| Channel::call(&mut seal("n1"), Some(0)).0, input);
+    corrupt_handshake(input);
 }
 
-fn seal(of: &str) -> Seal {
+fn seal(of: &str) -> Crypto {
     let mut entropy = [3; 32];
     entropy[..of.len()].copy_from_slice(of.as_bytes());
-    let mut seal = Seal::new(cluster(), entropy);
+    let mut seal = Crypto::new(cluster(), entropy);
     seal.set(Some(ring()), Plaintext::Refuse);
     seal
 }
 
 /// Checks that the result does not depend on how the input is split, and that it yields no
 /// plaintext.
-fn takes_anything(channel: impl Fn() -> Channel, input: &[u8]) {
+fn assert_split_invariant(channel: impl Fn() -> Channel, input: &[u8]) {
     let mut whole_seal = seal("n2");
     let whole = channel().take(&mut whole_seal, input);
     assert!(whole.plain.is_empty(), "nobody sealed that");
@@ -132,23 +132,23 @@ fn takes_anything(channel: impl Fn() -> Channel, input: &[u8]) {
 }
 
 /// Runs a valid handshake, in which one byte may be corrupted in transit, and then sends the input.
-fn meddled(input: &[u8]) {
+fn corrupt_handshake(input: &[u8]) {
     let [where_to, place, change, rest @ ..] = input else {
         return;
     };
     let (mut ours, mut theirs) = (seal("n1"), seal("n2"));
     let (mut caller, mut first) = Channel::call(&mut ours, Some(0));
     let mut called = Channel::called();
-    let meddle = |bytes: &mut Vec<u8>| {
+    let corrupt = |bytes: &mut Vec<u8>| {
         let place = usize::from(*place) % bytes.len();
         bytes[place] ^= change;
     };
     if where_to % 3 == 0 {
-        meddle(&mut first);
+        corrupt(&mut first);
     }
     let mut answer = called.take(&mut theirs, &first).reply;
     if where_to % 3 == 1 && !answer.is_empty() {
-        meddle(&mut answer);
+        corrupt(&mut answer);
     }
     let taken = caller.take(&mut ours, &answer);
     let honest = where_to % 3 == 2 || *change == 0;
@@ -156,10 +156,10 @@ fn meddled(input: &[u8]) {
     if !honest {
         return;
     }
-    let mut sealed = caller.seal(rest.to_vec().into());
-    assert_eq!(&*called.take(&mut theirs, &sealed).plain, rest);
-    sealed = called.seal(rest.to_vec().into());
-    assert_eq!(&*caller.take(&mut ours, &sealed).plain, rest);
+    let mut encrypted = caller.seal(rest.to_vec().into());
+    assert_eq!(&*called.take(&mut theirs, &encrypted).plain, rest);
+    encrypted = called.seal(rest.to_vec().into());
+    assert_eq!(&*caller.take(&mut ours, &encrypted).plain, rest);
     let forged = caller.take(&mut ours, rest);
     assert!(forged.plain.is_empty(), "nobody sealed that");
 }

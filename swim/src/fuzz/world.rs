@@ -13,10 +13,10 @@ use crate::node::{
     Action, Identity, KeyTicket, Lifecycle, Memory, Node, SaveTicket, StreamEnd, StreamId,
 };
 use crate::time::Time;
-use crate::wire::sealing::{Keyring, Plaintext};
+use crate::wire::encryption::{Keyring, Plaintext};
 
 /// Maximum number of datagrams in flight. Beyond it, the oldest is dropped.
-const FLYING: usize = 512;
+const MAX_IN_FLIGHT: usize = 512;
 
 /// The normal latency of a packet.
 const DELAY: Duration = Duration::from_micros(200);
@@ -74,7 +74,7 @@ pub(super) struct Datagram {
 /// An event on a stream.
 #[derive(Debug)]
 pub(super) enum Segment {
-    Knock { to: SocketAddr, from: usize },
+    Connect { to: SocketAddr, from: usize },
     Connected,
     Data(Vec<u8>),
     Closed(StreamEnd),
@@ -234,8 +234,8 @@ impl World {
                 to,
                 bytes: buffer.clone(),
             };
-            self.insider.overhear(&datagram);
-            if self.datagrams.len() == FLYING {
+            self.insider.observe(&datagram);
+            if self.datagrams.len() == MAX_IN_FLIGHT {
                 self.datagrams.pop_front();
             }
             self.datagrams.push_back(datagram);
@@ -261,7 +261,7 @@ impl World {
             Action::Connect { stream, to } => {
                 let end = self.connect(at, stream);
                 self.segments
-                    .push_back((end.other(), Segment::Knock { to, from: at }));
+                    .push_back((end.other(), Segment::Connect { to, from: at }));
             }
             Action::Send { stream, bytes } => {
                 if let Some(end) = self.hosts[at].ends.get(&stream).copied() {
@@ -339,7 +339,7 @@ impl World {
         };
         let owner = self.owners.get(&end).copied();
         match (segment, owner) {
-            (Segment::Knock { to, from }, _) => self.knock(end, from, to),
+            (Segment::Connect { to, from }, _) => self.on_connect(end, from, to),
             (Segment::Connected, Some((at, stream))) => {
                 self.call(at, |node, now| node.handle_stream_connected(stream, now));
             }
@@ -355,7 +355,7 @@ impl World {
         }
     }
 
-    fn knock(&mut self, end: End, from: usize, to: SocketAddr) {
+    fn on_connect(&mut self, end: End, from: usize, to: SocketAddr) {
         let Some((caller, stream)) = self.owners.get(&end.other()).copied() else {
             return;
         };

@@ -20,10 +20,10 @@ pub(crate) enum Urgency {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Queue {
     waiting: HashMap<MemberId, Waiting>,
-    urgent: Line,
-    normal: Line,
+    urgent: Lane,
+    normal: Lane,
     /// The number of stale tickets in both priority queues.
-    void: usize,
+    stale: usize,
     last: u32,
 }
 
@@ -37,7 +37,7 @@ struct Waiting {
 
 /// The tickets of one priority, indexed by how often their updates have been sent.
 #[derive(Clone, Debug, Default)]
-struct Line(Vec<Stack>);
+struct Lane(Vec<Stack>);
 
 /// Tickets of updates that were sent equally often, with the newest on top.
 #[derive(Clone, Debug, Default)]
@@ -83,24 +83,24 @@ impl Queue {
             urgency,
         };
         if let Some(old) = self.waiting.insert(subject, waiting) {
-            self.make_void(old);
+            self.mark_stale(old);
         }
-        self.line(urgency).push(subject, waiting);
-        self.tidy();
+        self.lane(urgency).push(subject, waiting);
+        self.compact();
     }
 
     /// Drops the update about `subject`.
     pub(crate) fn remove(&mut self, subject: MemberId) {
         if let Some(old) = self.waiting.remove(&subject) {
-            self.make_void(old);
-            self.tidy();
+            self.mark_stale(old);
+            self.compact();
         }
     }
 
     /// The number of updates that have been sent fewer than `times` times.
     pub(crate) fn fresher_than(&self, times: u32) -> usize {
         let lines = [&self.urgent, &self.normal].into_iter();
-        let stacks = lines.flat_map(|line| line.0.iter().take(times as usize));
+        let stacks = lines.flat_map(|lane| lane.0.iter().take(times as usize));
         stacks.map(|stack| stack.valid).sum()
     }
 
@@ -112,8 +112,8 @@ impl Queue {
         buffer: &mut Vec<u8>,
         room: usize,
         limit: u32,
-        but: Option<MemberId>,
-        word: impl Fn(MemberId) -> W,
+        except: Option<MemberId>,
+        lookup: impl Fn(MemberId) -> W,
         write: impl Fn(&W, &mut Vec<u8>),
     ) -> usize {
         if self.waiting.is_empty() {
@@ -122,29 +122,31 @@ impl Queue {
         let mut taken: SmallVec<[Ticket; 64]> = SmallVec::new();
         let mut misfits = 0;
         let is_full = |length, misfits| length + SMALLEST > room || misfits == MISFITS;
-        for line in [&mut self.urgent, &mut self.normal] {
-            for stack in &mut line.0 {
-                let mut kept: SmallVec<[Ticket; 2 * AT_ONCE]> = SmallVec::new();
+        for lane in [&mut self.urgent, &mut self.normal] {
+            for stack in &mut lane.0 {
+                let mut kept: SmallVec<[Ticket; 2 * BATCH]> = SmallVec::new();
                 while !is_full(buffer.len(), misfits) && !stack.tickets.is_empty() {
                     // Look up a batch at a time, so that the cache misses overlap.
-                    let rest = stack.tickets.len().saturating_sub(AT_ONCE);
-                    let looked_up: SmallVec<[(Ticket, Option<W>); AT_ONCE]> = stack
+                    let rest = stack.tickets.len().saturating_sub(BATCH);
+                    let looked_up: SmallVec<[(Ticket, Option<W>); BATCH]> = stack
                         .tickets
                         .drain(rest..)
-                        .map(|ticket| (ticket, ticket.holds(&self.waiting)))
-                        .map(|(ticket, holds)| (ticket, holds.then(|| word(ticket.subject))))
+                        .map(|ticket| (ticket, ticket.is_current(&self.waiting)))
+                        .map(|(ticket, is_current)| {
+                            (ticket, is_current.then(|| lookup(ticket.subject)))
+                        })
                         .collect();
-                    for (ticket, word) in looked_up.into_iter().rev() {
-                        let Some(word) = word else {
-                            self.void -= 1;
+                    for (ticket, lookup) in looked_up.into_iter().rev() {
+                        let Some(lookup) = lookup else {
+                            self.stale -= 1;
                             continue;
                         };
-                        if but == Some(ticket.subject) || is_full(buffer.len(), misfits) {
+                        if except == Some(ticket.subject) || is_full(buffer.len(), misfits) {
                             kept.push(ticket);
                             continue;
                         }
                         let before = buffer.len();
-                        write(&word, buffer);
+                        write(&lookup, buffer);
                         if buffer.len() > room {
                             buffer.truncate(before);
                             misfits += 1;
@@ -156,7 +158,7 @@ impl Queue {
                     }
                 }
                 stack.tickets.extend(kept.into_iter().rev());
-                stack.tidy();
+                stack.compact();
             }
         }
         for ticket in taken.iter().rev() {
@@ -165,12 +167,12 @@ impl Queue {
             waiting.sent += 1;
             let waiting = *waiting;
             if waiting.sent < limit {
-                self.line(waiting.urgency).push(ticket.subject, waiting);
+                self.lane(waiting.urgency).push(ticket.subject, waiting);
             } else {
                 self.waiting.remove(&ticket.subject);
             }
         }
-        self.tidy();
+        self.compact();
         taken.len()
     }
 
@@ -191,46 +193,46 @@ impl Queue {
         let mut moving: SmallVec<[Ticket; 64]> = SmallVec::new();
         for urgency in [Urgency::First, Urgency::Normal] {
             // Keep the capacity of the stacks, because this runs for many datagrams.
-            for stack in self.line(urgency).0.iter_mut().skip(stay) {
+            for stack in self.lane(urgency).0.iter_mut().skip(stay) {
                 moving.extend(stack.tickets.drain(..));
                 stack.valid = 0;
             }
             for ticket in moving.drain(..) {
-                if !ticket.holds(&self.waiting) {
-                    self.void -= 1;
+                if !ticket.is_current(&self.waiting) {
+                    self.stale -= 1;
                     continue;
                 }
                 let waiting = self.waiting.get_mut(&ticket.subject);
-                let waiting = waiting.expect("a ticket that holds has an update");
+                let waiting = waiting.expect("a current ticket has an update");
                 if waiting.sent >= pushed && covered(ticket.subject) {
                     waiting.sent += times;
                 }
                 let waiting = *waiting;
                 if waiting.sent < limit {
-                    self.line(urgency).push(ticket.subject, waiting);
+                    self.lane(urgency).push(ticket.subject, waiting);
                 } else {
                     self.waiting.remove(&ticket.subject);
                 }
             }
         }
-        self.tidy();
+        self.compact();
     }
 
-    fn line(&mut self, urgency: Urgency) -> &mut Line {
+    fn lane(&mut self, urgency: Urgency) -> &mut Lane {
         match urgency {
             Urgency::First => &mut self.urgent,
             Urgency::Normal => &mut self.normal,
         }
     }
 
-    fn make_void(&mut self, old: Waiting) {
-        self.line(old.urgency).0[old.sent as usize].valid -= 1;
-        self.void += 1;
+    fn mark_stale(&mut self, old: Waiting) {
+        self.lane(old.urgency).0[old.sent as usize].valid -= 1;
+        self.stale += 1;
     }
 
     /// Frees the memory that a burst of updates needed, and deletes stale tickets once they are the
     /// majority.
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         if self.waiting.is_empty() {
             let last = self.last;
             *self = Queue {
@@ -242,14 +244,14 @@ impl Queue {
         if self.waiting.capacity() > 64 && self.waiting.len() < self.waiting.capacity() / 8 {
             self.waiting.shrink_to(2 * self.waiting.len());
         }
-        if self.void <= 64 + self.waiting.len() {
+        if self.stale <= 64 + self.waiting.len() {
             return;
         }
         let waiting = &self.waiting;
         for stack in self.urgent.0.iter_mut().chain(&mut self.normal.0) {
-            stack.tickets.retain(|ticket| ticket.holds(waiting));
+            stack.tickets.retain(|ticket| ticket.is_current(waiting));
         }
-        self.void = 0;
+        self.stale = 0;
     }
 
     /// The number of tickets, including stale ones.
@@ -261,13 +263,13 @@ impl Queue {
 
     /// Asserts that the tickets match the queued updates.
     pub(crate) fn check_invariants(&self) {
-        let (mut valid, mut void) = (0, 0);
-        for (urgency, line) in [
+        let (mut valid, mut stale) = (0, 0);
+        for (urgency, lane) in [
             (Urgency::First, &self.urgent),
             (Urgency::Normal, &self.normal),
         ] {
-            for (sent, stack) in line.0.iter().enumerate() {
-                let holds = |ticket: &&Ticket| {
+            for (sent, stack) in lane.0.iter().enumerate() {
+                let is_current = |ticket: &&Ticket| {
                     let waiting = Waiting {
                         serial: ticket.serial,
                         sent: sent as u32,
@@ -275,18 +277,22 @@ impl Queue {
                     };
                     self.waiting.get(&ticket.subject) == Some(&waiting)
                 };
-                let held = stack.tickets.iter().filter(holds).count();
+                let held = stack.tickets.iter().filter(is_current).count();
                 assert_eq!(held, stack.valid, "each stack knows its updates");
                 valid += held;
-                void += stack.tickets.len() - held;
+                stale += stack.tickets.len() - held;
             }
         }
-        assert_eq!(valid, self.waiting.len(), "every update is in line once");
-        assert_eq!(void, self.void, "void tickets are counted");
+        assert_eq!(
+            valid,
+            self.waiting.len(),
+            "every update has one current ticket"
+        );
+        assert_eq!(stale, self.stale, "stale tickets are counted");
     }
 }
 
-impl Line {
+impl Lane {
     fn push(&mut self, subject: MemberId, waiting: Waiting) {
         let sent = waiting.sent as usize;
         if self.0.len() <= sent {
@@ -300,7 +306,7 @@ impl Line {
 
 impl Ticket {
     /// Whether this is the current ticket of its subject.
-    fn holds(&self, waiting: &HashMap<MemberId, Waiting>) -> bool {
+    fn is_current(&self, waiting: &HashMap<MemberId, Waiting>) -> bool {
         let known = waiting.get(&self.subject);
         known.is_some_and(|known| known.serial == self.serial)
     }
@@ -308,7 +314,7 @@ impl Ticket {
 
 impl Stack {
     /// Frees the memory that a burst of updates needed.
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         if self.tickets.capacity() > 64 && self.tickets.len() < self.tickets.capacity() / 4 {
             self.tickets.shrink_to(2 * self.tickets.len());
         }
@@ -319,7 +325,7 @@ impl Stack {
 pub(crate) const CROWD: usize = 256;
 
 /// The number of updates that are looked up in one batch.
-const AT_ONCE: usize = 16;
+const BATCH: usize = 16;
 
 /// The size of the smallest update: a claim with one-byte names and numbers.
 const SMALLEST: usize = 8;

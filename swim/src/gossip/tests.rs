@@ -9,7 +9,7 @@ const ROOMY: usize = 10_000;
 const OFTEN: u32 = 100;
 
 #[test]
-fn the_least_sent_goes_first_and_of_those_who_came_there_last() {
+fn the_least_sent_update_goes_first_and_the_newest_breaks_ties() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::Normal, update("a"));
     queue.put(&name("b"), Urgency::Normal, update("b"));
@@ -25,7 +25,7 @@ fn the_least_sent_goes_first_and_of_those_who_came_there_last() {
 }
 
 #[test]
-fn a_goodbye_goes_ahead_however_often_it_was_sent() {
+fn a_leave_message_goes_first_however_often_it_was_sent() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::First, update("a"));
     for _ in 0..5 {
@@ -36,7 +36,7 @@ fn a_goodbye_goes_ahead_however_often_it_was_sent() {
 }
 
 #[test]
-fn an_update_is_sent_as_often_as_the_limit_says() {
+fn an_update_is_sent_up_to_the_limit() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::Normal, update("a"));
     let mut sent = 0;
@@ -48,7 +48,7 @@ fn an_update_is_sent_as_often_as_the_limit_says() {
 }
 
 #[test]
-fn what_others_are_known_to_hold_counts_as_sent() {
+fn an_update_that_others_already_have_counts_as_sent() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::First, update("a"));
     queue.put(&name("b"), Urgency::Normal, update("b"));
@@ -82,7 +82,7 @@ fn what_others_are_known_to_hold_counts_as_sent() {
 /// The limit falls when the cluster shrinks. An update that is already past it is sent at most once
 /// more.
 #[test]
-fn a_limit_that_shrinks_ends_what_is_past_it() {
+fn a_lower_limit_drops_the_updates_that_are_past_it() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::Normal, update("a"));
     for _ in 0..5 {
@@ -93,7 +93,7 @@ fn a_limit_that_shrinks_ends_what_is_past_it() {
 }
 
 #[test]
-fn a_newer_update_takes_the_place_of_the_older_and_starts_anew() {
+fn a_newer_update_replaces_the_older_and_resets_its_count() {
     let mut queue = Queue::default();
     queue.put(&name("a"), Urgency::First, b"old".to_vec());
     assert_eq!(fill(&mut queue, ROOMY, 2, None), ["old"]);
@@ -105,7 +105,7 @@ fn a_newer_update_takes_the_place_of_the_older_and_starts_anew() {
 }
 
 #[test]
-fn what_was_said_already_is_left_out_and_not_counted() {
+fn an_excluded_update_is_skipped_and_not_counted() {
     let mut queue = Queue::default();
     for text in ["a", "b"] {
         queue.put(&name(text), Urgency::Normal, update(text));
@@ -183,7 +183,7 @@ fn fresher_means_sent_less_often_than_asked() {
 }
 
 #[test]
-fn members_with_ever_new_news_leave_nothing_behind() {
+fn repeated_updates_leak_no_tickets() {
     let mut queue = Queue::default();
     for turn in 0..10_000 {
         queue.put(
@@ -224,7 +224,7 @@ proptest! {
     /// No datagram exceeds its size or repeats an update, and no update is dropped before its
     /// limit.
     #[test]
-    fn every_update_is_sent_its_number_of_times_and_none_beyond_the_room(
+    fn every_update_reaches_its_limit_and_no_datagram_overflows(
         lengths in prop::collection::btree_map("[a-z]{1,3}", 1usize..120, 1..30),
         urgent in "[a-m]",
         rooms in prop::collection::vec(130usize..400, 1..20),
@@ -309,8 +309,14 @@ impl Queue {
         self.queue.remove(id);
     }
 
-    fn fill(&mut self, buffer: &mut Vec<u8>, room: usize, limit: u32, but: Option<&Name>) -> usize {
-        let but = but.map(|name| self.id(name));
+    fn fill(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        room: usize,
+        limit: u32,
+        except: Option<&Name>,
+    ) -> usize {
+        let except = except.map(|name| self.id(name));
         let Queue {
             queue,
             members,
@@ -318,9 +324,9 @@ impl Queue {
         } = self;
         let names = members.iter().enumerate();
         let names: BTreeMap<u32, &Name> = names.map(|(at, name)| (at as u32, name)).collect();
-        let word = |id: MemberId| &updates[names[&id.number()]];
+        let lookup = |id: MemberId| &updates[names[&id.number()]];
         let write = |bytes: &&Vec<u8>, buffer: &mut Vec<u8>| buffer.extend_from_slice(bytes);
-        queue.fill(buffer, room, limit, but, word, write)
+        queue.fill(buffer, room, limit, except, lookup, write)
     }
 
     fn has_fresher_than(&self, times: u32) -> bool {
@@ -355,9 +361,9 @@ fn take(queue: &mut Queue, room: usize) -> Vec<String> {
     taken
 }
 
-fn fill(queue: &mut Queue, room: usize, limit: u32, but: Option<&Name>) -> Vec<String> {
+fn fill(queue: &mut Queue, room: usize, limit: u32, except: Option<&Name>) -> Vec<String> {
     let mut buffer = Vec::new();
-    let _ = queue.fill(&mut buffer, room, limit, but);
+    let _ = queue.fill(&mut buffer, room, limit, except);
     let text = String::from_utf8(buffer).expect("updates are texts here");
     text.split_whitespace().map(str::to_owned).collect()
 }

@@ -4,14 +4,14 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::time::Duration;
 
+use super::context::LockContext;
 use super::message::{Listed, Response, Value};
-use super::scene::Scene;
 use super::table::{Holder, Lock, Past, Table};
 use super::{LockHolder, Locks, PastHolder};
 use crate::members::Name;
 
 /// Maximum number of locks in one response.
-const LISTED: usize = 64;
+const PAGE_SIZE: usize = 64;
 
 impl Locks {
     /// Returns the lock `name` with its history, or else one page of the locks that sort after
@@ -20,10 +20,10 @@ impl Locks {
         &mut self,
         name: Option<&Name>,
         after: Option<&Name>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Response {
-        let Ok(table) = self.lead(cx) else {
-            unreachable!("who is asked leads")
+        let Ok(table) = self.active_table(cx) else {
+            unreachable!("`on_request` checked that this member is the coordinator")
         };
         let locks = table.locks.values_mut();
         locks.for_each(|lock| lock.forget_silent(cx.now));
@@ -35,7 +35,7 @@ impl Locks {
         let mut rest = table.locks.range((from, Bound::Unbounded));
         let is_used = |lock: &Lock| lock.holder.is_some() || !lock.waiting.is_empty();
         let used = rest.by_ref().filter(|(_, lock)| is_used(lock));
-        let locks = used.take(LISTED).map(|(name, lock)| Listed {
+        let locks = used.take(PAGE_SIZE).map(|(name, lock)| Listed {
             past: Vec::new(),
             ..table.describe(name, Some(lock), cx)
         });
@@ -46,13 +46,13 @@ impl Locks {
 }
 
 impl Table {
-    fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &Scene<'_>) -> Listed {
+    fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LockContext<'_>) -> Listed {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
         let told = |holder: &Holder| LockHolder {
-            member: holder.by.asker.name.clone(),
-            instance: holder.by.asker.session,
+            member: holder.by.requester.name.clone(),
+            instance: holder.by.requester.session,
             app: holder.by.app.clone(),
             token: holder.token,
             held_ms: ms(holder.held(cx.now)),

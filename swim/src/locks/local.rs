@@ -6,12 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use super::context::LockContext;
 use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want};
+use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
-use super::scene::Scene;
-use super::wanted::{Freed, Hold, Sent, Stage, Told, WAITS, Wanted};
 use super::{
-    AGAIN, Errand, LockError, LockId, LockNews, Locks, LostCause, NewLock, PATIENCE, Timer, Token,
+    LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
+    Timer, Token,
 };
 use crate::agreement::{Epoch, LOAN_RENEWAL, longest_loan};
 use crate::calls::{CallOutcome, NotDone};
@@ -24,14 +25,14 @@ use crate::time::Time;
 pub(super) const REMIND: Duration = Duration::from_secs(5);
 
 /// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
-const CLOCKS: u32 = 50;
+const DRIFT_DIVISOR: u32 = 50;
 
 /// A holder is notified that it has lost the lock when 1/16 of the lease is left.
-const LAST_WORD: u32 = 16;
+const WARNING_DIVISOR: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Local {
-    pub(super) wanted: BTreeMap<LockId, Wanted>,
+    pub(super) wanted: BTreeMap<LockId, LocalRequest>,
     /// The coordinator to which the requests were last sent.
     told: Option<(Name, Instance, Epoch)>,
     pub(super) family: Option<u64>,
@@ -48,13 +49,13 @@ impl Local {
 
     /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
-        self.wanted.values().all(Wanted::is_kept) && self.freed.is_empty()
+        self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()
     }
 }
 
 impl Locks {
     /// Whether one more lock may be requested here.
-    pub(super) fn check_room(&self, cx: &Scene<'_>) -> Result<(), LockError> {
+    pub(super) fn check_room(&self, cx: &LockContext<'_>) -> Result<(), LockError> {
         if !cx.lifecycle.stays() {
             return Err(LockError::Stopped);
         }
@@ -70,7 +71,7 @@ impl Locks {
         &mut self,
         new: NewLock,
         nonce: Option<u64>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Result<LockId, LockError> {
         if new.value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(new.value.len()));
@@ -78,17 +79,21 @@ impl Locks {
         self.check_room(cx)?;
         let (id, timeout) = (LockId(self.next()), new.timeout);
         let request = nonce.map_or(id.0, |nonce| nonce | RESUMABLE);
-        let wanted = Wanted::new(new, request, nonce.is_some());
+        let wanted = LocalRequest::new(new, request, nonce.is_some());
         self.local.wanted.insert(id, wanted);
         if let Some(timeout) = timeout {
-            let patience = if timeout.is_zero() { PATIENCE } else { timeout };
+            let patience = if timeout.is_zero() {
+                RESPONSE_TIMEOUT
+            } else {
+                timeout
+            };
             self.timers.set(Timer::Timeout(id), cx.now + patience);
         }
         if cx.leader.is_some() {
-            self.say_wants(cx);
+            self.send_requests(cx);
         } else {
             // A coordinator may be elected in a moment.
-            self.timers.set(Timer::Again, cx.now + PATIENCE);
+            self.timers.set(Timer::Retry, cx.now + RESPONSE_TIMEOUT);
         }
         Ok(id)
     }
@@ -102,18 +107,18 @@ impl Locks {
     }
 
     /// Releases a lock or cancels a request, because the program closed it or exited.
-    pub(crate) fn free(&mut self, id: LockId, cx: &Scene<'_>) {
+    pub(crate) fn free(&mut self, id: LockId, cx: &LockContext<'_>) {
         if let Some(wanted) = self.forget(id)
-            && wanted.is_said
+            && wanted.is_sent
         {
             let freed = Freed {
                 name: wanted.name,
                 request: wanted.request,
                 at: cx.now,
-                is_asked: false,
+                is_in_flight: false,
             };
             self.local.freed.insert(id, freed);
-            self.say_freed(id, cx);
+            self.send_release(id, cx);
         }
     }
 
@@ -137,14 +142,14 @@ impl Locks {
         held.collect()
     }
 
-    fn forget(&mut self, id: LockId) -> Option<Wanted> {
+    fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
         self.timers.cancel(&Timer::Lost(id));
         self.timers.cancel(&Timer::Timeout(id));
         self.local.wanted.remove(&id)
     }
 
     /// Sends the coordinator all requests and releases that it does not know yet.
-    pub(super) fn say_wants(&mut self, cx: &Scene<'_>) {
+    pub(super) fn send_requests(&mut self, cx: &LockContext<'_>) {
         if self.local.is_idle() {
             return;
         }
@@ -165,15 +170,15 @@ impl Locks {
                 }
             }
             for freed in self.local.freed.values_mut() {
-                freed.is_asked = false;
+                freed.is_in_flight = false;
             }
         }
         if cx.leader.is_none() {
             let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
-            return self.say_nobody_answers(&ids);
+            return self.notify_no_coordinator(&ids);
         }
         for id in self.local.freed.keys().copied().collect::<Vec<_>>() {
-            self.say_freed(id, cx);
+            self.send_release(id, cx);
         }
         if self.local.is_asking {
             return;
@@ -196,24 +201,24 @@ impl Locks {
         let ids: Vec<LockId> = unknown.into_iter().map(|(_, id)| id).collect();
         for id in &ids {
             let wanted = self.local.wanted.get_mut(id);
-            wanted.expect("it is wanted").is_said = true;
+            wanted.expect("the id comes from this map").is_sent = true;
         }
         let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
-        let from = self.asker(cx);
+        let from = self.requester(cx);
         self.local.is_asking = true;
         let sent = Sent::Wants(ids, cx.now);
         let request = match resumes {
             true => Request::Resume { from, wants },
             false => Request::Want { from, wants },
         };
-        self.tell(sent, &request, cx);
+        self.send_to_coordinator(sent, &request, cx);
     }
 
     /// Drops all held locks because this member has merged into another cluster, where locks with
     /// the same names may have other holders.
-    fn forget_holds(&mut self, cx: &Scene<'_>) {
-        let is_local = |errand: &Errand| matches!(errand, Errand::Local(_));
-        self.errands.retain(|_, errand| !is_local(errand));
+    fn forget_holds(&mut self, cx: &LockContext<'_>) {
+        let is_local = |call_id: &Purpose| matches!(call_id, Purpose::Local(_));
+        self.pending_calls.retain(|_, call_id| !is_local(call_id));
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             if matches!(self.local.wanted[&id].stage, Stage::Held(_)) {
@@ -222,7 +227,7 @@ impl Locks {
         }
     }
 
-    fn want_of(&self, id: LockId, cx: &Scene<'_>) -> Want {
+    fn want_of(&self, id: LockId, cx: &LockContext<'_>) -> Want {
         let wanted = &self.local.wanted[&id];
         let (held, left) = match &wanted.stage {
             Stage::Held(hold) => (cx.now.since(hold.since), hold.until.since(cx.now)),
@@ -240,73 +245,73 @@ impl Locks {
         }
     }
 
-    fn say_freed(&mut self, id: LockId, cx: &Scene<'_>) {
+    fn send_release(&mut self, id: LockId, cx: &LockContext<'_>) {
         let freed = self.local.freed.get_mut(&id);
-        let Some(freed) = freed.filter(|freed| !freed.is_asked) else {
+        let Some(freed) = freed.filter(|freed| !freed.is_in_flight) else {
             return;
         };
-        freed.is_asked = cx.leader.is_some();
+        freed.is_in_flight = cx.leader.is_some();
         let (name, request) = (freed.name.clone(), freed.request);
-        let from = self.asker(cx);
+        let from = self.requester(cx);
         let free = Request::Free {
             from,
             name,
             request,
         };
-        self.tell(Sent::Free(id), &free, cx);
+        self.send_to_coordinator(Sent::Free(id), &free, cx);
     }
 
-    fn tell(&mut self, sent: Sent, request: &Request, cx: &Scene<'_>) {
+    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &LockContext<'_>) {
         if let Some((to, ..)) = &cx.leader {
-            self.call(Errand::Local(sent), to, request, PATIENCE);
+            self.call(Purpose::Local(sent), to, request, RESPONSE_TIMEOUT);
         }
     }
 
     /// Renews all locks that local programs hold, with one request.
-    pub(super) fn renew(&mut self, cx: &Scene<'_>) {
+    pub(super) fn renew(&mut self, cx: &LockContext<'_>) {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
             self.timers.set(Timer::Renew, cx.now + LOAN_RENEWAL);
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
-        let tokens: BTreeSet<Token> = renewed.filter_map(Wanted::token).collect();
+        let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
         if tokens.is_empty() || self.local.told != cx.leader {
             return;
         }
-        let from = self.asker(cx);
+        let from = self.requester(cx);
         let renew = Request::Renew {
             from,
             tokens: tokens.iter().copied().collect(),
         };
-        self.tell(Sent::Renewal(tokens, cx.now), &renew, cx);
+        self.send_to_coordinator(Sent::Renewal(tokens, cx.now), &renew, cx);
     }
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.
-    pub(super) fn remind(&mut self, cx: &Scene<'_>) {
+    pub(super) fn remind(&mut self, cx: &LockContext<'_>) {
         let wanted = self.local.wanted.values_mut();
         for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
             waits.is_known = false;
             self.timers.set(Timer::Remind, cx.now + REMIND);
         }
-        self.say_wants(cx);
+        self.send_requests(cx);
     }
 
     /// Handles the coordinator's response, or the failure of the call.
-    pub(super) fn on_said(
+    pub(super) fn on_response(
         &mut self,
         sent: Sent,
         response: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         match (sent, response) {
             (Sent::Wants(ids, asked), Ok(Response::Stand { lease_ms, stands })) => {
                 self.local.is_asking = false;
                 let lease = Duration::from_millis(lease_ms.into());
                 for (id, stand) in ids.into_iter().zip(stands) {
-                    self.on_stand(id, stand, (asked, lease), cx);
+                    self.on_status(id, stand, (asked, lease), cx);
                 }
-                self.say_wants(cx);
+                self.send_requests(cx);
             }
             (Sent::Renewal(tokens, asked), Ok(Response::Renewed { lease_ms, lost })) => {
                 let lease = Duration::from_millis(lease_ms.into());
@@ -318,7 +323,7 @@ impl Locks {
             (Sent::Wants(ids, _), response) => {
                 self.local.is_asking = false;
                 self.refuse_old(&ids, response, cx);
-                self.say_nobody_answers(&ids);
+                self.notify_no_coordinator(&ids);
                 self.try_again(cx);
             }
             // The next renewal is already scheduled.
@@ -327,7 +332,7 @@ impl Locks {
                 // Give up once the lease must have expired anyway.
                 let longest = longest_loan(cx.config.lease);
                 if let Some(freed) = self.local.freed.get_mut(&id) {
-                    freed.is_asked = false;
+                    freed.is_in_flight = false;
                     if cx.now.since(freed.at) > longest {
                         self.local.freed.remove(&id);
                     }
@@ -337,9 +342,9 @@ impl Locks {
         }
     }
 
-    fn try_again(&mut self, cx: &Scene<'_>) {
+    fn try_again(&mut self, cx: &LockContext<'_>) {
         if !self.local.is_idle() {
-            self.timers.set(Timer::Again, cx.now + AGAIN);
+            self.timers.set(Timer::Retry, cx.now + RETRY);
         }
     }
 
@@ -348,7 +353,7 @@ impl Locks {
         &mut self,
         ids: &[LockId],
         response: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         let too_old = match response {
             Ok(Response::Refused(Refusal::TooOld(name))) => Some(name),
@@ -369,14 +374,14 @@ impl Locks {
     }
 
     /// Notifies each waiter, once, that no coordinator answers.
-    fn say_nobody_answers(&mut self, ids: &[LockId]) {
+    fn notify_no_coordinator(&mut self, ids: &[LockId]) {
         for id in ids {
-            let waits = |wanted: &&mut Wanted| {
+            let waits = |wanted: &&mut LocalRequest| {
                 let waits = matches!(wanted.stage, Stage::Waits { .. }) && !wanted.is_late;
-                waits && wanted.told != Told::NobodyAnswers
+                waits && wanted.told != Reported::NoCoordinator
             };
             if let Some(wanted) = self.local.wanted.get_mut(id).filter(waits) {
-                wanted.told = Told::NobodyAnswers;
+                wanted.told = Reported::NoCoordinator;
                 self.news.push_back(LockNews::Waits {
                     lock: *id,
                     ahead: None,
@@ -391,12 +396,12 @@ impl Locks {
         self.news.push_back(LockNews::Refused { lock: id, error });
     }
 
-    fn on_stand(
+    fn on_status(
         &mut self,
         id: LockId,
         stand: Stand,
         (asked, lease): (Time, Duration),
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
@@ -405,7 +410,7 @@ impl Locks {
             return;
         }
         wanted.is_known = true;
-        let before_that = std::mem::replace(&mut wanted.told, Told::Stand);
+        let before_that = std::mem::replace(&mut wanted.told, Reported::Stand);
         match stand {
             Stand::Held(token) => self.on_held(id, token, (asked, lease), cx),
             Stand::Waits {
@@ -426,9 +431,9 @@ impl Locks {
                     before,
                     Stage::Waits { ahead: Some(then), holder: of } if then == ahead && of == holder
                 );
-                let is_new = !is_same || before_that == Told::NobodyAnswers;
+                let is_new = !is_same || before_that == Reported::NoCoordinator;
                 if is_late {
-                    return self.give_up(id, cx);
+                    return self.on_timeout(id, cx);
                 }
                 if is_new {
                     self.news.push_back(LockNews::Waits {
@@ -457,12 +462,12 @@ impl Locks {
         id: LockId,
         token: Token,
         (asked, lease): (Time, Duration),
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
-        let until = asked + (lease - lease / CLOCKS);
+        let until = asked + (lease - lease / DRIFT_DIVISOR);
         let since = match &wanted.stage {
             Stage::Lost => return,
             Stage::Held(hold) if hold.until >= until && hold.resumes_in.is_none() => return,
@@ -477,12 +482,12 @@ impl Locks {
             resumes_in: None,
         });
         self.timers.cancel(&Timer::Timeout(id));
-        let last_word = asked + (lease - lease / LAST_WORD);
-        self.timers.set(Timer::Lost(id), last_word);
+        let warn_at = asked + (lease - lease / WARNING_DIVISOR);
+        self.timers.set(Timer::Lost(id), warn_at);
         if !self.timers.is_set(&Timer::Renew) {
             self.timers.set(Timer::Renew, cx.now + LOAN_RENEWAL);
         }
-        if last_word > cx.now {
+        if warn_at > cx.now {
             self.news.push_back(LockNews::Held {
                 lock: id,
                 token,
@@ -497,7 +502,7 @@ impl Locks {
         tokens: BTreeSet<Token>,
         lost: &[(Token, LostCause)],
         answer: (Time, Duration),
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         let held = self.local.wanted.iter();
         let held: Vec<(LockId, Token)> = held
@@ -519,7 +524,7 @@ impl Locks {
         name: &Name,
         request: u64,
         token: Token,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Response {
         let mut wanted = self.local.wanted.values_mut();
         let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
@@ -534,7 +539,7 @@ impl Locks {
     }
 
     /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
-    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &Scene<'_>) {
+    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &LockContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -559,22 +564,24 @@ impl Locks {
 
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
     /// request first gets one short extension.
-    pub(super) fn give_up(&mut self, id: LockId, cx: &Scene<'_>) {
+    pub(super) fn on_timeout(&mut self, id: LockId, cx: &LockContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
         let (holder, ahead) = match &wanted.stage {
             Stage::Waits { holder, ahead } => (holder.clone(), *ahead),
             // The outcome of the offer will be known in a moment.
-            Stage::Offered(_) => return self.timers.set(Timer::Timeout(id), cx.now + AGAIN),
+            Stage::Offered(_) => return self.timers.set(Timer::Timeout(id), cx.now + RETRY),
             Stage::Held(_) | Stage::Lost => return,
         };
         if ahead.is_none() && !std::mem::replace(&mut wanted.is_late, true) {
-            return self.timers.set(Timer::Timeout(id), cx.now + PATIENCE);
+            return self
+                .timers
+                .set(Timer::Timeout(id), cx.now + RESPONSE_TIMEOUT);
         }
         let name = wanted.name.clone();
         let error = match (holder, ahead) {
-            _ if wanted.told == Told::NobodyAnswers => LockError::NoCoordinator,
+            _ if wanted.told == Reported::NoCoordinator => LockError::NoCoordinator,
             (Some(holder), _) => LockError::Held { name, holder },
             (None, Some(_)) => LockError::Unsure(name),
             (None, None) => LockError::NoCoordinator,
@@ -584,7 +591,7 @@ impl Locks {
     }
 
     /// This member leaves. If it `may_return`, resumable locks stay held.
-    pub(super) fn stop_local(&mut self, may_return: bool, cx: &Scene<'_>) {
+    pub(super) fn stop_local(&mut self, may_return: bool, cx: &LockContext<'_>) {
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             let wanted = &self.local.wanted[&id];

@@ -14,19 +14,19 @@ use crate::members::{Instance, Name};
 pub(super) enum Request {
     /// Local programs request or hold these locks. Sent again to each new coordinator.
     Want {
-        from: Asker,
+        from: Requester,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         wants: Vec<Want>,
     },
     /// Renews all of the sender's locks.
     Renew {
-        from: Asker,
+        from: Requester,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         tokens: Vec<Token>,
     },
     /// Releases a lock, or cancels the request for it.
     Free {
-        from: Asker,
+        from: Requester,
         name: Name,
         request: u64,
     },
@@ -66,7 +66,7 @@ pub(super) enum Request {
     /// Resumes locks that were held through an earlier process of this member. Requires protocol 5,
     /// because an earlier coordinator would not compare the request numbers.
     Resume {
-        from: Asker,
+        from: Requester,
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         wants: Vec<Want>,
     },
@@ -74,7 +74,7 @@ pub(super) enum Request {
 
 impl Request {
     /// The sender, if the request is made for one of its local programs.
-    pub(super) fn asker(&self) -> Option<&Asker> {
+    pub(super) fn requester(&self) -> Option<&Requester> {
         match self {
             Request::Want { from, .. }
             | Request::Resume { from, .. }
@@ -93,7 +93,7 @@ impl Request {
 
 /// Identifies a member's process, across all its instances, within one cluster.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Asker {
+pub(super) struct Requester {
     pub(super) name: Name,
     pub(super) session: Instance,
     /// Identifies the cluster's history. The coordinator of another history has its own locks with
@@ -139,7 +139,7 @@ pub(super) struct Want {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Held {
     pub(super) name: Name,
-    pub(super) by: Asker,
+    pub(super) by: Requester,
     pub(super) request: u64,
     pub(super) token: Token,
 }

@@ -8,16 +8,16 @@
 //!
 //! This module does no I/O: it returns [`LockOutput`]s.
 
-mod asking;
-mod granting;
+mod context;
+mod coordinator;
 mod listing;
 mod local;
 mod message;
+mod operations;
+mod request;
 mod resume;
-mod scene;
 mod table;
-mod wanted;
-mod watching;
+mod watch;
 
 #[cfg(test)]
 mod tests;
@@ -33,16 +33,16 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use crate::timers::Timers;
-use asking::Question;
+pub(crate) use context::{Leading, LockContext};
 use local::Local;
 use message::{Request, Response};
+use operations::Operation;
+use request::Sent;
 pub use resume::{InvalidLockSecret, LockSecret};
-pub(crate) use scene::{Leading, Scene};
 use table::{Inherited, Table};
 #[cfg(test)]
 pub(crate) use tests::samples;
-use wanted::Sent;
-use watching::Watching;
+use watch::Watching;
 
 /// Identifies a local program's request for a lock; see the example of
 /// [`Node::lock`](crate::Node::lock).
@@ -304,7 +304,7 @@ pub enum LockError {
 pub(crate) enum LockOutput {
     /// Call a member, and pass the outcome to [`Locks::handle_outcome`].
     Call {
-        errand: u64,
+        call_id: u64,
         to: Name,
         body: Vec<u8>,
         patience: Duration,
@@ -312,25 +312,25 @@ pub(crate) enum LockOutput {
     /// Send a deferred response.
     Answer { offer: OfferId, body: Vec<u8> },
     /// Find out which protocol versions the voters support.
-    AskReleases,
+    QueryProtocols,
     /// Ask the voters to commit a new epoch.
     NewEpoch,
 }
 
 /// The purpose of an outgoing call, which determines how its outcome is handled.
 #[derive(Clone, Debug)]
-enum Errand {
+enum Purpose {
     /// A request on behalf of local programs.
     Local(Sent),
     /// A list, publish or revoke operation.
-    Question(LockTicket),
+    Operation(LockTicket),
     /// An offer to the next waiter.
     Offer {
         name: Name,
         token: Token,
     },
     /// A notification whose outcome is ignored.
-    Word,
+    Notification,
     Watch(Epoch),
 }
 
@@ -339,7 +339,7 @@ enum Timer {
     /// Renew the held locks.
     Renew,
     /// Retry the requests and releases that failed.
-    Again,
+    Retry,
     /// Repeat the requests of the waiters.
     Remind,
     /// A held lock was not renewed in time.
@@ -367,9 +367,9 @@ pub(crate) struct Locks {
     /// The locks that the previous coordinator handed over.
     inherited: Option<Inherited>,
     watching: Watching,
-    questions: BTreeMap<LockTicket, Question>,
+    operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,
-    errands: BTreeMap<u64, Errand>,
+    pending_calls: BTreeMap<u64, Purpose>,
     /// The last number used for an id, a ticket or a call.
     last: u64,
     outputs: VecDeque<LockOutput>,
@@ -378,10 +378,10 @@ pub(crate) struct Locks {
 }
 
 /// How long to wait for the coordinator's response before the request may be repeated.
-const PATIENCE: Duration = Duration::from_secs(1);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The delay before a retry.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY: Duration = Duration::from_millis(100);
 
 impl Locks {
     /// Takes the pending effects, which must be performed in order.
@@ -407,38 +407,38 @@ impl Locks {
         self.local.is_idle() && self.table.is_none() && self.watching.is_idle()
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &Scene<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &LockContext<'_>) {
         while let Some(timer) = self.timers.take_due(cx.now) {
             match timer {
                 Timer::Renew => self.renew(cx),
-                Timer::Again => self.say_wants(cx),
+                Timer::Retry => self.send_requests(cx),
                 Timer::Remind => self.remind(cx),
                 Timer::Lost(id) => self.lose(id, None, cx),
-                Timer::Timeout(id) => self.give_up(id, cx),
+                Timer::Timeout(id) => self.on_timeout(id, cx),
                 Timer::Ends(name) => self.on_lease_end(&name, cx),
                 Timer::Known => self.on_all_known(cx),
-                Timer::Watch => self.watch_on(cx),
-                Timer::Ask(ticket) => self.ask_on(ticket, cx),
+                Timer::Watch => self.poll_changes(cx),
+                Timer::Ask(ticket) => self.send_operation(ticket, cx),
             }
         }
     }
 
     /// The coordinator may have changed.
-    pub(crate) fn handle_leader(&mut self, cx: &Scene<'_>) {
-        self.look_at_term(cx);
-        self.say_wants(cx);
-        self.watch_on(cx);
+    pub(crate) fn handle_leader(&mut self, cx: &LockContext<'_>) {
+        self.drop_stale_table(cx);
+        self.send_requests(cx);
+        self.poll_changes(cx);
     }
 
     /// This member is leaving. The locks of its programs are not released yet, because a program
     /// may not have read that it lost its lock.
-    pub(crate) fn handle_leaving(&mut self, may_return: bool, cx: &Scene<'_>) {
+    pub(crate) fn handle_leaving(&mut self, may_return: bool, cx: &LockContext<'_>) {
         self.stop_local(may_return, cx);
     }
 
     /// Whether this member must delay stopping: a program has not yet closed the request for a lost
     /// lock, or the coordinator has not acknowledged a release.
-    pub(crate) fn lets_go(&self) -> bool {
+    pub(crate) fn is_releasing(&self) -> bool {
         !self.local.is_ready_to_stop()
     }
 
@@ -447,7 +447,7 @@ impl Locks {
         &mut self,
         offer: OfferId,
         body: &[u8],
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Option<Vec<u8>> {
         let response = match message::decode(body) {
             Some(Request::Offer {
@@ -471,8 +471,13 @@ impl Locks {
     }
 
     /// Handles the outcome of a [`LockOutput::Call`].
-    pub(crate) fn handle_outcome(&mut self, errand: u64, outcome: &CallOutcome, cx: &Scene<'_>) {
-        let Some(errand) = self.errands.remove(&errand) else {
+    pub(crate) fn handle_outcome(
+        &mut self,
+        call_id: u64,
+        outcome: &CallOutcome,
+        cx: &LockContext<'_>,
+    ) {
+        let Some(call_id) = self.pending_calls.remove(&call_id) else {
             return;
         };
         let said = match outcome {
@@ -480,12 +485,12 @@ impl Locks {
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
         let response = said.ok_or(outcome);
-        match errand {
-            Errand::Local(sent) => self.on_said(sent, response, cx),
-            Errand::Question(ticket) => self.on_question_answered(ticket, response, cx),
-            Errand::Offer { name, token } => self.on_offered(&name, token, response, cx),
-            Errand::Word => {}
-            Errand::Watch(of) => self.on_watched(of, response, cx),
+        match call_id {
+            Purpose::Local(sent) => self.on_response(sent, response, cx),
+            Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
+            Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
+            Purpose::Notification => {}
+            Purpose::Watch(of) => self.on_watched(of, response, cx),
         }
     }
 
@@ -494,19 +499,19 @@ impl Locks {
         self.last
     }
 
-    fn call(&mut self, errand: Errand, to: &Name, request: &Request, patience: Duration) {
+    fn call(&mut self, call_id: Purpose, to: &Name, request: &Request, patience: Duration) {
         let number = self.next();
-        self.errands.insert(number, errand);
+        self.pending_calls.insert(number, call_id);
         self.outputs.push_back(LockOutput::Call {
-            errand: number,
+            call_id: number,
             to: to.clone(),
             body: message::encode(request),
             patience,
         });
     }
 
-    fn asker(&mut self, cx: &Scene<'_>) -> message::Asker {
-        message::Asker {
+    fn requester(&mut self, cx: &LockContext<'_>) -> message::Requester {
+        message::Requester {
             name: cx.me.name.clone(),
             session: *self.session.get_or_insert(cx.me.instance),
             family: cx.family.unwrap_or_default(),

@@ -10,9 +10,9 @@ use std::str::FromStr;
 use base64ct::{Base64UrlUnpadded, Encoding};
 use serde::{Deserialize, Serialize};
 
+use super::context::LockContext;
 use super::message::{self, Value};
-use super::scene::Scene;
-use super::wanted::{Hold, Stage, Wanted};
+use super::request::{Hold, LocalRequest, Stage};
 use super::{LockError, LockId, Locks, LostCause, NewLock, Timer, Token};
 use crate::agreement::longest_loan;
 use crate::members::Name;
@@ -90,10 +90,10 @@ impl Locks {
         new: NewLock,
         secret: LockSecret,
         until: Time,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Result<LockId, LockError> {
         self.check_room(cx)?;
-        let is_in_use = |wanted: &Wanted| wanted.request == secret.request;
+        let is_in_use = |wanted: &LocalRequest| wanted.request == secret.request;
         let is_valid = secret.request & RESUMABLE != 0
             && secret.member == cx.me.name
             && secret.lock == new.name
@@ -110,20 +110,20 @@ impl Locks {
             is_read: true,
             resumes_in: Some(secret.family),
         };
-        let wanted = Wanted {
+        let wanted = LocalRequest {
             value: secret.value.0,
             stage: Stage::Held(hold),
-            ..Wanted::new(new, secret.request, true)
+            ..LocalRequest::new(new, secret.request, true)
         };
         let id = LockId(self.next());
         self.local.wanted.insert(id, wanted);
         self.timers.set(Timer::Lost(id), until);
-        self.say_wants(cx);
+        self.send_requests(cx);
         Ok(id)
     }
 
     /// A lock of another cluster cannot be resumed: a lock of the same name may be held here.
-    pub(super) fn refuse_foreign(&mut self, cx: &Scene<'_>) {
+    pub(super) fn refuse_foreign(&mut self, cx: &LockContext<'_>) {
         let is_foreign = |family: u64| cx.family.is_some_and(|ours| ours != family);
         let wanted = self.local.wanted.iter();
         let foreign = wanted.filter(|(_, wanted)| wanted.resumes_in().is_some_and(is_foreign));

@@ -8,10 +8,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
+use super::context::Leading;
 use super::local::REMIND;
-use super::message::{Asker, Change, Held, PAST, Value, Want};
-use super::scene::Leading;
-use super::watching::Watchers;
+use super::message::{Change, Held, PAST, Requester, Value, Want};
+use super::watch::Watchers;
 use super::{LostCause, Token};
 use crate::agreement::Epoch;
 use crate::members::Name;
@@ -22,7 +22,7 @@ use crate::time::Time;
 const TOKENS: u64 = 1_000_000;
 
 /// A new coordinator gives the waiters this long to report, so that none loses its turn.
-const SETTLES: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 /// The number of recent changes that are kept for watchers.
 const CHANGES: usize = 256;
@@ -46,7 +46,7 @@ pub(super) struct Table {
     pub(super) locks: BTreeMap<Name, Lock>,
     pub(super) past: BTreeMap<Name, VecDeque<Past>>,
     /// Whether the table is known to contain all held locks.
-    pub(super) is_whole: bool,
+    pub(super) is_complete: bool,
     pub(super) changes: VecDeque<Change>,
     /// The sequence number of the last change.
     pub(super) last_change: u64,
@@ -94,7 +94,7 @@ impl Holder {
 
 #[derive(Clone, Debug)]
 pub(super) struct Waiter {
-    pub(super) asker: Asker,
+    pub(super) requester: Requester,
     pub(super) request: u64,
     pub(super) app: Option<Name>,
     pub(super) value: Value,
@@ -118,9 +118,9 @@ pub(super) struct Inherited {
 }
 
 impl Waiter {
-    pub(super) fn new(asker: &Asker, want: Want, now: Time) -> Waiter {
+    pub(super) fn new(requester: &Requester, want: Want, now: Time) -> Waiter {
         Waiter {
-            asker: asker.clone(),
+            requester: requester.clone(),
             request: want.request,
             app: want.app,
             value: want.value,
@@ -128,8 +128,8 @@ impl Waiter {
         }
     }
 
-    pub(super) fn is(&self, asker: &Asker, request: u64) -> bool {
-        self.request == request && self.asker == *asker
+    pub(super) fn is(&self, requester: &Requester, request: u64) -> bool {
+        self.request == request && self.requester == *requester
     }
 }
 
@@ -140,13 +140,13 @@ impl Table {
             epoch: leading.epoch,
             since,
             known_from,
-            settled_from: known_from.min(since + SETTLES),
+            settled_from: known_from.min(since + SETTLE_TIME),
             is_handed_over: false,
             tokens: leading.lends.micros,
             places: 0,
             locks: BTreeMap::new(),
             past: BTreeMap::new(),
-            is_whole: known_from == since,
+            is_complete: known_from == since,
             changes: VecDeque::new(),
             last_change: 0,
             watchers: Watchers::default(),
@@ -187,7 +187,7 @@ impl Table {
             Some(Change {
                 name: name.clone(),
                 token: holder.token,
-                member: holder.by.asker.name.clone(),
+                member: holder.by.requester.name.clone(),
                 is_held: true,
             })
         });
@@ -210,7 +210,7 @@ impl Table {
             now
         };
         let held = holder.held(until);
-        let member = holder.by.asker.name;
+        let member = holder.by.requester.name;
         self.note(name, holder.token, &member, false);
         let past = self.past.entry(name.clone()).or_default();
         past.push_front(Past {
@@ -243,7 +243,7 @@ impl Table {
             // If the holder has already reported, its own information is more accurate.
             lock.holder.get_or_insert(Holder {
                 by: Waiter {
-                    asker: held.by,
+                    requester: held.by,
                     request: held.request,
                     app: None,
                     value: Value::default(),
@@ -272,7 +272,7 @@ impl Table {
             let holder = lock.holder.as_ref().filter(|holder| !holder.is_offered)?;
             Some(Held {
                 name: name.clone(),
-                by: holder.by.asker.clone(),
+                by: holder.by.requester.clone(),
                 request: holder.by.request,
                 token: holder.token,
             })

@@ -1,7 +1,7 @@
 //! The encoding of lock messages, and the rejection of invalid ones.
 
 use super::message::{
-    Asker, Change, Held, Listed, Refusal, Request, Response, Stand, Value, WANTS, Want, decode,
+    Change, Held, Listed, Refusal, Request, Requester, Response, Stand, Value, WANTS, Want, decode,
     encode,
 };
 use super::{LockHolder, LostCause, PastHolder, Token};
@@ -9,7 +9,7 @@ use crate::agreement::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 
-mod granting;
+mod coordinator;
 
 fn name(text: &str) -> Name {
     Name::new(text).expect("a name")
@@ -18,8 +18,8 @@ fn name(text: &str) -> Name {
 const TOKEN: Token = Token(1_767_225_601_000_007);
 const SESSION: Instance = Instance(1_767_225_600_000_003);
 
-fn asker() -> Asker {
-    Asker {
+fn requester() -> Requester {
+    Requester {
         name: name("m3"),
         session: SESSION,
         family: 0x6474_8462_0403_c505,
@@ -38,7 +38,7 @@ fn wants(count: usize) -> Request {
         left_ms: 2_500,
     };
     Request::Want {
-        from: asker(),
+        from: requester(),
         wants: vec![want; count],
     }
 }
@@ -49,11 +49,11 @@ fn request_after(request: &Request) -> Option<Request> {
     let value = Value("here".to_owned());
     Some(match request {
         Request::Want { .. } => Request::Renew {
-            from: asker(),
+            from: requester(),
             tokens: vec![TOKEN],
         },
         Request::Renew { .. } => Request::Free {
-            from: asker(),
+            from: requester(),
             name: lock,
             request: 5,
         },
@@ -84,7 +84,7 @@ fn request_after(request: &Request) -> Option<Request> {
             epoch: Epoch(1_767_225_601),
             held: vec![Held {
                 name: lock,
-                by: asker(),
+                by: requester(),
                 request: 5,
                 token: TOKEN,
             }],
@@ -186,7 +186,7 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
 }
 
 #[test]
-fn what_is_cut_short_or_too_long_is_no_message() {
+fn truncated_and_oversized_messages_are_rejected() {
     for (file, _, bytes) in samples() {
         let is_one = |bytes: &[u8]| match file.starts_with("ask") {
             true => decode::<Request>(bytes).is_some(),

@@ -209,7 +209,7 @@ pub enum AppError {
 
 /// A change to an app between two snapshots of its member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum AppTurn {
+pub(crate) enum AppChange {
     Up(Arc<str>, App),
     /// The ending is `None` if it is no longer known.
     Down(Arc<str>, Attachment, Option<Ending>),
@@ -319,7 +319,9 @@ impl Apps {
         if map.len() > limits::APPS {
             return Err(AppError::TooMany);
         }
-        let weights = map.iter().map(|(name, app)| weight(name, app.note()));
+        let weights = map
+            .iter()
+            .map(|(name, app)| max_encoded_len(name, app.note()));
         if weights.sum::<usize>() > limits::APPS_BYTES - 1 {
             return Err(AppError::TooLarge);
         }
@@ -335,36 +337,43 @@ impl Apps {
 
     /// An upper bound on the encoded size.
     pub(crate) fn longest(&self) -> usize {
-        let weights = self.iter().map(|(name, app)| weight(name, app.note()));
+        let weights = self
+            .iter()
+            .map(|(name, app)| max_encoded_len(name, app.note()));
         1 + weights.sum::<usize>()
     }
 
     /// The changes from `self` to `now`, two snapshots of the same instance, sorted by app name.
     /// Each attachment that appears in them is reported as up once and as down once.
-    pub(crate) fn turns(&self, now: &Apps) -> Vec<AppTurn> {
+    pub(crate) fn changes(&self, now: &Apps) -> Vec<AppChange> {
         if self == now {
             return Vec::new();
         }
         let (old, new) = (self.iter(), now.iter());
         let names: std::collections::BTreeSet<&Arc<str>> =
             old.chain(new).map(|(name, _)| name).collect();
-        let mut turns = Vec::new();
+        let mut changes = Vec::new();
         for name in names {
-            turns_of(name, self.get(name), now.get(name), &mut turns);
+            push_changes(name, self.get(name), now.get(name), &mut changes);
         }
-        turns
+        changes
     }
 }
 
-fn turns_of(name: &Arc<str>, old: Option<&App>, new: Option<&App>, turns: &mut Vec<AppTurn>) {
-    let same_life = old.map(|app| app.attachment) == new.map(|app| app.attachment);
-    let ended = |app: &App| AppTurn::Down(Arc::clone(name), app.attachment, app.ending());
-    if let Some(old) = old.filter(|app| app.is_up() && !same_life) {
+fn push_changes(
+    name: &Arc<str>,
+    old: Option<&App>,
+    new: Option<&App>,
+    changes: &mut Vec<AppChange>,
+) {
+    let same_attachment = old.map(|app| app.attachment) == new.map(|app| app.attachment);
+    let ended = |app: &App| AppChange::Down(Arc::clone(name), app.attachment, app.ending());
+    if let Some(old) = old.filter(|app| app.is_up() && !same_attachment) {
         // Its entry has been replaced or dropped, so how it ended is unknown.
-        turns.push(ended(old));
+        changes.push(ended(old));
     }
     let Some(new) = new else { return };
-    if !same_life {
+    if !same_attachment {
         let attached = App {
             state: match &new.state {
                 AppState::Up { .. } => new.state.clone(),
@@ -372,15 +381,15 @@ fn turns_of(name: &Arc<str>, old: Option<&App>, new: Option<&App>, turns: &mut V
             },
             ..new.clone()
         };
-        turns.push(AppTurn::Up(Arc::clone(name), attached));
+        changes.push(AppChange::Up(Arc::clone(name), attached));
     }
     match &new.state {
-        AppState::Up { .. } if same_life && old != Some(new) => {
-            turns.push(AppTurn::Health(Arc::clone(name), new.clone()));
+        AppState::Up { .. } if same_attachment && old != Some(new) => {
+            changes.push(AppChange::Health(Arc::clone(name), new.clone()));
         }
         AppState::Up { .. } => {}
-        AppState::Down(_) if same_life && old.is_some_and(|old| !old.is_up()) => {}
-        AppState::Down(_) => turns.push(ended(new)),
+        AppState::Down(_) if same_attachment && old.is_some_and(|old| !old.is_up()) => {}
+        AppState::Down(_) => changes.push(ended(new)),
     }
 }
 
@@ -411,7 +420,7 @@ fn check_note(note: &str) -> Result<(), AppError> {
 
 /// An upper bound on the encoded size of an app. The overhead is two 2-byte lengths, a 10-byte
 /// attachment and two 1-byte enum tags. An ended app has a 1-byte number instead of its note.
-fn weight(name: &str, note: &str) -> usize {
+fn max_encoded_len(name: &str, note: &str) -> usize {
     name.len() + note.len() + 16
 }
 
@@ -473,7 +482,7 @@ pub(crate) struct AppsRef<'a>(Vec<AppRef<'a>>);
 
 impl AppsRef<'_> {
     /// Whether they equal `apps`.
-    pub(crate) fn are(&self, apps: &Apps) -> bool {
+    pub(crate) fn equals(&self, apps: &Apps) -> bool {
         let held = apps.iter().map(|(name, app)| AppRef::of(name, app));
         self.0.len() == apps.len() && self.0.iter().copied().eq(held)
     }
@@ -510,7 +519,7 @@ impl<'de: 'a, 'a> Deserialize<'de> for AppsRef<'a> {
         for app in &apps {
             check_name(app.name).map_err(Error::custom)?;
             check_note(app.note()).map_err(Error::custom)?;
-            bytes += weight(app.name, app.note());
+            bytes += max_encoded_len(app.name, app.note());
         }
         if bytes > limits::APPS_BYTES {
             return Err(Error::custom(AppError::TooLarge));

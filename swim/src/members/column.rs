@@ -21,7 +21,7 @@ pub(super) struct Column<T> {
 
 /// Sharing ends once one in this many elements differs. A full copy is then faster, and soon
 /// smaller.
-const DIFFERS: usize = 8;
+const UNSHARE_RATIO: usize = 8;
 
 impl<T: Clone> Column<T> {
     pub(super) fn len(&self) -> usize {
@@ -99,7 +99,7 @@ impl<T> Index<usize> for Column<T> {
 
 impl<T: Clone> IndexMut<usize> for Column<T> {
     fn index_mut(&mut self, at: usize) -> &mut T {
-        if self.changed.len() * DIFFERS > self.front {
+        if self.changed.len() * UNSHARE_RATIO > self.front {
             self.unshare();
         }
         let Some(behind) = at.checked_sub(self.front) else {

@@ -14,7 +14,7 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use apps::AppTurn;
+pub(crate) use apps::AppChange;
 pub use apps::{App, AppError, AppHealth, AppState, Apps, Attachment, Ending};
 #[cfg(test)]
 pub(crate) use digest::bucket;

@@ -39,7 +39,7 @@ impl Records {
             // No code that holds the lock can panic in the middle of an update.
             let mut last = shared.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(record) = last.get(told.name.as_str())
-                && told.says(record)
+                && told.matches(record)
             {
                 return Arc::clone(record);
             }

@@ -120,12 +120,12 @@ pub(crate) struct RecordRef<'a> {
 impl RecordRef<'_> {
     /// Whether it has the same version, address, tags and apps as `record`, which must have the
     /// same name.
-    pub(crate) fn says(&self, record: &Record) -> bool {
+    pub(crate) fn matches(&self, record: &Record) -> bool {
         debug_assert_eq!(self.name.as_str(), record.name.as_str());
         (self.instance, self.incarnation) == (record.instance, record.incarnation)
             && self.addr == record.addr
-            && self.tags.are(&record.tags)
-            && self.apps.are(&record.apps)
+            && self.tags.equals(&record.tags)
+            && self.apps.equals(&record.apps)
     }
 
     pub(crate) fn to_record(&self) -> Record {
@@ -234,7 +234,7 @@ impl Rank {
 
     /// Whether the rank is implausible, given the `known` version of the member: the instance
     /// exceeds the limit, or the incarnation is too far ahead.
-    pub(crate) fn is_absurd(&self, known: Option<(Instance, Incarnation)>) -> bool {
+    pub(crate) fn is_implausible(&self, known: Option<(Instance, Incarnation)>) -> bool {
         let ahead_of = |(instance, incarnation): (Instance, Incarnation)| {
             let since = match self.instance.cmp(&instance) {
                 Ordering::Less => return false,
@@ -255,7 +255,7 @@ impl Statement {
 
     /// Whether the statement differs from `before` only in its status and incarnation, and neither
     /// of them is a leave message.
-    pub(crate) fn is_only_belief(&self, before: &Statement) -> bool {
+    pub(crate) fn differs_only_in_status(&self, before: &Statement) -> bool {
         let (said, word) = (&before.record, &self.record);
         let believed = self.status != Status::Left && before.status != Status::Left;
         believed

@@ -1,10 +1,10 @@
 //! The member table: this node's knowledge of every member, including itself.
 
+mod capacity;
 mod invariants;
-mod room;
+mod round_trips;
 #[cfg(feature = "sim")]
 mod sharing;
-mod ways;
 
 use std::collections::BTreeSet;
 use std::hash::BuildHasher;
@@ -53,7 +53,7 @@ pub(crate) struct Member {
     /// Set while the status is `Suspect`, and kept if the suspicion ends in `Unreachable`.
     pub(crate) suspicion: Option<Box<Suspicion>>,
     /// Whether this node received the leave message directly from the member.
-    pub(crate) left_by_itself: bool,
+    pub(crate) left_directly: bool,
     /// How many seconds it had already been unreachable when this node learned of that.
     lost_before_s: u32,
     /// Its position in the list `present` or `lost`, which is below [`limits::MEMBERS`].
@@ -284,11 +284,11 @@ impl Table {
 
     /// Records that the member's leave message came directly from it. Returns false if that was
     /// already known.
-    pub(crate) fn note_own_goodbye(&mut self, name: &str) -> bool {
+    pub(crate) fn note_direct_leave(&mut self, name: &str) -> bool {
         let Some(member) = self.get_mut(name) else {
             return false;
         };
-        let known = std::mem::replace(&mut member.left_by_itself, true);
+        let known = std::mem::replace(&mut member.left_directly, true);
         self.revision += 1;
         !known
     }
@@ -304,7 +304,7 @@ impl Table {
             since: now,
             round_trip: RoundTrip::default(),
             suspicion: None,
-            left_by_itself: false,
+            left_directly: false,
             lost_before_s: 0,
             place: 0,
             bucket: u8::try_from(bucket).expect("256 buckets have numbers of one byte"),
@@ -343,7 +343,7 @@ impl Table {
             member.lost_before_s = 0;
         }
         if new_rank.status != Status::Left || old_rank.instance != new_rank.instance {
-            member.left_by_itself = false;
+            member.left_directly = false;
         }
         let same =
             (old_rank.instance, old_rank.incarnation) == (new_rank.instance, new_rank.incarnation);
@@ -445,7 +445,7 @@ impl Table {
     }
 
     /// Chooses up to `count` distinct present members at random, among those that `fits` accepts.
-    pub(crate) fn some_present(
+    pub(crate) fn random_present(
         &self,
         count: usize,
         rng: &mut Rng,
@@ -490,7 +490,7 @@ impl Table {
     }
 
     /// A random unreachable member or, if `last` is set, the one that was lost most recently.
-    pub(crate) fn some_lost(&self, last: bool, rng: &mut Rng) -> Option<Name> {
+    pub(crate) fn random_lost(&self, last: bool, rng: &mut Rng) -> Option<Name> {
         if self.lost.len() == 0 {
             return None;
         }

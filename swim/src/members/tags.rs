@@ -144,7 +144,7 @@ pub(crate) struct TagsRef<'a>(SmallVec<[(&'a str, &'a str); 2]>);
 
 impl TagsRef<'_> {
     /// Whether they equal `tags`.
-    pub(crate) fn are(&self, tags: &Tags) -> bool {
+    pub(crate) fn equals(&self, tags: &Tags) -> bool {
         self.0.len() == tags.len() && self.0.iter().copied().eq(tags.iter())
     }
 

@@ -12,7 +12,7 @@ use crate::agreement::Stand;
 use crate::agreement::Verdict;
 use crate::event::{AppDownCause, EventKind, MemberInfo, State};
 use crate::members::{
-    App, AppError, AppHealth, AppState, AppTurn, Apps, Attachment, Ending, Instance, MemberId,
+    App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending, Instance, MemberId,
     Record,
 };
 use crate::time::Time;
@@ -169,7 +169,7 @@ impl Node {
         }
         let me = self.me();
         if before.instance == me.instance {
-            return self.tell_app_turns(before.apps.turns(&me.apps), &me, now);
+            return self.tell_app_turns(before.apps.changes(&me.apps), &me, now);
         }
         let cause = match before.verdict {
             Some(Verdict::Dead) => AppDownCause::MemberDead,
@@ -207,7 +207,7 @@ impl Node {
         match before {
             Some((_, true)) if over => {}
             Some((record, false)) => {
-                self.tell_app_turns(record.apps.turns(&info.apps), info, now);
+                self.tell_app_turns(record.apps.changes(&info.apps), info, now);
                 if over {
                     self.tell_apps_gone(info, self.end_of(info), now);
                 }
@@ -274,16 +274,16 @@ impl Node {
         }
     }
 
-    fn tell_app_turns(&mut self, turns: Vec<AppTurn>, member: &MemberInfo, now: Time) {
+    fn tell_app_turns(&mut self, turns: Vec<AppChange>, member: &MemberInfo, now: Time) {
         for turn in turns {
             let kind = match turn {
-                AppTurn::Up(app, as_was) => EventKind::AppUp { app, as_was },
-                AppTurn::Down(app, attachment, ending) => EventKind::AppDown {
+                AppChange::Up(app, as_was) => EventKind::AppUp { app, as_was },
+                AppChange::Down(app, attachment, ending) => EventKind::AppDown {
                     app,
                     attachment,
                     cause: ending.map_or(AppDownCause::Unknown, AppDownCause::Ended),
                 },
-                AppTurn::Health(app, is_now) => EventKind::AppHealth { app, is_now },
+                AppChange::Health(app, is_now) => EventKind::AppHealth { app, is_now },
             };
             self.tell(member.clone(), kind, now);
         }

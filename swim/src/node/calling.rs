@@ -4,7 +4,7 @@ use super::streams::Purpose;
 use super::{Node, Timer};
 use crate::agreement::{Surroundings, Verdict};
 use crate::calls::{
-    CallError, CallId, CallNews, CallOutcome, CallOutput, Calls, ConsumerId, Inner, NewCall,
+    CallError, CallId, CallNews, CallOutcome, CallOutput, Calls, ConsumerId, Internal, NewCall,
     NotDone, OfferError, OfferId, Service,
 };
 use crate::limits;
@@ -313,7 +313,7 @@ impl Node {
                 self.carry_out_call(output);
             }
         }
-        while let Some(inner) = self.calls.take_inner() {
+        while let Some(inner) = self.calls.poll_internal() {
             self.on_inner_call(inner);
         }
         match self.calls.poll_timeout() {
@@ -330,7 +330,7 @@ impl Node {
                 let member = self.table.get(to.as_str());
                 let addr = member.map(|member| member.statement.record.addr);
                 let stream = addr.and_then(|addr| self.open_stream(addr, Purpose::Calls, now));
-                self.calls.on_line_begun(&to, stream, now);
+                self.calls.on_callee_connecting(&to, stream, now);
             }
             CallOutput::Send { stream, message } => {
                 self.send_frame(stream, &crate::wire::Frame::Call(message));
@@ -338,7 +338,7 @@ impl Node {
             CallOutput::Close { stream } => {
                 self.end_stream(stream, StreamEnd::Closed, true, now);
             }
-            CallOutput::Copied => self.begin_as_newcomer(now),
+            CallOutput::CloneDetected => self.begin_as_newcomer(now),
             CallOutput::Local { message } => {
                 let mut calls = std::mem::take(&mut self.calls);
                 calls.handle_local(message, &self.around(now));
@@ -348,21 +348,21 @@ impl Node {
     }
 
     /// Members call each other about ledgers and locks.
-    fn on_inner_call(&mut self, inner: Inner) {
+    fn on_inner_call(&mut self, inner: Internal) {
         match inner {
-            Inner::Told {
+            Internal::Outcome {
                 service,
-                errand,
+                request_id,
                 outcome,
             } => match service {
                 Service::Ledgers => {
-                    self.ledgers_do(|ledgers, cx| ledgers.handle_outcome(errand, &outcome, cx));
+                    self.ledgers_do(|ledgers, cx| ledgers.handle_outcome(request_id, &outcome, cx));
                 }
                 Service::Locks => {
-                    self.locks_do(|locks, cx| locks.handle_outcome(errand, &outcome, cx));
+                    self.locks_do(|locks, cx| locks.handle_outcome(request_id, &outcome, cx));
                 }
             },
-            Inner::Asked {
+            Internal::Request {
                 service,
                 offer,
                 body,
@@ -376,7 +376,7 @@ impl Node {
                     }
                 };
                 if let Some(answer) = answer {
-                    self.calls_do(|calls, cx| calls.answer_inner(offer, answer, cx.now));
+                    self.calls_do(|calls, cx| calls.answer_internal(offer, answer, cx.now));
                 }
             }
         }
@@ -388,7 +388,7 @@ impl Node {
 
     /// A stream to a member that is called can be spoken on.
     pub(super) fn on_call_open(&mut self, stream: StreamId) {
-        self.calls_do(|calls, cx| calls.on_line_open(stream, cx));
+        self.calls_do(|calls, cx| calls.on_callee_connected(stream, cx));
     }
 
     /// Somebody opened a stream to call this node.
@@ -416,21 +416,21 @@ impl Node {
 
     /// A caller says something.
     pub(super) fn on_called(&mut self, stream: StreamId, message: CallMessage) {
-        self.calls_do(|calls, cx| calls.on_caller_line(stream, message, cx.now));
+        self.calls_do(|calls, cx| calls.on_caller_stream(stream, message, cx.now));
     }
 
     /// A member that is called says something.
     pub(super) fn on_call_said(&mut self, stream: StreamId, message: CallMessage) {
         self.timers.cancel(&Timer::Stream(stream));
-        self.calls_do(|calls, cx| calls.on_line(stream, message, cx));
+        self.calls_do(|calls, cx| calls.on_callee_stream(stream, message, cx));
     }
 
     pub(super) fn on_call_over(&mut self, stream: StreamId, end: StreamEnd) {
-        self.calls_do(|calls, cx| calls.on_line_over(stream, end, cx));
+        self.calls_do(|calls, cx| calls.on_callee_closed(stream, end, cx));
     }
 
-    pub(super) fn on_caller_over(&mut self, stream: StreamId) {
-        self.calls_do(|calls, _| calls.on_caller_over(stream));
+    pub(super) fn on_caller_closed(&mut self, stream: StreamId) {
+        self.calls_do(|calls, _| calls.on_caller_closed(stream));
     }
 
     /// A life is over: who waits for it hears so at once.

@@ -164,7 +164,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn insist(&mut self) {
-        self.insists = true;
+        self.should_ping_again = true;
     }
 
     /// Whether this node had its name until another member answered for it, as when it was cut off
@@ -178,7 +178,7 @@ impl Node {
     /// the example of [`Node::insist`].
     pub fn waits_for_name(&self) -> bool {
         let joins = self.lifecycle == Lifecycle::Joining;
-        self.lost_name() || self.insists && joins && self.claim != Claim::Own
+        self.lost_name() || self.should_ping_again && joins && self.claim != Claim::Own
     }
 
     /// Datagrams for its former life still come to one that waits for its name. Whatever it did
@@ -220,7 +220,7 @@ impl Node {
             }
         }
         // Where nobody asks for a name first, two that waited for it would take it by turns.
-        let waits = self.can_ask_for_name() && (before != Claim::Asked || self.insists);
+        let waits = self.can_ask_for_name() && (before != Claim::Asked || self.should_ping_again);
         if !waits {
             self.claim = before;
             return self.stop(Stop::NameTaken { addr, instance });
@@ -281,7 +281,7 @@ impl Node {
     /// A seed that closes the stream when it is asked for a name is of a release that cannot tell.
     /// Who lost its name goes on to ask: among three of one name each would take it from the next.
     pub(super) fn on_name_untold(&mut self, seed: &str, now: Time) {
-        if self.insists {
+        if self.should_ping_again {
             return self.on_seed_tried(seed, Err(SeedError::Earlier), now);
         }
         if self.claim == Claim::Open {

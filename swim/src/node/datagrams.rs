@@ -13,7 +13,7 @@ use crate::members::{
     Apps, Incarnation, Instance, Name, NameHash, Rank, Record, Statement, Status, Tags,
 };
 use crate::time::Time;
-use crate::wire::sealing::Origin;
+use crate::wire::encryption::Origin;
 use crate::wire::{self, CoordinatorMessage, Datagram, DropReason, Header, Message, Update};
 
 impl Node {
@@ -89,7 +89,7 @@ impl Node {
         }
         let mut plain = std::mem::take(&mut self.opened);
         let me = NameHash::of(self.me.name.as_str());
-        match self.seal.open_datagram(me, datagram, &mut plain) {
+        match self.seal.decrypt_datagram(me, datagram, &mut plain) {
             Ok(origin) => self.on_datagram(from, origin, &plain, datagram.len(), now),
             Err(reason) => {
                 self.stats.dropped.count(reason);
@@ -126,7 +126,7 @@ impl Node {
             return self.stats.dropped.count(DropReason::Malformed);
         }
         let shown = Rank::new(header.instance, header.incarnation, Status::Alive);
-        if shown.is_absurd(None) {
+        if shown.is_implausible(None) {
             // Before it is heard: what no life has been must keep no true one out.
             self.stats.dropped.absurd += 1;
             return;
@@ -216,7 +216,7 @@ impl Node {
     fn known_life(&self, header: &Header<'_>) -> Option<Instance> {
         let held = &self.table.get(header.from)?.statement;
         let shown = (header.instance, header.incarnation);
-        (!held.rank().is_absurd(Some(shown))).then_some(held.record.instance)
+        (!held.rank().is_implausible(Some(shown))).then_some(held.record.instance)
     }
 
     /// Whether its sender has begun a newer life since, as far as this node knows: then nothing
@@ -238,7 +238,7 @@ impl Node {
             let held = &member.statement.record;
             let shown = (header.instance, header.incarnation);
             let newer = shown > (held.instance, held.incarnation);
-            if member.statement.rank().is_absurd(Some(shown)) {
+            if member.statement.rank().is_implausible(Some(shown)) {
                 let name = held.name.clone();
                 self.unlearn(&name, from, now);
             } else if newer && self.config.parts.push_pull.is_none() {

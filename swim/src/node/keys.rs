@@ -25,7 +25,7 @@ use crate::members::{Name, Status};
 use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::Frame;
-use crate::wire::sealing::{HeldKeys, Key, KeyError, Keyring, Plaintext, WireKey};
+use crate::wire::encryption::{HeldKeys, Key, KeyError, Keyring, Plaintext, WireKey};
 
 /// One member is told of our keys.
 #[derive(Debug)]
@@ -420,11 +420,14 @@ impl Node {
             KeyChange::Use(id) => {
                 let lacking = who(&|held| held.lacks(*id));
                 let refused = (!lacking.is_empty()).then_some(KeyRefusal::Lacking(lacking));
-                let is_unused = heard.values().flatten().any(|held| !held.seals_with(*id));
+                let is_unused = heard
+                    .values()
+                    .flatten()
+                    .any(|held| !held.encrypts_with(*id));
                 (refused, is_unused)
             }
             KeyChange::Remove { id, .. } => {
-                let needing = who(&|held| held.seals_with(*id));
+                let needing = who(&|held| held.encrypts_with(*id));
                 let refused = (!needing.is_empty()).then_some(KeyRefusal::Needed(needing));
                 (refused, false)
             }

@@ -73,7 +73,7 @@ impl Node {
     /// Whether a word about another member is beyond belief; `known` is its number, if it has one.
     fn refuses_as_absurd(&mut self, rank: Rank, known: Option<MemberId>) -> bool {
         let held = known.map(|id| &self.table.member(id).statement.record);
-        let absurd = rank.is_absurd(held.map(|held| (held.instance, held.incarnation)));
+        let absurd = rank.is_implausible(held.map(|held| (held.instance, held.incarnation)));
         self.stats.dropped.absurd += u64::from(absurd);
         absurd
     }
@@ -90,7 +90,7 @@ impl Node {
             return;
         }
         let of = held.record.name.clone();
-        if self.table.note_own_goodbye(name) {
+        if self.table.note_direct_leave(name) {
             self.note_for_leader(&of);
         }
     }
@@ -119,7 +119,7 @@ impl Node {
         }
         let held = known.map(|id| &self.table.member(id).statement);
         // Of one version there may be two records, of two that began at one instant.
-        if held.is_some_and(|held| rank < held.rank() || record.says(&held.record)) {
+        if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {
             return;
         }
         let status = self.replica.status_under_verdict(name, rank);
@@ -294,7 +294,7 @@ impl Node {
             .is_some_and(|before| before.record.apps != held.record.apps);
         let only_belief = before
             .as_ref()
-            .is_some_and(|before| held.is_only_belief(before));
+            .is_some_and(|before| held.differs_only_in_status(before));
         let name = held.record.name.clone();
         self.announce(id, before, cause, now);
         if other_apps {
@@ -430,7 +430,7 @@ impl Node {
                 .succeeds_a_member(held.record.name.as_str(), held.record.instance)
         };
         if self.table.id(name.as_str()).is_none()
-            && let Some(gone) = self.table.longest_gone(|held| !in_view(held))
+            && let Some(gone) = self.table.eviction_candidate(|held| !in_view(held))
         {
             self.timers.cancel(&Timer::Forget(gone.clone()));
             self.on_forget_timeout(&gone, now);

@@ -155,7 +155,7 @@ impl Node {
                 LedgerOutput::Call { errand, to, body } => {
                     let call = |calls: &mut crate::calls::Calls, cx: &Surroundings<'_>| {
                         let to = (&to.name, Some(to.instance));
-                        calls.call_inner((Service::Ledgers, errand), to, (body, ANSWERS), cx);
+                        calls.call_internal((Service::Ledgers, errand), to, (body, ANSWERS), cx);
                     };
                     self.calls_do(call);
                 }

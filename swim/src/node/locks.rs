@@ -6,8 +6,8 @@ use super::{Node, Timer};
 use crate::agreement::Surroundings;
 use crate::calls::{Calls, Service};
 use crate::locks::{
-    Leading, LockAnswer, LockError, LockId, LockNews, LockOutput, LockSecret, LockTicket, Locks,
-    NewLock, Scene, Token,
+    Leading, LockAnswer, LockContext, LockError, LockId, LockNews, LockOutput, LockSecret,
+    LockTicket, Locks, NewLock, Token,
 };
 use crate::members::Name;
 use crate::time::Time;
@@ -245,28 +245,28 @@ impl Node {
     }
 
     /// Has the locks do something, and carries out what they want.
-    pub(super) fn locks_do<T>(&mut self, act: impl FnOnce(&mut Locks, &Scene<'_>) -> T) -> T {
+    pub(super) fn locks_do<T>(&mut self, act: impl FnOnce(&mut Locks, &LockContext<'_>) -> T) -> T {
         let mut locks = std::mem::take(&mut self.locks);
         let result = act(&mut locks, &self.lock_scene());
         self.locks = locks;
         for output in self.locks.take_outputs() {
             match output {
                 LockOutput::Call {
-                    errand,
+                    call_id,
                     to,
                     body,
                     patience,
                 } => {
                     let call = |calls: &mut Calls, cx: &Surroundings<'_>| {
-                        let service = (Service::Locks, errand);
-                        calls.call_inner(service, (&to, None), (body, patience), cx);
+                        let service = (Service::Locks, call_id);
+                        calls.call_internal(service, (&to, None), (body, patience), cx);
                     };
                     self.calls_do(call);
                 }
                 LockOutput::Answer { offer, body } => {
-                    self.calls_do(|calls, cx| calls.answer_inner(offer, body, cx.now));
+                    self.calls_do(|calls, cx| calls.answer_internal(offer, body, cx.now));
                 }
-                LockOutput::AskReleases => self.ask_voters(Ask::Doubtful, self.now),
+                LockOutput::QueryProtocols => self.ask_voters(Ask::Doubtful, self.now),
                 LockOutput::NewEpoch => self.agree(|replica, _| replica.begin_epoch()),
             }
         }
@@ -278,7 +278,7 @@ impl Node {
         result
     }
 
-    fn lock_scene(&self) -> Scene<'_> {
+    fn lock_scene(&self) -> LockContext<'_> {
         let around = self.around(self.now);
         let leader = self.replica.roster().and_then(|roster| {
             let leader = roster.head.leader.as_ref()?;
@@ -301,7 +301,7 @@ impl Node {
                 has_new_voters: self.has_new_voters(),
             }
         });
-        Scene {
+        LockContext {
             around,
             leader,
             family: self

@@ -86,12 +86,12 @@ use crate::locks::Locks;
 use crate::members::{
     Apps, Incarnation, Instance, Name, Rank, Record, Records, Statement, Status, Table, Tags,
 };
-use crate::rates::Rates;
+use crate::rates::RateLimiter;
 use crate::rng::{Rng, Seed};
 use crate::stats::Stats;
 use crate::time::Time;
 use crate::timers::Timers;
-use crate::wire::sealing::Seal;
+use crate::wire::encryption::Crypto;
 use crate::wire::{self, ClusterId};
 use apps::Attachments;
 use claiming::Claim;
@@ -191,7 +191,7 @@ pub struct Node {
     locks: Locks,
     seeds: Seeds,
     syncing: Syncing,
-    rates: Rates,
+    rates: RateLimiter,
     /// Lost members that were forgotten, and at which rank.
     forgotten: HashMap<Name, Rank>,
 
@@ -200,7 +200,7 @@ pub struct Node {
     claim: Claim,
     ways: Ways,
     /// Whether it waits for its name also when it never had it.
-    insists: bool,
+    should_ping_again: bool,
     namesake: Option<Namesake>,
     attachments: Attachments,
     /// When others were last told something of this node that its goodbye must not overtake.
@@ -213,7 +213,7 @@ pub struct Node {
     membership: Membership,
 
     // Keys and releases
-    seal: Seal,
+    seal: Crypto,
     keying: Keying,
     releases: Releases,
 
@@ -303,7 +303,7 @@ impl Node {
             status: Status::Alive,
         };
         let mut node = Node {
-            seal: Seal::new(identity.cluster.clone(), seed.0),
+            seal: Crypto::new(identity.cluster.clone(), seed.0),
             cluster_id: ClusterId::of(&identity.cluster),
             cluster: identity.cluster,
             table: Table::new(statement, config.rings, now),
@@ -327,12 +327,12 @@ impl Node {
             locks: Locks::default(),
             seeds: Seeds::default(),
             syncing: Syncing::default(),
-            rates: Rates::default(),
+            rates: RateLimiter::default(),
             forgotten: HashMap::new(),
             parting: Parting::default(),
             claim: Claim::default(),
             ways: Ways::default(),
-            insists: false,
+            should_ping_again: false,
             namesake: None,
             attachments: Attachments::default(),
             published: None,

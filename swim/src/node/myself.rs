@@ -98,7 +98,7 @@ impl Node {
             Lifecycle::Joining | Lifecycle::Member => {}
             Lifecycle::Leaving | Lifecycle::Left | Lifecycle::Removed => return,
         }
-        if rank.is_absurd(Some((self.me.instance, self.me.incarnation))) {
+        if rank.is_implausible(Some((self.me.instance, self.me.incarnation))) {
             // Nobody who knows this member believes that, so nothing need be said against it.
             self.stats.dropped.absurd += 1;
             return;
@@ -239,7 +239,7 @@ impl Node {
         };
         self.me.instance = instance.next().later_by(step as u64);
         let life = self.me.instance;
-        self.calls_do(|calls, cx| calls.handle_new_life(life, cx.now));
+        self.calls_do(|calls, cx| calls.handle_new_instance(life, cx.now));
         self.ledgers_do(|ledgers, _| ledgers.handle_new_life());
         self.publish(Some(Incarnation::default()), now);
         let me = self.me();

@@ -12,7 +12,7 @@ use crate::limits;
 use crate::members::{Instance, Member, Name, NameHash, Record, Statement, Status};
 use crate::stream::StreamId;
 use crate::time::Time;
-use crate::wire::sealing::Keyring;
+use crate::wire::encryption::Keyring;
 use crate::wire::{self, Header, Message, Update};
 
 /// Something the caller is to do.
@@ -192,7 +192,7 @@ impl Node {
                 "room is left for sealing"
             );
             let from = self.me.name.as_str();
-            self.seal.seal_datagram(from, outgoing.receiver, buffer);
+            self.seal.encrypt_datagram(from, outgoing.receiver, buffer);
             self.stats.datagrams_sent += 1;
             self.stats.bytes_sent += buffer.len() as u64;
             return Some(outgoing.to);

@@ -139,7 +139,7 @@ impl Node {
         };
         // A witness is waited for no longer than any round takes.
         let watches = matches!(round.purpose, Purpose::Watch);
-        if watches && round.stage != Stage::Direct && round.insists(now) {
+        if watches && round.stage != Stage::Direct && round.should_ping_again(now) {
             let (target, addr, instance) = (round.target.clone(), round.addr, round.instance);
             self.ping_life(&target, addr, instance, seq);
             return self.set_timer(Timer::Round(seq), now + INSISTS);
@@ -176,7 +176,7 @@ impl Node {
         } else {
             self.config.indirect_probes
         };
-        let relays = self.table.some_present(count, &mut self.rng, |other| {
+        let relays = self.table.random_present(count, &mut self.rng, |other| {
             other.statement.status == Status::Alive && other.statement.record.name != target
         });
         let patience_ms = u16::try_from(patience.as_millis()).unwrap_or(u16::MAX);
@@ -462,9 +462,9 @@ impl Node {
     }
 
     /// Every other time the member that was lost last, which may have been started again.
-    fn some_lost(&mut self) -> Option<Name> {
+    fn random_lost(&mut self) -> Option<Name> {
         let last = self.config.parts.verdicts && self.rng.below(2) == 0;
-        self.table.some_lost(last, &mut self.rng)
+        self.table.random_lost(last, &mut self.rng)
     }
 
     /// At a constant low rate, for ever: one lost member and one seed (design: Healing).
@@ -481,7 +481,7 @@ impl Node {
         }
         let missed = missed.unwrap_or_default();
         let lost = match missed.is_empty() {
-            true => self.some_lost().into_iter().collect(),
+            true => self.random_lost().into_iter().collect(),
             false => {
                 self.try_seeds_again(now);
                 missed

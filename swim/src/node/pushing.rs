@@ -185,7 +185,7 @@ impl Node {
         let rings = self.table.rings();
         let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring).cloned());
         let mut targets: Vec<Name> = successors.collect();
-        let random = self.table.some_present(fanout, &mut self.rng, |other| {
+        let random = self.table.random_present(fanout, &mut self.rng, |other| {
             !targets.contains(&other.statement.record.name)
         });
         targets.extend(random);

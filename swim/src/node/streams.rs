@@ -17,7 +17,7 @@ use crate::limits;
 use crate::members::RecordRef;
 use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
-use crate::wire::sealing::{Channel, Fault, KeyId};
+use crate::wire::encryption::{Channel, Fault, KeyId};
 use crate::wire::wiped::Wiped;
 use crate::wire::{CallMessage, Frame, FrameReader, Refusal, encode_frame};
 pub(super) use purpose::Purpose;
@@ -185,7 +185,7 @@ impl Node {
     fn on_fault(&mut self, stream: StreamId, fault: Fault, now: Time) {
         match fault {
             Fault::Dropped(reason) => self.stats.dropped.count(reason),
-            Fault::Cannot => self.on_key_unread(stream, now),
+            Fault::Rejected => self.on_key_unread(stream, now),
         }
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
@@ -511,7 +511,7 @@ impl Node {
             Purpose::Speaks(asked) => self.on_speaker_over(stream, &asked, end, now),
             Purpose::Consensus(_) => self.agree(|replica, cx| replica.on_message_over(stream, cx)),
             Purpose::Calls => self.on_call_over(stream, end),
-            Purpose::Called => self.on_caller_over(stream),
+            Purpose::Called => self.on_caller_closed(stream),
             Purpose::Serve(_) => {}
         }
     }

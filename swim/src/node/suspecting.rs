@@ -104,7 +104,7 @@ impl Node {
             .table
             .get(name.as_str())
             .and_then(|member| member.suspicion.as_ref());
-        let ripe = suspicion.is_some_and(|suspicion| suspicion.is_ripe(now));
+        let ripe = suspicion.is_some_and(|suspicion| suspicion.had_time_to_refute(now));
         match status {
             Status::Alive => {
                 self.suspect(name, by, None, now);

@@ -14,7 +14,7 @@ use super::streams::Purpose;
 use super::{Node, SeedError, Timer};
 use crate::limits;
 use crate::members::{Member, MemberId, Name, Rank, Record, RecordRef, Status};
-use crate::rates::Share;
+use crate::rates::RateKey;
 use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::wiped::Wiped;
@@ -166,8 +166,8 @@ impl Node {
     }
 
     /// Whether whoever has this share may ask once more; counts it when not.
-    fn may_ask(&mut self, share: Share, now: Time) -> bool {
-        self.rates.may_ask(share, now, &mut self.stats)
+    fn may_ask(&mut self, share: RateKey, now: Time) -> bool {
+        self.rates.allow(share, now, &mut self.stats)
     }
 
     /// The view is another one: what was put off until then is compared. Whoever was cut off is
@@ -222,7 +222,7 @@ impl Node {
         };
         let next = now + self.rng.around(interval);
         self.set_timer(Timer::PushPull, next);
-        let partner = self.table.some_present(1, &mut self.rng, |_| true).pop();
+        let partner = self.table.random_present(1, &mut self.rng, |_| true).pop();
         let member = partner.and_then(|partner| self.table.get(partner.as_str()));
         if let Some(addr) = member.map(|member| member.statement.record.addr) {
             self.pull_news(addr, now);
@@ -281,8 +281,8 @@ impl Node {
         let Some(from) = self.serve_on(stream).map(|serve| serve.from) else {
             return;
         };
-        let pulls = Share::pulls(record.name.as_str(), from);
-        if !self.may_ask(Share::Requests(from), now) || !self.may_ask(pulls, now) {
+        let pulls = RateKey::pulls(record.name.as_str(), from);
+        if !self.may_ask(RateKey::Requests(from), now) || !self.may_ask(pulls, now) {
             return self.turn_away(stream, now);
         }
         self.tell_keys_if_behind(stream, now);
@@ -340,7 +340,7 @@ impl Node {
     /// Whether whoever opened this stream may ask for views once more.
     pub(super) fn may_catch_up(&mut self, stream: StreamId, now: Time) -> bool {
         let from = self.serve_on(stream).map(|serve| serve.from);
-        from.is_some_and(|from| self.may_ask(Share::Requests(from), now))
+        from.is_some_and(|from| self.may_ask(RateKey::Requests(from), now))
     }
 
     /// Answers that there is no room, and waits for nothing more.

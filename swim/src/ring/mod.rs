@@ -90,7 +90,7 @@ impl Rings {
         others: impl Iterator<Item = &'a Name>,
     ) -> Option<&'a Name> {
         let here = (self.rings.get(ring)?.here, &self.me);
-        others.min_by_key(|other| way(here, (hash(ring, other), other)))
+        others.min_by_key(|other| distance(here, (hash(ring, other), other)))
     }
 
     /// The distinct neighbours on all rings.
@@ -105,23 +105,23 @@ impl Rings {
     /// Asserts that the neighbours are the nearest among `others`, which must yield all other
     /// members.
     pub(crate) fn check_invariants<'a>(&self, others: impl Iterator<Item = &'a Name>) {
-        let mut anew = Rings::new(self.ring_count(), &self.me);
+        let mut rebuilt = Rings::new(self.ring_count(), &self.me);
         for other in others {
-            anew.insert(other);
+            rebuilt.insert(other);
         }
-        assert_eq!(self.rings, anew.rings, "the neighbours are the nearest");
+        assert_eq!(self.rings, rebuilt.rings, "the neighbours are the nearest");
     }
 }
 
 impl Ring {
     fn insert(&mut self, me: &Name, hash: u64, name: &Name) {
         let here = (self.here, me);
-        let new = way(here, (hash, name));
-        let nearest = |(hash, known): &Place| new < way(here, (*hash, known));
+        let new = distance(here, (hash, name));
+        let nearest = |(hash, known): &Place| new < distance(here, (*hash, known));
         if self.successor.as_ref().is_none_or(nearest) {
             self.successor = Some((hash, name.clone()));
         }
-        let farthest = |(hash, known): &Place| new > way(here, (*hash, known));
+        let farthest = |(hash, known): &Place| new > distance(here, (*hash, known));
         if self.predecessor.as_ref().is_none_or(farthest) {
             self.predecessor = Some((hash, name.clone()));
         }
@@ -135,7 +135,7 @@ impl Ring {
 
 /// A sort key for the distance from `here` along the ring. Positions after `here` come first,
 /// followed by those that wrap around.
-fn way<'a>(here: (u64, &Name), to: (u64, &'a Name)) -> (bool, (u64, &'a Name)) {
+fn distance<'a>(here: (u64, &Name), to: (u64, &'a Name)) -> (bool, (u64, &'a Name)) {
     (to < here, to)
 }
 

@@ -6,7 +6,7 @@ use super::Rings;
 use crate::members::Name;
 
 #[test]
-fn alone_on_a_ring_has_no_buddy() {
+fn a_lone_member_has_no_buddy() {
     let rings = rings_of("a", &["a"]);
     assert_eq!(rings.successor(0), None);
     assert_eq!(rings.predecessor(0), None);
@@ -96,7 +96,7 @@ proptest! {
 
     /// Each ring is a single cycle through all members.
     #[test]
-    fn a_walk_passes_everybody_once(
+    fn following_successors_visits_each_member_once(
         members in prop::collection::btree_set("[a-z]{1,6}", 1..20),
     ) {
         let members: Vec<&str> = members.iter().map(String::as_str).collect();

@@ -11,7 +11,7 @@ use super::streams::{Arrival, Medium, Side};
 use crate::limits;
 use crate::node::{Action, KeyTicket, Node, SaveTicket, Stop};
 use crate::time::Time;
-use crate::wire::SEALED;
+use crate::wire::ENCRYPTED;
 
 /// What is planned.
 #[derive(Debug)]
@@ -556,7 +556,7 @@ impl Cluster {
 /// The length of a datagram without what sealing added: whoever reports traffic counts that for
 /// every datagram, sealed or not.
 fn plain_length(datagram: &[u8]) -> u64 {
-    let is_sealed = datagram.first() == Some(&SEALED);
+    let is_sealed = datagram.first() == Some(&ENCRYPTED);
     let sealing = if is_sealed { limits::SEAL_BYTES } else { 0 };
     datagram.len().saturating_sub(sealing) as u64
 }

@@ -19,7 +19,7 @@ use crate::locks::{LockAnswer, LockError, LockNews, LockTicket};
 use crate::members::{Instance, Name, Tags};
 use crate::node::{Answer, KeyTicket, Node, SaveTicket, Stop, StreamEnd, StreamId, Ticket};
 use crate::time::Time;
-use crate::wire::sealing::{Keyring, Plaintext};
+use crate::wire::encryption::{Keyring, Plaintext};
 
 /// One life of one process. A restart under the same name is another process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -28,7 +28,7 @@ pub(crate) enum DropReason {
     Cluster,
     TooLong,
     /// Not encrypted, although encryption is required.
-    Unsealed,
+    Unencrypted,
     /// Encrypted with a key that this node does not have.
     Key,
     /// Failed to decrypt: damaged, forged, addressed to another member, or from another cluster

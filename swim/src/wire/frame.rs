@@ -8,12 +8,12 @@ use serde::{Deserialize, Serialize};
 use super::VERSION;
 use super::calls::CallMessage;
 use super::datagram::{DropReason, append, reachable};
+use super::encryption::{HeldKeys, WireKey};
 use super::kind::{
-    ACK, CALL, CATCH, CUTS, FrameKind, KEYS, KEYS_HELD, LETTER, LINK, LINK_END, LINKED, PING, PULL,
-    REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WHO_HAS, limit,
+    ACK, CALL, CATCH, CONSENSUS, CUTS, FrameKind, KEYS, KEYS_HELD, LINK, LINK_END, LINKED, PING,
+    PULL, REFUSE, ROSTER, SPEAKS, STATE, UNLINK, WHO_HAS, limit,
 };
 use super::message::{Entry, LineageTag, Outlook, Refusal};
-use super::sealing::{HeldKeys, WireKey};
 use super::wiped::Wiped;
 use crate::agreement::{
     Lineage, MessageId, Removal, RosterHead, Rosters, Signature, Signed, Standing, View,
@@ -279,7 +279,7 @@ pub(crate) fn encode_frame<R: Serialize>(frame: &Frame<R>) -> Wiped {
                 signature,
             );
             append(&body, &mut bytes);
-            LETTER
+            CONSENSUS
         }
         Frame::Link {
             cluster,
@@ -513,7 +513,7 @@ fn decode_body<'a>(
                 signature,
             })
         }
-        LETTER => {
+        CONSENSUS => {
             let ConsensusBody {
                 cluster,
                 from,

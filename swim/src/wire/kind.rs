@@ -36,7 +36,7 @@ impl FrameKind {
             CATCH => FrameKind::Catch,
             CUTS => FrameKind::Cuts,
             ROSTER => FrameKind::Roster,
-            LETTER => FrameKind::Consensus,
+            CONSENSUS => FrameKind::Consensus,
             LINK => FrameKind::Link,
             LINKED => FrameKind::Linked,
             UNLINK => FrameKind::Unlink,
@@ -81,7 +81,7 @@ pub(super) const REFUSE: u8 = 5;
 pub(super) const CATCH: u8 = 6;
 pub(super) const CUTS: u8 = 7;
 pub(super) const ROSTER: u8 = 8;
-pub(super) const LETTER: u8 = 9;
+pub(super) const CONSENSUS: u8 = 9;
 pub(super) const LINK: u8 = 10;
 pub(super) const LINKED: u8 = 11;
 pub(super) const UNLINK: u8 = 12;
@@ -100,7 +100,7 @@ pub(super) fn limit(kind: u8) -> Option<usize> {
         PULL => Some(limits::FRAME_PULL_BYTES),
         STATE | ROSTER => Some(limits::FRAME_STATE_BYTES),
         CUTS => Some(limits::FRAME_CUTS_BYTES),
-        LETTER => Some(limits::FRAME_CONSENSUS_BYTES),
+        CONSENSUS => Some(limits::FRAME_CONSENSUS_BYTES),
         CALL => Some(limits::FRAME_CALL_BYTES),
         _ => None,
     }

@@ -2,17 +2,17 @@
 //!
 //! A datagram is `[version][header][message][update]*`, and a stream frame is `[length
 //! u32][version][kind][body]`. Headers, messages and bodies are encoded with `postcard`.
-//! [`sealing`] encrypts whole datagrams and the bytes of a stream.
+//! [`encryption`] encrypts whole datagrams and the bytes of a stream.
 
-#[cfg(any(test, feature = "fuzz"))]
-pub(crate) mod accepted;
 mod calls;
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod checks;
 mod coordinator;
 mod datagram;
+pub(crate) mod encryption;
 mod frame;
 mod kind;
 mod message;
-pub(crate) mod sealing;
 pub(crate) mod wiped;
 
 #[cfg(test)]
@@ -31,4 +31,4 @@ pub(crate) use message::{
 pub(crate) const VERSION: u8 = 1;
 
 /// The first byte of an encrypted datagram.
-pub(crate) const SEALED: u8 = VERSION | 0x80;
+pub(crate) const ENCRYPTED: u8 = VERSION | 0x80;

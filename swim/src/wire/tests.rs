@@ -9,7 +9,7 @@ mod sizes;
 
 use std::net::SocketAddr;
 
-use super::accepted::{accept_datagram, accept_stream, datagram, frames, owned_frame, updates_of};
+use super::checks::{accept_datagram, accept_stream, datagram, frames, owned_frame, updates_of};
 use super::{
     ClusterId, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
     encode_frame, encode_update,

@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn whatever_it_gives_up_is_zeroed() {
+    fn released_bytes_are_zeroed() {
         let mut wiped = Wiped::from(vec![1; 100]);
         assert_eq!(zeroed(|| wiped.push(1)), 100, "it grew");
         assert_eq!(zeroed(|| wiped.extend_from_slice(&[1; 9])), 0);
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn it_holds_what_a_vector_would() {
+    fn it_behaves_as_a_vector() {
         let (mut wiped, mut plain) = (Wiped::default(), Vec::new());
         for byte in 0..200_u8 {
             wiped.push(byte);

@@ -13,12 +13,12 @@ use crate::config::Config;
 use crate::event::Silence;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
-use crate::rates::Rates;
+use crate::rates::RateLimiter;
 use crate::rng::Rng;
 use crate::stats::Stats;
 use crate::stream::StreamId;
 use crate::time::Time;
-use crate::wire::sealing::Seal;
+use crate::wire::encryption::Crypto;
 use crate::wire::{CoordinatorMessage, Frame, FrameReader};
 
 const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -64,8 +64,8 @@ struct Member {
     table: Table,
     rng: Rng,
     stats: Stats,
-    rates: Rates,
-    seal: Seal,
+    rates: RateLimiter,
+    seal: Crypto,
     last_seq: u32,
 }
 
@@ -97,8 +97,8 @@ impl Three {
                 table,
                 rng: Rng::new(of as u64),
                 stats: Stats::default(),
-                rates: Rates::default(),
-                seal: Seal::new(name("c"), [of as u8; 32]),
+                rates: RateLimiter::default(),
+                seal: Crypto::new(name("c"), [of as u8; 32]),
                 last_seq: 0,
             }
         };

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::{Calls, Consumer, SLACK, Stage, Timer, early};
+use super::{Calls, Consumer, SLACK, Stage, Timer, expiry};
 use crate::calls::{
     CallNews, CallOutcome, ConsumerId, NotDone, Offer, OfferError, OfferId, Unknown,
 };
@@ -13,17 +13,17 @@ use crate::wire::CallMessage;
 
 impl Calls {
     /// Registers a consumer of `topic` that accepts `room` concurrent calls.
-    pub(crate) fn attend(&mut self, topic: &Name, room: usize, now: Time) -> ConsumerId {
+    pub(crate) fn attend(&mut self, topic: &Name, capacity: usize, now: Time) -> ConsumerId {
         self.callee.last += 1;
         let id = ConsumerId(self.callee.last);
         let consumer = Consumer {
             topic: topic.clone(),
-            room: room.max(1),
+            capacity: capacity.max(1),
         };
         self.callee.consumers.insert(id, consumer);
         let held = self.callee.topics.entry(topic.clone()).or_default();
         held.consumers.push_back(id);
-        self.hand_out(topic, now);
+        self.assign_queued(topic, now);
         id
     }
 
@@ -53,17 +53,17 @@ impl Calls {
             held.stage = Stage::Queued;
             self.callee
                 .timers
-                .set(Timer::Expire(offer), early(held.until));
+                .set(Timer::Expire(offer), expiry(held.until));
             if let Some(of) = self.callee.topics.get_mut(&topic) {
                 of.queue.push_front(offer);
             }
         }
-        self.hand_out(&topic, now);
-        self.turn_away(&topic, now);
+        self.assign_queued(&topic, now);
+        self.refuse_queued(&topic, now);
     }
 
     /// Refuses the queued calls of a topic that has no consumer left.
-    pub(super) fn turn_away(&mut self, topic: &Name, now: Time) {
+    pub(super) fn refuse_queued(&mut self, topic: &Name, now: Time) {
         let Some(held) = self.callee.topics.get_mut(topic) else {
             return;
         };
@@ -95,15 +95,16 @@ impl Calls {
             held.queue.retain(|queued| *queued != id);
         }
         self.close(id, CallOutcome::NotDone(NotDone::Full), now);
-        self.turn_away(&topic, now);
+        self.refuse_queued(&topic, now);
     }
 
     /// Offers queued calls to the consumers that have capacity, round-robin.
-    pub(super) fn hand_out(&mut self, topic: &Name, now: Time) {
+    pub(super) fn assign_queued(&mut self, topic: &Name, now: Time) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
             let consumers = &self.callee.consumers;
-            let has_room = |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.room > 0);
-            let Some(at) = held.consumers.iter().position(has_room) else {
+            let has_capacity =
+                |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.capacity > 0);
+            let Some(at) = held.consumers.iter().position(has_capacity) else {
                 return;
             };
             let Some(id) = held.queue.pop_front() else {
@@ -117,7 +118,7 @@ impl Calls {
             };
             held.consumers.push_back(consumer);
             if let Some(taking) = self.callee.consumers.get_mut(&consumer) {
-                taking.room -= 1;
+                taking.capacity -= 1;
             }
             offer.stage = Stage::Offered(consumer);
             self.news.push_back(CallNews::Offered {
@@ -143,7 +144,7 @@ impl Calls {
         let (holder, topic) = (offer.holder.clone(), offer.topic.clone());
         if !self.holds(holder.as_ref(), now) {
             self.close(id, CallOutcome::NotDone(NotDone::NotHolder), now);
-            self.hand_out(&topic, now);
+            self.assign_queued(&topic, now);
             return Err(OfferError::Gone);
         }
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
@@ -151,7 +152,7 @@ impl Calls {
             self.start(id, consumer, now);
             return Ok(());
         }
-        offer.stage = Stage::Asking(consumer);
+        offer.stage = Stage::Confirming(consumer);
         self.callee
             .timers
             .set(Timer::Expire(id), now + limits::CALL_ASK);
@@ -167,8 +168,8 @@ impl Calls {
         offer.has_begun = true;
         self.callee.timers.cancel(&Timer::Expire(id));
         let stamp = now.as_nanos();
-        for (life, number) in offer.callers.clone() {
-            self.tell_caller(&life, CallMessage::Begun { number, stamp });
+        for (caller_id, number) in offer.callers.clone() {
+            self.send_to_caller(&caller_id, CallMessage::Begun { number, stamp });
         }
         self.news.push_back(CallNews::Begun {
             offer: id,
@@ -190,12 +191,12 @@ impl Calls {
         let offer = self.callee.offers.get(&id).ok_or(OfferError::Gone)?;
         match offer.stage {
             Stage::Begun(_) => {}
-            Stage::Offered(_) | Stage::Asking(_) => return Err(OfferError::NotBegun),
-            Stage::Unsure | Stage::Queued | Stage::Done(_) => return Err(OfferError::Gone),
+            Stage::Offered(_) | Stage::Confirming(_) => return Err(OfferError::NotBegun),
+            Stage::Unconfirmed | Stage::Queued | Stage::Done(_) => return Err(OfferError::Gone),
         }
         let topic = offer.topic.clone();
         self.close(id, CallOutcome::Answered { status, body }, now);
-        self.hand_out(&topic, now);
+        self.assign_queued(&topic, now);
         Ok(())
     }
 }

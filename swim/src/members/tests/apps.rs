@@ -1,6 +1,6 @@
 //! The limits and encoding of apps, and the changes reported between two snapshots.
 
-use super::super::apps::{App, AppError, AppHealth, AppState, AppTurn, Apps, Attachment, Ending};
+use super::super::apps::{App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending};
 use crate::limits;
 
 fn up(attachment: u64) -> App {
@@ -56,7 +56,7 @@ pub(crate) fn fullest_apps() -> Apps {
 }
 
 #[test]
-fn an_app_keeps_its_limits_and_a_refused_one_changes_nothing() {
+fn an_app_beyond_the_limits_is_refused_without_a_change() {
     let one = some_apps(1);
     for name in ["", "a=b", "a\n", &"k".repeat(limits::TAG_KEY_BYTES + 1)] {
         assert_eq!(one.with(name, up(1)), Err(AppError::Name), "{name:?}");
@@ -80,7 +80,7 @@ fn an_app_keeps_its_limits_and_a_refused_one_changes_nothing() {
 }
 
 #[test]
-fn none_cost_a_pointer_here_and_a_byte_in_a_message() {
+fn empty_apps_take_one_pointer_and_one_encoded_byte() {
     assert_eq!(size_of::<Apps>(), size_of::<usize>());
     let bytes = |apps: &Apps| postcard::to_stdvec(apps).expect("it serializes").len();
     assert_eq!(bytes(&Apps::default()), 1);
@@ -92,7 +92,7 @@ fn none_cost_a_pointer_here_and_a_byte_in_a_message() {
 }
 
 #[test]
-fn apps_are_read_as_they_were_written() {
+fn apps_round_trip() {
     for apps in [Apps::default(), some_apps(5), fullest_apps()] {
         let bytes = postcard::to_stdvec(&apps).expect("it serializes");
         assert_eq!(postcard::from_bytes::<Apps>(&bytes), Ok(apps));
@@ -159,13 +159,13 @@ fn each_attachment_is_up_once_and_down_once() {
     ];
     let of = |app: Option<App>| app.map_or(Apps::default(), |app| apps(&[("a", app)]));
     for (old, new, expected) in rows {
-        let turns = of(old.clone()).turns(&of(new.clone()));
-        let told: Vec<String> = turns.iter().map(word).collect();
+        let changes = of(old.clone()).changes(&of(new.clone()));
+        let told: Vec<String> = changes.iter().map(word).collect();
         assert_eq!(told.join(", "), expected, "{old:?} then {new:?}");
     }
 }
 
-fn word(turn: &AppTurn) -> String {
+fn word(turn: &AppChange) -> String {
     let health = |app: &App| match &app.state {
         AppState::Up {
             health: AppHealth::Passing,
@@ -175,22 +175,24 @@ fn word(turn: &AppTurn) -> String {
         AppState::Down(ending) => panic!("told as running: {ending:?}"),
     };
     match turn {
-        AppTurn::Up(_, app) => format!("up {}{}", app.attachment.0, health(app)),
-        AppTurn::Down(_, attachment, ending) => {
+        AppChange::Up(_, app) => format!("up {}{}", app.attachment.0, health(app)),
+        AppChange::Down(_, attachment, ending) => {
             let how = ending.map_or("unknown", Ending::as_str);
             format!("down {} {how}", attachment.0)
         }
-        AppTurn::Health(_, app) => format!("health {}{}", app.attachment.0, health(app)),
+        AppChange::Health(_, app) => format!("health {}{}", app.attachment.0, health(app)),
     }
 }
 
 #[test]
-fn apps_are_told_of_in_the_order_of_their_names() {
-    let turns = some_apps(2).turns(&some_apps(5));
-    let names: Vec<&str> = turns
+fn changes_are_sorted_by_app_name() {
+    let changes = some_apps(2).changes(&some_apps(5));
+    let names: Vec<&str> = changes
         .iter()
         .map(|turn| match turn {
-            AppTurn::Up(name, _) | AppTurn::Down(name, ..) | AppTurn::Health(name, _) => &**name,
+            AppChange::Up(name, _) | AppChange::Down(name, ..) | AppChange::Health(name, _) => {
+                &**name
+            }
         })
         .collect();
     assert_eq!(names, ["gone", "gone", "new", "old", "old"]);

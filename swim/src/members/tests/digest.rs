@@ -32,7 +32,7 @@ fn digests_are_the_same_for_all_versions() {
 }
 
 #[test]
-fn suspicion_and_the_departed_are_not_in_the_digest() {
+fn the_digest_excludes_suspicion_and_departed_members() {
     let total = |status| {
         let mut table = table();
         merge(&mut table, statement("a", 1, 0, status));
@@ -47,7 +47,7 @@ fn suspicion_and_the_departed_are_not_in_the_digest() {
 }
 
 #[test]
-fn the_digest_tells_lives_and_versions_apart() {
+fn the_digest_distinguishes_instances_and_incarnations() {
     let total = |of, instance, incarnation| {
         let mut digest = Digest::new();
         let statement = statement(of, instance, incarnation, Status::Alive);
@@ -66,7 +66,7 @@ fn the_digest_tells_lives_and_versions_apart() {
 
 /// Otherwise a duplicate that started in the same microsecond on another host would go unnoticed.
 #[test]
-fn the_digest_tells_addresses_apart() {
+fn the_digest_distinguishes_addresses() {
     let total = |addr: &str| {
         let mut digest = Digest::new();
         let mut statement = statement("a", 1, 0, Status::Alive);
@@ -80,7 +80,7 @@ fn the_digest_tells_addresses_apart() {
 }
 
 #[test]
-fn a_table_is_compared_in_about_four_members_a_bucket() {
+fn a_bucket_has_about_four_members() {
     let table = [
         (1, 1),
         (7, 1),
@@ -97,7 +97,7 @@ fn a_table_is_compared_in_about_four_members_a_bucket() {
 proptest! {
     /// Two nodes may use different bucket counts, so halving the count must merge adjacent buckets.
     #[test]
-    fn every_number_of_buckets_says_the_same(
+    fn all_bucket_counts_are_consistent(
         statements in prop::collection::vec(any_statement("[a-z]{1,3}"), 0..40),
     ) {
         let mut table = table();

@@ -71,7 +71,7 @@ proptest! {
     }
 
     #[test]
-    fn random_members_are_different_present_and_fitting(
+    fn random_members_are_distinct_present_and_match_the_filter(
         statements in prop::collection::vec(any_statement("[a-z]"), 0..60),
         count in 0usize..6,
         seed in any::<u64>(),
@@ -83,7 +83,7 @@ proptest! {
         let fits = |member: &super::super::table::Member| {
             member.statement.status == Status::Alive
         };
-        let chosen = table.some_present(count, &mut rng, fits);
+        let chosen = table.random_present(count, &mut rng, fits);
         let different: BTreeSet<String> = chosen.iter().map(Name::to_string).collect();
         prop_assert_eq!(different.len(), chosen.len());
         prop_assert!(chosen.len() <= count);
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn a_lost_member_is_some_unreachable_one(
+    fn a_random_lost_member_is_unreachable(
         statements in prop::collection::vec(any_statement("[a-e]"), 0..20),
         seed in any::<u64>(),
         last in any::<bool>(),
@@ -105,7 +105,7 @@ proptest! {
             merge(&mut table, statement);
         }
         let lost = names_at(&table, &[Status::Unreachable]);
-        match table.some_lost(last, &mut rng) {
+        match table.random_lost(last, &mut rng) {
             Some(name) => prop_assert!(lost.contains(name.as_str())),
             None => prop_assert!(lost.is_empty()),
         }
@@ -114,12 +114,12 @@ proptest! {
 
 /// Every member must eventually be chosen as a relay.
 #[test]
-fn every_present_member_is_drawn_some_time() {
+fn every_present_member_is_eventually_chosen() {
     let (mut table, mut rng) = (table(), Rng::new(1));
     for n in 0..40 {
         merge(&mut table, statement(&format!("n{n}"), 1, 0, Status::Alive));
     }
-    let draw = |_| table.some_present(3, &mut rng, |_| true);
+    let draw = |_| table.random_present(3, &mut rng, |_| true);
     let drawn: BTreeSet<Name> = (0..400).flat_map(draw).collect();
     assert_eq!(drawn.len(), 40);
 }

@@ -47,7 +47,7 @@ proptest! {
 
     /// Any order and repetition of the same statements produces the same table and digest.
     #[test]
-    fn a_table_depends_on_what_it_heard_and_not_on_the_order(
+    fn a_table_does_not_depend_on_the_order_of_statements(
         statements in prop::collection::vec(any_statement("[a-e]"), 0..30),
         again in prop::collection::vec(any::<prop::sample::Index>(), 0..30),
         seed in any::<u64>(),
@@ -90,7 +90,7 @@ fn this_node_is_never_forgotten() {
 }
 
 #[test]
-fn a_full_table_takes_nobody_new_but_still_changes() {
+fn a_full_table_refuses_new_members_but_accepts_updates() {
     let mut table = table();
     for n in 1..limits::MEMBERS {
         let mut one = statement(&n.to_string(), 1, 0, Status::Alive);
@@ -109,7 +109,7 @@ fn a_full_table_takes_nobody_new_but_still_changes() {
 
 /// A confirmation of the same state does not reset `since`.
 #[test]
-fn since_is_when_the_state_or_the_life_began() {
+fn since_is_when_the_state_or_the_instance_began() {
     let at = |seconds: u64| Time::from_nanos(seconds * 1_000_000_000);
     let mut table = table();
     let steps = [
@@ -132,7 +132,7 @@ fn since_is_when_the_state_or_the_life_began() {
 
 /// A new instance may run on another host, so earlier measurements do not apply.
 #[test]
-fn a_round_trip_is_that_of_one_life() {
+fn a_new_instance_resets_the_round_trip_estimate() {
     let mut table = table();
     table.merge(statement("a", 1, 0, Status::Alive), Time::ZERO);
     let measured = std::time::Duration::from_millis(3);
@@ -161,7 +161,7 @@ fn at(number: usize) -> std::net::SocketAddr {
 
 /// A whole cluster may run behind one address.
 #[test]
-fn an_address_has_as_many_members_that_are_there_as_it_has_ports() {
+fn an_address_may_have_one_present_member_per_port() {
     let mut table = table();
     let here = |n: usize, status| {
         let mut one = statement(&format!("n{n}"), 1, 0, status);
@@ -176,16 +176,19 @@ fn an_address_has_as_many_members_that_are_there_as_it_has_ports() {
     }
     assert!(!table.has_room_for(&name("another"), addr));
     assert!(table.has_room_for(&name("n0"), addr), "it is known");
-    assert!(table.longest_gone(|_| true).is_none(), "all are there");
+    assert!(
+        table.eviction_candidate(|_| true).is_none(),
+        "all are there"
+    );
     // A departed member no longer counts at its address, and is evicted first.
     for (at, n) in [(2, 7), (1, 9)] {
         let now = Time::ZERO + std::time::Duration::from_secs(at);
         table.merge(here(n, Status::Left), now);
     }
-    let gone = table.longest_gone(|_| true);
+    let gone = table.eviction_candidate(|_| true);
     assert_eq!(gone, Some(name("n9")));
     assert_eq!(
-        table.longest_gone(|held| held.record.name != name("n9")),
+        table.eviction_candidate(|held| held.record.name != name("n9")),
         Some(name("n7"))
     );
     table.forget(&name("n9"), Time::ZERO);

@@ -91,7 +91,7 @@ fn the_table_keeps_the_winner_in_whichever_order_they_come() {
 
 /// Of two instances that started in the same microsecond, the same one must win everywhere.
 #[test]
-fn equal_ranks_are_told_apart_by_address_tags_and_apps() {
+fn equal_ranks_are_ordered_by_address_tags_and_apps() {
     let one = statement("a", 1, 0, Status::Alive);
     let mut elsewhere = one.clone();
     Arc::make_mut(&mut elsewhere.record).addr = "192.0.2.2:7946".parse().expect("a valid address");

@@ -38,7 +38,7 @@ fn a_name_has_1_to_128_bytes_of_printable_text() {
 }
 
 #[test]
-fn a_tag_keeps_its_limits_and_a_refused_one_changes_nothing() {
+fn a_tag_beyond_the_limits_is_refused_without_a_change() {
     let tags = Tags::new([("zone", "b")]).expect("a valid tag");
     let keys = ["", "a=b", "a\n", &"k".repeat(limits::TAG_KEY_BYTES + 1)];
     for key in keys {
@@ -54,7 +54,7 @@ fn a_tag_keeps_its_limits_and_a_refused_one_changes_nothing() {
 }
 
 #[test]
-fn all_tags_together_have_a_limit() {
+fn the_combined_size_of_tags_is_limited() {
     let room = limits::TAGS_BYTES - 1;
     assert!(Tags::new([("k", "v".repeat(room))]).is_ok());
     let over = Err(TagError::TooLarge(limits::TAGS_BYTES + 1));
@@ -71,7 +71,7 @@ fn all_tags_together_have_a_limit() {
 }
 
 #[test]
-fn tags_have_a_number() {
+fn the_number_of_tags_is_limited() {
     let tags = |count: usize| Tags::new((0..count).map(|n| (n.to_string(), "")));
     let full = tags(limits::TAGS).expect("tags at their limit");
     assert_eq!(full.len(), limits::TAGS);

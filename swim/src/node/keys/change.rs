@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::wire::sealing::{Key, KeyId};
+use crate::wire::encryption::{Key, KeyId};
 
 /// The number of a ring that is to be kept; never used twice by one node. See the example of
 /// [`Node::handle_keys_kept`](crate::Node::handle_keys_kept).

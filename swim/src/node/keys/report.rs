@@ -1,7 +1,7 @@
 //! What came of a change of keys: who has which, or why nothing was changed.
 
 use crate::members::Name;
-use crate::wire::sealing::{HeldKeys, KeyError, KeyId};
+use crate::wire::encryption::{HeldKeys, KeyError, KeyId};
 
 /// A member, and the keys that it has.
 ///

@@ -7,7 +7,7 @@ use crate::detector::StreamProbe;
 use crate::limits;
 use crate::stream::StreamId;
 use crate::time::Time;
-use crate::wire::sealing::Channel;
+use crate::wire::encryption::Channel;
 use crate::wire::{Frame, encode_frame};
 
 impl Node {

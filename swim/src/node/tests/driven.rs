@@ -11,7 +11,7 @@ use crate::limits;
 use crate::members::{Incarnation, Instance, Tags};
 use crate::node::{Action, Identity, Memory, Node, Stop, StreamId};
 use crate::time::Time;
-use crate::wire::accepted::{owned_frame, owned_update};
+use crate::wire::checks::{owned_frame, owned_update};
 use crate::wire::{ClusterId, Frame, FrameReader, Message, Update, decode};
 
 /// A datagram that the node sent.

@@ -352,7 +352,7 @@ fn only_a_goodbye_from_its_own_address_is_its_own() {
         node.hear(from, Message::Gossip, std::slice::from_ref(&forged));
         assert_eq!(node.state("victim"), "left");
         assert_eq!(
-            node.node.around(node.now).left_by_itself(&name),
+            node.node.around(node.now).left_directly(&name),
             own,
             "{from:?}"
         );
@@ -362,13 +362,10 @@ fn only_a_goodbye_from_its_own_address_is_its_own() {
             ..victim.clone()
         };
         node.hear(&again, Message::Gossip, &[Update::Record(again.record())]);
-        assert!(!node.node.around(node.now).left_by_itself(&name));
+        assert!(!node.node.around(node.now).left_directly(&name));
         let anew = claim("victim", 1012, 1, Status::Left, "victim");
         node.hear(&liar, Message::Gossip, &[anew]);
-        assert!(
-            !node.node.around(node.now).left_by_itself(&name),
-            "{from:?}"
-        );
+        assert!(!node.node.around(node.now).left_directly(&name), "{from:?}");
     }
 }
 

@@ -11,7 +11,7 @@ use super::{name, secs};
 use crate::Quorum;
 use crate::members::{Instance, NameHash};
 use crate::node::Node;
-use crate::wire::sealing::{Key, Keyring, Plaintext, Seal};
+use crate::wire::encryption::{Crypto, Key, Keyring, Plaintext};
 use crate::wire::{CoordinatorMessage, Message, Outlook, Question, Update};
 
 fn keys() -> Option<Keyring> {
@@ -21,14 +21,14 @@ fn keys() -> Option<Keyring> {
 /// The process of a member.
 struct Process {
     puppet: Puppet,
-    seal: Seal,
+    seal: Crypto,
 }
 
 impl Process {
     fn of(puppet: &Puppet) -> Process {
         let mut entropy = [7; 32];
         entropy[..8].copy_from_slice(&puppet.instance.to_le_bytes());
-        let mut seal = Seal::new(name("test"), entropy);
+        let mut seal = Crypto::new(name("test"), entropy);
         seal.set(keys(), Plaintext::Refuse);
         let puppet = puppet.clone();
         Process { puppet, seal }
@@ -45,7 +45,7 @@ impl Process {
         let puppet = &self.puppet;
         let mut bytes = puppet.datagram_showing(outlook, 0, message, updates);
         self.seal
-            .seal_datagram(puppet.name, NameHash::of(to), &mut bytes);
+            .encrypt_datagram(puppet.name, NameHash::of(to), &mut bytes);
         bytes
     }
 

@@ -10,7 +10,7 @@ use crate::members::{Instance, Name};
 use crate::node::{KeyChange, Node};
 use crate::sim::process::{Launch, Pid};
 use crate::time::Time;
-use crate::wire::sealing::{KeyId, Plaintext};
+use crate::wire::encryption::{KeyId, Plaintext};
 
 /// A way in which two processes can understand each other: they are of one cluster and both ever
 /// were given this key, or both ever took plaintext.

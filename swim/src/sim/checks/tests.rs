@@ -8,7 +8,7 @@ use crate::event::{Event, EventKind, MemberInfo, State, UnreachableCause};
 use crate::members::{Apps, Incarnation, Instance, Name, Tags};
 use crate::node::KeyChange;
 use crate::sim::{Cluster, Launch, Options, Pid};
-use crate::wire::sealing::{Key, Keyring, Plaintext};
+use crate::wire::encryption::{Key, Keyring, Plaintext};
 
 const SECOND: Duration = Duration::from_secs(1);
 

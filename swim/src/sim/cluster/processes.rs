@@ -11,7 +11,7 @@ use crate::sim::clock::Clock;
 use crate::sim::disks::Keeping;
 use crate::sim::process::{Condition, Launch, Pid, Process};
 use crate::time::Time;
-use crate::wire::sealing::{Keyring, Plaintext};
+use crate::wire::encryption::{Keyring, Plaintext};
 
 /// Microseconds of Unix time at the origin of virtual time: 2026-01-01.
 const WALL_ORIGIN_US: u64 = 1_767_225_600_000_000;

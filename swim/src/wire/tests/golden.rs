@@ -7,7 +7,7 @@ use super::*;
 use crate::agreement::VoterId;
 use crate::members::{NameHash, Status};
 use crate::time::Time;
-use crate::wire::sealing::{HeldKeys, Key, Keyring, Plaintext};
+use crate::wire::encryption::{HeldKeys, Key, Keyring, Plaintext};
 use crate::wire::{CallMessage, Entry, Refusal, RelayTarget};
 
 /// A message and the file that holds its bytes.
@@ -390,7 +390,7 @@ fn every_message_has_the_bytes_of_its_file() {
 }
 
 #[test]
-fn no_file_is_without_its_message() {
+fn every_file_belongs_to_a_message() {
     let files = std::fs::read_dir(folder()).expect("the golden folder is there");
     let mut kept: Vec<String> = files
         .map(|entry| entry.expect("the golden folder can be read").file_name())
@@ -407,7 +407,7 @@ fn no_file_is_without_its_message() {
 
 /// Decodes the files themselves, to show that a peer that sends these bytes is understood.
 #[test]
-fn every_file_is_understood() {
+fn every_file_decodes() {
     for message in chain(
         Message::Ping {
             seq: 1,

@@ -10,7 +10,7 @@ fn is_stream(file: &str) -> bool {
 }
 
 #[test]
-fn no_truncation_of_a_message_is_taken_for_it() {
+fn a_truncated_message_is_never_mistaken_for_the_whole() {
     for (file, bytes) in golden::all() {
         for length in 0..bytes.len() {
             let cut = &bytes[..length];
@@ -34,7 +34,7 @@ fn no_truncation_of_a_message_is_taken_for_it() {
 }
 
 #[test]
-fn another_version_is_its_own_reason() {
+fn another_version_has_its_own_drop_reason() {
     for version in (0..=255).filter(|version| *version != crate::wire::VERSION) {
         let mut bytes = datagram(&HEADER(), &Message::Gossip, &[]);
         bytes[0] = version;
@@ -46,7 +46,7 @@ fn another_version_is_its_own_reason() {
 }
 
 #[test]
-fn another_cluster_is_its_own_reason() {
+fn another_cluster_has_its_own_drop_reason() {
     let bytes = datagram(&HEADER(), &Message::Gossip, &[]);
     let other = ClusterId::of(&name("muster2"));
     assert_eq!(decode(&bytes, other), Err(DropReason::Cluster));
@@ -290,7 +290,7 @@ fn a_reader_holds_no_more_than_a_frame_and_one_read() {
 
 proptest! {
     #[test]
-    fn random_bytes_are_no_datagram_beyond_limits(
+    fn random_datagrams_stay_within_limits(
         bytes in prop::collection::vec(any::<u8>(), 0..1300),
     ) {
         let _ = accept_datagram(&bytes, cluster());
@@ -324,7 +324,7 @@ proptest! {
 
     /// The frames do not depend on how the network splits the stream.
     #[test]
-    fn a_stream_cut_anyhow_gives_the_same_frames(
+    fn a_stream_gives_the_same_frames_however_it_is_split(
         order in prop::collection::vec(any::<prop::sample::Index>(), 1..12),
         cuts in prop::collection::vec(1usize..60, 1..200),
     ) {

@@ -20,7 +20,7 @@ const MESSAGE_ID: MessageId = MessageId {
 
 const CUTS: u8 = 7;
 const ROSTER: u8 = 8;
-const LETTER: u8 = 9;
+const CONSENSUS: u8 = 9;
 
 /// Decodes a frame as another implementation would encode it, without validation.
 fn foreign(kind: u8, body: &impl Serialize) -> Result<Frame, DropReason> {
@@ -93,7 +93,7 @@ fn of_voters(names: &[&str]) -> Voters {
 }
 
 #[test]
-fn a_cut_of_more_changes_or_evidence_than_there_may_be_is_malformed() {
+fn a_cut_with_too_many_changes_or_testimonies_is_malformed() {
     assert!(cuts(vec![of_changes(limits::CUT_CHANGES)]).is_ok());
     let refused = Err(DropReason::Malformed);
     assert_eq!(cuts(vec![of_changes(limits::CUT_CHANGES + 1)]), refused);
@@ -103,7 +103,7 @@ fn a_cut_of_more_changes_or_evidence_than_there_may_be_is_malformed() {
 }
 
 #[test]
-fn more_cuts_than_anybody_keeps_are_malformed() {
+fn a_frame_with_too_many_cuts_is_malformed() {
     assert!(cuts(vec![Cut::default(); limits::CUTS]).is_ok());
     let refused = Err(DropReason::Malformed);
     assert_eq!(cuts(vec![Cut::default(); limits::CUTS + 1]), refused);
@@ -112,7 +112,7 @@ fn more_cuts_than_anybody_keeps_are_malformed() {
 
 /// A configuration with no voters, or with a duplicate voter, could never decide.
 #[test]
-fn voters_are_some_but_few_and_none_is_there_twice() {
+fn a_configuration_needs_one_to_seven_distinct_voters() {
     let seven = ["a", "b", "c", "d", "e", "f", "g"];
     let eight = ["a", "b", "c", "d", "e", "f", "g", "h"];
     let cases: [(&[&str], bool); 5] = [
@@ -145,7 +145,7 @@ fn voters_are_some_but_few_and_none_is_there_twice() {
 }
 
 #[test]
-fn a_part_of_a_roster_of_more_members_than_it_may_have_is_malformed() {
+fn a_roster_part_with_too_many_members_is_malformed() {
     let part = |standings: usize, removed: usize| {
         let standings: Vec<_> = (0..standings).map(short_standing).collect();
         let removed: Vec<_> = (0..removed).map(short_removal).collect();
@@ -186,13 +186,13 @@ fn a_list_that_claims_to_be_huge_is_malformed() {
             ),
             (ROSTER, to_bytes(&samples::head())),
             (ROSTER, to_bytes(&(samples::head(), 0u8))),
-            (LETTER, consensus_head()),
+            (CONSENSUS, consensus_head()),
         ] {
             for rest in [0, 2, 400] {
                 let body = [&before[..], &claim, &vec![0; rest]].concat();
                 let refused = Err(DropReason::Malformed);
                 // A message whose declared length matched the remaining bytes would be valid.
-                let whole = kind == LETTER && claimed == rest as u64;
+                let whole = kind == CONSENSUS && claimed == rest as u64;
                 assert_eq!(foreign_bytes(kind, &body), refused, "{kind}: {claimed}");
                 assert!(!whole);
             }
@@ -257,7 +257,7 @@ fn health_beyond_the_worst_is_malformed() {
 }
 
 #[test]
-fn nobody_is_sent_to_an_address_where_none_can_listen() {
+fn a_probe_request_for_an_invalid_address_is_malformed() {
     for (text, fits) in [
         ("192.0.2.1:7946", true),
         ("0.0.0.0:7946", false),

@@ -12,7 +12,7 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
 
-const LIFE: Instance = Instance(1_767_225_600_000_002);
+const INSTANCE: Instance = Instance(1_767_225_600_000_002);
 
 pub(super) fn lineage() -> Lineage {
     Lineage {
@@ -31,7 +31,7 @@ pub(super) fn outlook() -> Outlook {
 
 /// Enumerates all kinds of message. The exhaustive match forces a new kind to be added here.
 pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorMessage> {
-    let (seq, subject, instance) = (70_000, name("n2"), LIFE);
+    let (seq, subject, instance) = (70_000, name("n2"), INSTANCE);
     match message {
         CoordinatorMessage::Report { .. } => Some(CoordinatorMessage::Reported { seq }),
         CoordinatorMessage::Reported { .. } => Some(CoordinatorMessage::ProbeRequest {
@@ -80,7 +80,7 @@ fn report(silence: Silence) -> CoordinatorMessage {
     CoordinatorMessage::Report {
         seq: 70_000,
         subject: name("n2"),
-        instance: LIFE,
+        instance: INSTANCE,
         silence,
         health: 2,
     }
@@ -152,7 +152,7 @@ fn testimony(finding: Finding) -> (String, CoordinatorMessage) {
     };
     let message = CoordinatorMessage::ProbeReport {
         subject: name("n2"),
-        instance: LIFE,
+        instance: INSTANCE,
         finding,
         health: limits::HEALTH,
     };
@@ -209,7 +209,7 @@ pub(super) fn leader() -> Leader {
     Leader {
         epoch: Epoch(4),
         coordinator: name("n1"),
-        instance: LIFE,
+        instance: INSTANCE,
     }
 }
 
@@ -237,28 +237,28 @@ pub(super) fn cut() -> Cut {
 fn changes() -> Vec<Change> {
     let first = Change::Up {
         name: name("n4"),
-        instance: LIFE,
+        instance: INSTANCE,
         removals: 2,
     };
     super::golden::chain(first, |change| match change {
         Change::Up { .. } => Some(Change::Dead {
             name: name("n2"),
-            instance: LIFE,
+            instance: INSTANCE,
             removals: 1,
             evidence: Arc::new(evidence(Reason::Unreached)),
         }),
         Change::Dead { .. } => Some(Change::Left {
             name: name("n3"),
-            instance: LIFE,
+            instance: INSTANCE,
         }),
         Change::Left { .. } => Some(Change::Degraded {
             name: name("n5"),
-            instance: LIFE,
+            instance: INSTANCE,
             evidence: Arc::new(evidence(Reason::Disputed)),
         }),
         Change::Degraded { .. } => Some(Change::Restored {
             name: name("n6"),
-            instance: LIFE,
+            instance: INSTANCE,
         }),
         Change::Restored { .. } => None,
     })
@@ -293,7 +293,7 @@ fn evidence(reason: Reason) -> Evidence {
 fn cuts() -> Vec<Signed> {
     let degraded = |reason| Change::Degraded {
         name: name("n5"),
-        instance: LIFE,
+        instance: INSTANCE,
         evidence: Arc::new(evidence(reason)),
     };
     let each_reason = Cut {
@@ -319,7 +319,7 @@ pub(super) fn head() -> RosterHead {
 fn standing(of: &str, degraded: bool) -> Standing {
     Standing {
         name: name(of),
-        instance: LIFE,
+        instance: INSTANCE,
         since: View(7),
         degraded,
         removals: 1,
@@ -329,7 +329,7 @@ fn standing(of: &str, degraded: bool) -> Standing {
 fn removal(of: &str, verdict: Verdict) -> Removal {
     Removal {
         name: name(of),
-        instance: LIFE,
+        instance: INSTANCE,
         view: View(8),
         verdict,
         removals: 3,
@@ -418,7 +418,7 @@ pub(super) fn roster() -> Frame {
 
 fn message_id() -> MessageId {
     MessageId {
-        instance: LIFE,
+        instance: INSTANCE,
         number: 300,
         by_stream: true,
     }

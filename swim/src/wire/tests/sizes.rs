@@ -47,7 +47,7 @@ fn longest_claim() -> Update {
 }
 
 #[test]
-fn the_longest_head_is_what_the_limit_says() {
+fn the_longest_head_equals_its_limit() {
     let target = RelayTarget {
         patience_ms: u16::MAX,
         addr: longest_record().addr,
@@ -93,7 +93,7 @@ fn the_longest_claim_fits_into_any_datagram_and_the_longest_record_does_not() {
 }
 
 #[test]
-fn sealing_has_its_room() {
+fn a_datagram_leaves_room_for_encryption() {
     assert_eq!(
         limits::DATAGRAM_HEAD_BYTES + limits::UPDATE_BYTES,
         limits::PLAIN_DATAGRAM_BYTES

@@ -137,9 +137,12 @@ pub(super) fn rotate(swarm: &mut Swarm) {
         assert!(report.refused.is_none() || is_gone, "{report:?}");
     }
     let report = ask(swarm, up[0], KeyChange::Look);
-    let seals_with = |held: &KeyHolder| held.ids().and_then(|ids| ids.first().copied());
+    let encrypts_with = |held: &KeyHolder| held.ids().and_then(|ids| ids.first().copied());
     let new = Some(key(NEW).id());
-    let have_it = report.holders.iter().filter(|held| seals_with(held) == new);
+    let have_it = report
+        .holders
+        .iter()
+        .filter(|held| encrypts_with(held) == new);
     assert_eq!(have_it.count(), up.len(), "{report:?}");
 }
 

@@ -6,7 +6,7 @@ use crate::limits;
 use crate::members::{Instance, NameHash};
 
 /// Identifies a sending process. It is chosen at random when the process starts.
-pub(super) type Life = [u8; 8];
+pub(super) type ProcessId = [u8; 8];
 
 /// The size of the window: how far a datagram may lag behind the newest one from its sender.
 const WIDTH: u64 = 128;
@@ -14,7 +14,7 @@ const WIDTH: u64 = 128;
 /// The replay window of one process (RFC 4303, section 3.4.3).
 #[derive(Clone, Copy, Debug)]
 struct Window {
-    life: Life,
+    process: ProcessId,
     instance: Instance,
     top: u64,
     /// Bit `n` is set if the counter `top - n` was received.
@@ -53,9 +53,9 @@ impl Window {
 
 impl Windows {
     /// A cheap check before decryption. Returns false if the datagram is certainly a replay.
-    pub(super) fn may_be_new(&self, sender: NameHash, life: Life, counter: u64) -> bool {
+    pub(super) fn may_be_new(&self, sender: NameHash, process: ProcessId, counter: u64) -> bool {
         let windows = self.of.get(&sender).into_iter().flatten().flatten();
-        let mut same = windows.filter(|window| window.life == life);
+        let mut same = windows.filter(|window| window.process == process);
         same.next().is_none_or(|window| window.is_new(counter))
     }
 
@@ -70,7 +70,7 @@ impl Windows {
     pub(crate) fn hear(
         &mut self,
         sender: NameHash,
-        life: Life,
+        process: ProcessId,
         (instance, current): (Instance, Option<Instance>),
         counter: u64,
     ) -> bool {
@@ -81,7 +81,7 @@ impl Windows {
         let known = windows
             .iter_mut()
             .flatten()
-            .find(|window| window.life == life);
+            .find(|window| window.process == process);
         if let Some(window) = known {
             let is_new = window.is_new(counter);
             if is_new {
@@ -101,7 +101,7 @@ impl Windows {
         let is_known = |window: &Window| Some(window.instance) == current;
         windows.sort_by_key(|window| window.map(|window| (is_known(&window), window.instance)));
         windows[0] = Some(Window {
-            life,
+            process,
             instance,
             top: counter,
             heard: 1,
@@ -130,17 +130,17 @@ mod tests {
 
     use super::*;
 
-    fn heard(windows: &mut Windows, life: u8, instance: u64, counter: u64) -> bool {
-        let (life, instance) = ([life; 8], Instance(instance));
+    fn heard(windows: &mut Windows, process: u8, instance: u64, counter: u64) -> bool {
+        let (process, instance) = ([process; 8], Instance(instance));
         let one = NameHash::of("n1");
-        let may_be_new = windows.may_be_new(one, life, counter);
-        let heard = windows.hear(one, life, (instance, None), counter);
+        let may_be_new = windows.may_be_new(one, process, counter);
+        let heard = windows.hear(one, process, (instance, None), counter);
         assert!(may_be_new || !heard, "what is said before holds");
         heard
     }
 
     #[test]
-    fn each_is_heard_once_and_in_any_order() {
+    fn each_counter_is_accepted_once_in_any_order() {
         let mut windows = Windows::default();
         for counter in [5, 7, 6, 1, 200, 199, 73] {
             assert!(heard(&mut windows, 1, 1, counter), "{counter}");
@@ -151,16 +151,16 @@ mod tests {
 
     /// Once a newer instance is known, the first datagram from an older one must be a replay.
     #[test]
-    fn an_older_life_than_a_known_one_is_a_replay() {
+    fn an_instance_older_than_the_known_one_is_a_replay() {
         let mut windows = Windows::default();
         assert!(heard(&mut windows, 2, 20, 1));
         assert!(!heard(&mut windows, 1, 10, 100));
         assert!(!heard(&mut windows, 1, 19, 101));
         assert!(heard(&mut windows, 3, 20, 1), "two began at one instant");
         // The sender's instance is known, but no datagram from it has been received yet.
-        let mut hear = |life: u8, current| {
+        let mut hear = |process: u8, current| {
             let lives = (Instance(10), Some(Instance(current)));
-            windows.hear(NameHash::of("n2"), [life; 8], lives, 1)
+            windows.hear(NameHash::of("n2"), [process; 8], lives, 1)
         };
         assert!(!hear(1, 11));
         assert!(hear(1, 10));
@@ -169,16 +169,16 @@ mod tests {
 
     /// A key holder can claim any instance for a sender. That must not lock out the known one.
     #[test]
-    fn a_life_that_is_known_is_heard_whatever_was_said() {
+    fn false_instances_do_not_lock_out_the_known_one() {
         let mut windows = Windows::default();
         let name = NameHash::of("n1");
-        let mut hear = |life: u8, instance: u64, counter: u64| {
+        let mut hear = |process: u8, instance: u64, counter: u64| {
             let lives = (Instance(instance), Some(Instance(10)));
-            windows.hear(name, [life; 8], lives, counter)
+            windows.hear(name, [process; 8], lives, counter)
         };
         assert!(hear(1, 10, 1));
-        for (life, instance) in [(2, 1 << 52), (3, 1 << 53), (4, 11)] {
-            assert!(hear(life, instance, 1));
+        for (process, instance) in [(2, 1 << 52), (3, 1 << 53), (4, 11)] {
+            assert!(hear(process, instance, 1));
         }
         assert!(hear(1, 10, 2), "its window is kept");
         assert!(!hear(1, 10, 1), "with what was heard");
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn two_lives_are_kept_and_older_ones_are_replays() {
+    fn two_processes_are_tracked_and_older_ones_are_replays() {
         let mut windows = Windows::default();
         assert!(heard(&mut windows, 1, 10, 100));
         assert!(heard(&mut windows, 2, 20, 1), "a restart counts from anew");
@@ -201,21 +201,21 @@ mod tests {
 
     /// A key holder can invent senders. They must use bounded memory, and must not lock out others.
     #[test]
-    fn however_many_senders_there_were_a_new_one_is_heard() {
+    fn a_new_sender_is_accepted_at_the_sender_limit() {
         let mut windows = Windows::default();
-        let (life, instance) = ([1; 8], Instance(1));
+        let (process, instance) = ([1; 8], Instance(1));
         for number in 0..limits::SENDERS as u64 + 1000 {
             let sender = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_le_bytes();
             let (sender, lives) = (NameHash::from(sender), (instance, None));
-            assert!(windows.hear(sender, life, lives, 1), "{number}");
-            assert!(!windows.hear(sender, life, lives, 1), "{number} again");
+            assert!(windows.hear(sender, process, lives, 1), "{number}");
+            assert!(!windows.hear(sender, process, lives, 1), "{number} again");
             assert!(windows.of.len() <= limits::SENDERS);
         }
     }
 
     proptest! {
         #[test]
-        fn it_is_a_set_of_the_last(counters in prop::collection::vec(0u64..600, 1..200)) {
+        fn a_window_is_a_set(counters in prop::collection::vec(0u64..600, 1..200)) {
             let mut windows = Windows::default();
             let mut known = BTreeSet::new();
             for counter in counters {

@@ -5,12 +5,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{asker, name};
+use super::{name, requester};
 use crate::agreement::{Epoch, Lends, SeedHosts, Surroundings, VoterId, longest_loan};
 use crate::config::Config;
 use crate::lifecycle::Lifecycle;
-use crate::locks::message::{Asker, Refusal, Request, Response, Stand, Value, Want};
-use crate::locks::scene::{Leading, Scene};
+use crate::locks::context::{Leading, LockContext};
+use crate::locks::message::{Refusal, Request, Requester, Response, Stand, Value, Want};
 use crate::locks::{Locks, LostCause, Token};
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
 use crate::time::Time;
@@ -73,8 +73,8 @@ impl Coordinator {
         }
     }
 
-    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &Scene<'_>) -> T) -> T {
-        let scene = Scene {
+    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &LockContext<'_>) -> T) -> T {
+        let context = LockContext {
             around: Surroundings {
                 now: self.now,
                 config: &self.config,
@@ -88,7 +88,7 @@ impl Coordinator {
                 socket: [true; 2],
             },
             leader: Some((self.me.name.clone(), self.me.instance, EPOCH)),
-            family: Some(asker().family),
+            family: Some(requester().family),
             leading: Some(Leading {
                 epoch: EPOCH,
                 lends: Lends {
@@ -102,14 +102,14 @@ impl Coordinator {
                 has_new_voters: false,
             }),
         };
-        act(&mut self.locks, &scene)
+        act(&mut self.locks, &context)
     }
 
     fn ask(&mut self, request: Request) -> Response {
         self.does(|locks, cx| locks.on_request(request, cx))
     }
 
-    fn want(&mut self, from: Asker) -> Response {
+    fn want(&mut self, from: Requester) -> Response {
         let wants = vec![want()];
         self.ask(Request::Want { from, wants })
     }
@@ -118,9 +118,9 @@ impl Coordinator {
     fn other_has_it(&mut self, after: Duration) -> bool {
         self.now += after;
         self.does(Locks::handle_timeout);
-        let other = Asker {
+        let other = Requester {
             name: name("m4"),
-            ..asker()
+            ..requester()
         };
         held(&self.want(other)).is_some()
     }
@@ -152,15 +152,15 @@ fn held(response: &Response) -> Option<Token> {
 /// Leases are long while a cluster is new. A holder that received a long lease may be suspended
 /// just after a shorter one was granted, and still rely on the long one.
 #[test]
-fn a_shorter_lease_takes_nothing_back() {
+fn a_shorter_lease_does_not_shorten_a_granted_one() {
     let mut coordinator = Coordinator::new();
     coordinator.lease = Config::lan().lease;
     let long = longest_loan(coordinator.lease);
-    let token = held(&coordinator.want(asker())).expect("it is free");
+    let token = held(&coordinator.want(requester())).expect("it is free");
     coordinator.lease = Duration::from_millis(800);
     let short = longest_loan(coordinator.lease);
     assert!(short < long);
-    let from = asker();
+    let from = requester();
     let tokens = vec![token];
     let renewed = coordinator.ask(Request::Renew { from, tokens });
     assert!(matches!(renewed, Response::Renewed { lost, .. } if lost.is_empty()));
@@ -171,12 +171,12 @@ fn a_shorter_lease_takes_nothing_back() {
 /// A suspended program counts as having lost its lock, even if its request was closed before the
 /// lease expired.
 #[test]
-fn who_let_go_is_told_from_who_was_not_heard() {
+fn a_release_is_distinguished_from_missed_renewals() {
     for (millis, cause) in [(250, LostCause::Freed), (2_000, LostCause::NotRenewed)] {
         let mut coordinator = Coordinator::new();
-        assert!(held(&coordinator.want(asker())).is_some());
+        assert!(held(&coordinator.want(requester())).is_some());
         coordinator.now += Duration::from_millis(millis);
-        let (from, name) = (asker(), name("broker"));
+        let (from, name) = (requester(), name("broker"));
         let request = want().request;
         coordinator.ask(Request::Free {
             from,
@@ -197,10 +197,10 @@ fn who_let_go_is_told_from_who_was_not_heard() {
 
 /// The coordinator is one second old, and the lock has been held for an hour.
 #[test]
-fn since_when_it_is_held_is_known_also_to_a_newer_coordinator() {
+fn a_new_coordinator_learns_how_long_a_lock_was_held() {
     let mut coordinator = Coordinator::new();
-    let token = held(&coordinator.want(asker()));
-    let from = asker();
+    let token = held(&coordinator.want(requester()));
+    let from = requester();
     let hour = Duration::from_secs(3600);
     let wants = vec![Want {
         token,
@@ -210,7 +210,7 @@ fn since_when_it_is_held_is_known_also_to_a_newer_coordinator() {
     let stands = coordinator.ask(Request::Want { from, wants });
     assert_eq!(held(&stands), token);
     coordinator.now += Duration::from_secs(1);
-    let from = asker();
+    let from = requester();
     let tokens = Vec::from_iter(token);
     coordinator.ask(Request::Renew { from, tokens });
     let all = Request::List {
@@ -229,13 +229,13 @@ fn since_when_it_is_held_is_known_also_to_a_newer_coordinator() {
 
 /// A host that lost its storage may form its own cluster, with locks of the same names.
 #[test]
-fn who_is_of_another_history_gets_nothing() {
+fn a_request_from_another_history_is_refused() {
     let mut coordinator = Coordinator::new();
-    let stranger = Asker {
-        family: asker().family + 1,
-        ..asker()
+    let outsider = Requester {
+        family: requester().family + 1,
+        ..requester()
     };
-    let refused = coordinator.want(stranger);
+    let refused = coordinator.want(outsider);
     assert_eq!(refused, Response::Refused(Refusal::NotLeading));
-    assert!(held(&coordinator.want(asker())).is_some());
+    assert!(held(&coordinator.want(requester())).is_some());
 }

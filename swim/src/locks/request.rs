@@ -9,7 +9,7 @@ use crate::time::Time;
 
 /// One program's request for a lock, which it may already hold.
 #[derive(Debug)]
-pub(super) struct Wanted {
+pub(super) struct LocalRequest {
     pub(super) name: Name,
     /// The request number that the coordinator sees. It is random if the lock is resumable.
     pub(super) request: u64,
@@ -20,21 +20,21 @@ pub(super) struct Wanted {
     pub(super) place: Option<u64>,
     pub(super) stage: Stage,
     /// Whether it has been sent to any coordinator.
-    pub(super) is_said: bool,
+    pub(super) is_sent: bool,
     /// Whether the current coordinator has confirmed it.
     pub(super) is_known: bool,
     /// The last status that was reported to the program.
-    pub(super) told: Told,
+    pub(super) told: Reported,
     /// Whether its timeout has passed, so that it waits only for the coordinator's first response.
     pub(super) is_late: bool,
 }
 
 /// The last status that was reported to a waiting program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Told {
+pub(super) enum Reported {
     Nothing,
     /// No coordinator answers, so any earlier status may be out of date.
-    NobodyAnswers,
+    NoCoordinator,
     /// The status from the coordinator.
     Stand,
 }
@@ -64,9 +64,9 @@ pub(super) struct Hold {
     pub(super) resumes_in: Option<u64>,
 }
 
-impl Wanted {
-    pub(super) fn new(new: NewLock, request: u64, is_resumable: bool) -> Wanted {
-        Wanted {
+impl LocalRequest {
+    pub(super) fn new(new: NewLock, request: u64, is_resumable: bool) -> LocalRequest {
+        LocalRequest {
             name: new.name,
             request,
             is_resumable,
@@ -74,9 +74,9 @@ impl Wanted {
             value: new.value,
             place: None,
             stage: WAITS,
-            is_said: false,
+            is_sent: false,
             is_known: false,
-            told: Told::Nothing,
+            told: Reported::Nothing,
             // A program that does not wait gets the first answer, whatever it is.
             is_late: new.timeout == Some(Duration::ZERO),
         }
@@ -118,7 +118,7 @@ pub(super) struct Freed {
     pub(super) name: Name,
     pub(super) request: u64,
     pub(super) at: Time,
-    pub(super) is_asked: bool,
+    pub(super) is_in_flight: bool,
 }
 
 /// A request in flight to the coordinator, with the time when it was sent.

@@ -3,10 +3,11 @@
 
 use std::time::Duration;
 
+use super::context::LockContext;
 use super::message::{Listed, Refusal, Request, Response, Value};
-use super::scene::Scene;
 use super::{
-    AGAIN, Errand, LockAnswer, LockError, LockInfo, LockTicket, Locks, PATIENCE, Timer, Token,
+    LockAnswer, LockError, LockInfo, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT, RETRY, Timer,
+    Token,
 };
 use crate::calls::{CallOutcome, NotDone};
 use crate::limits;
@@ -14,10 +15,10 @@ use crate::members::Name;
 use crate::time::Time;
 
 /// How long an operation keeps trying to reach a coordinator.
-const LOOKS: Duration = Duration::from_secs(3);
+const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
-pub(super) struct Question {
+pub(super) struct Operation {
     request: Request,
     since: Time,
     found: Vec<LockInfo>,
@@ -25,7 +26,7 @@ pub(super) struct Question {
 
 impl Locks {
     /// Lists all locks, or the one with this name.
-    pub(crate) fn list(&mut self, name: Option<Name>, cx: &Scene<'_>) -> LockTicket {
+    pub(crate) fn list(&mut self, name: Option<Name>, cx: &LockContext<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
     }
 
@@ -35,7 +36,7 @@ impl Locks {
         name: Name,
         token: Token,
         value: String,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Result<LockTicket, LockError> {
         if value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(value.len()));
@@ -45,56 +46,61 @@ impl Locks {
     }
 
     /// Revokes a lock. If a token is given, it must be the current holder's.
-    pub(crate) fn take(&mut self, name: Name, token: Option<Token>, cx: &Scene<'_>) -> LockTicket {
+    pub(crate) fn take(
+        &mut self,
+        name: Name,
+        token: Option<Token>,
+        cx: &LockContext<'_>,
+    ) -> LockTicket {
         self.ask(Request::Take { name, token }, cx)
     }
 
-    fn ask(&mut self, request: Request, cx: &Scene<'_>) -> LockTicket {
+    fn ask(&mut self, request: Request, cx: &LockContext<'_>) -> LockTicket {
         let ticket = LockTicket(self.next());
-        let question = Question {
+        let operation = Operation {
             request,
             since: cx.now,
             found: Vec::new(),
         };
-        self.questions.insert(ticket, question);
-        self.ask_on(ticket, cx);
+        self.operations.insert(ticket, operation);
+        self.send_operation(ticket, cx);
         ticket
     }
 
-    pub(super) fn ask_on(&mut self, ticket: LockTicket, cx: &Scene<'_>) {
-        let Some(question) = self.questions.get(&ticket) else {
+    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &LockContext<'_>) {
+        let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
-        let request = question.request.clone();
+        let request = operation.request.clone();
         match &cx.leader {
-            Some((to, ..)) => self.call(Errand::Question(ticket), to, &request, PATIENCE),
-            None => self.ask_later(ticket, cx),
+            Some((to, ..)) => self.call(Purpose::Operation(ticket), to, &request, RESPONSE_TIMEOUT),
+            None => self.retry_operation(ticket, cx),
         }
     }
 
-    fn ask_later(&mut self, ticket: LockTicket, cx: &Scene<'_>) {
-        let question = self.questions.get(&ticket);
-        if question.is_some_and(|question| cx.now.since(question.since) >= LOOKS) {
+    fn retry_operation(&mut self, ticket: LockTicket, cx: &LockContext<'_>) {
+        let operation = self.operations.get(&ticket);
+        if operation.is_some_and(|operation| cx.now.since(operation.since) >= COORDINATOR_TIMEOUT) {
             return self.answer(ticket, Err(LockError::NoCoordinator));
         }
-        self.timers.set(Timer::Ask(ticket), cx.now + AGAIN);
+        self.timers.set(Timer::Ask(ticket), cx.now + RETRY);
     }
 
     fn answer(&mut self, ticket: LockTicket, result: Result<LockAnswer, LockError>) {
-        self.questions.remove(&ticket);
+        self.operations.remove(&ticket);
         self.answers.push_back((ticket, result));
     }
 
-    pub(super) fn on_question_answered(
+    pub(super) fn on_operation_response(
         &mut self,
         ticket: LockTicket,
         response: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
-        let Some(question) = self.questions.get_mut(&ticket) else {
+        let Some(operation) = self.operations.get_mut(&ticket) else {
             return;
         };
-        let name = match &question.request {
+        let name = match &operation.request {
             Request::Publish { name, .. } | Request::Take { name, .. } => Some(name.clone()),
             Request::List { name, .. } => name.clone(),
             Request::Want { .. }
@@ -113,13 +119,13 @@ impl Locks {
         let result = match response {
             Ok(Response::Done) => Ok(LockAnswer::Done),
             Ok(Response::Listed { locks, more }) => {
-                question.found.extend(locks.into_iter().map(info));
-                let last = question.found.last().map(|lock| lock.name.clone());
-                if more && let Request::List { after, .. } = &mut question.request {
+                operation.found.extend(locks.into_iter().map(info));
+                let last = operation.found.last().map(|lock| lock.name.clone());
+                if more && let Request::List { after, .. } = &mut operation.request {
                     *after = last;
-                    return self.ask_on(ticket, cx);
+                    return self.send_operation(ticket, cx);
                 }
-                Ok(LockAnswer::Locks(std::mem::take(&mut question.found)))
+                Ok(LockAnswer::Locks(std::mem::take(&mut operation.found)))
             }
             Ok(Response::Refused(Refusal::Stale)) => refused(LockError::Stale),
             Ok(Response::Refused(Refusal::Free)) => refused(LockError::Free),
@@ -134,7 +140,7 @@ impl Locks {
                 | Response::Renewed { .. }
                 | Response::Changed { .. },
             )
-            | Err(_) => return self.ask_later(ticket, cx),
+            | Err(_) => return self.retry_operation(ticket, cx),
         };
         self.answer(ticket, result);
     }

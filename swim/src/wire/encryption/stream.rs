@@ -10,7 +10,7 @@ use snow::{Builder, HandshakeState, TransportState};
 use rand::rngs::StdRng;
 use rand::{Rng as _, RngExt as _, SeedableRng as _};
 
-use super::{Derived, KeyId, Seal};
+use super::{Crypto, Derived, KeyId};
 use crate::wire::wiped::Wiped;
 use crate::wire::{DropReason, VERSION};
 
@@ -25,7 +25,7 @@ const PREAMBLE_BYTES: usize = 4;
 
 /// The reply to a stream that cannot be decrypted. It is the only plaintext that an encrypting node
 /// sends. It reveals nothing, and serves only to give a peer with the wrong key a useful error.
-const CANNOT: [u8; PREAMBLE_BYTES] = [VERSION, 0, 0xfe, 0xff];
+const REJECTION: [u8; PREAMBLE_BYTES] = [VERSION, 0, 0xfe, 0xff];
 
 /// The size of the length prefix of each message.
 const LENGTH_BYTES: usize = 2;
@@ -47,22 +47,22 @@ pub(crate) struct Channel {
 
 enum Stage {
     /// An incoming stream. Its first bytes will show whether it is encrypted.
-    Called,
+    Incoming,
     /// An outgoing stream that waits for the handshake response.
-    Calling(Box<HandshakeState>),
-    Sealed(Box<TransportState>),
+    Handshaking(Box<HandshakeState>),
+    Encrypted(Box<TransportState>),
     /// An outgoing plaintext stream that has not received a response yet.
-    Asking,
+    AwaitingPlain,
     Plain,
 }
 
 impl fmt::Debug for Channel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let stage = match self.stage {
-            Stage::Called => "called",
-            Stage::Calling(_) => "calling",
-            Stage::Sealed(_) => "sealed",
-            Stage::Asking => "asking",
+            Stage::Incoming => "incoming",
+            Stage::Handshaking(_) => "handshaking",
+            Stage::Encrypted(_) => "encrypted",
+            Stage::AwaitingPlain => "awaiting-plain",
             Stage::Plain => "plain",
         };
         f.debug_struct("Channel")
@@ -75,7 +75,7 @@ impl fmt::Debug for Channel {
 
 /// The result of processing received bytes.
 #[derive(Debug, Default)]
-pub(crate) struct Taken {
+pub(crate) struct Received {
     /// The decrypted data.
     pub(crate) plain: Wiped,
     /// Bytes to send immediately.
@@ -92,13 +92,13 @@ pub(crate) enum Fault {
     /// The received bytes are invalid.
     Dropped(DropReason),
     /// The peer replied that it cannot decrypt this node's traffic.
-    Cannot,
+    Rejected,
 }
 
 impl Channel {
     /// Creates the state of an incoming stream.
     pub(crate) fn called() -> Channel {
-        Channel::at(Stage::Called)
+        Channel::at(Stage::Incoming)
     }
 
     fn at(stage: Stage) -> Channel {
@@ -112,9 +112,9 @@ impl Channel {
     /// Creates the state of an outgoing stream, and returns the first bytes to send. `key` selects
     /// a key by its position in the keyring. It forces encryption whenever there is a keyring, even
     /// if other traffic is sent in plaintext.
-    pub(crate) fn call(seal: &mut Seal, key: Option<usize>) -> (Channel, Vec<u8>) {
-        if !(seal.seals() || key.is_some() && seal.keys.is_some()) {
-            return (Channel::at(Stage::Asking), Vec::new());
+    pub(crate) fn call(seal: &mut Crypto, key: Option<usize>) -> (Channel, Vec<u8>) {
+        if !(seal.encrypts() || key.is_some() && seal.keys.is_some()) {
+            return (Channel::at(Stage::AwaitingPlain), Vec::new());
         }
         let rng = seal.rng.random();
         let keys = seal.keys.as_ref();
@@ -127,7 +127,7 @@ impl Channel {
         });
         match begun {
             Some((handshake, first, key)) => {
-                let mut channel = Channel::at(Stage::Calling(Box::new(handshake)));
+                let mut channel = Channel::at(Stage::Handshaking(Box::new(handshake)));
                 channel.key = Some(key);
                 (channel, first)
             }
@@ -139,8 +139,8 @@ impl Channel {
     /// Whether data can be sent.
     pub(crate) fn is_open(&self) -> bool {
         match self.stage {
-            Stage::Sealed(_) | Stage::Asking | Stage::Plain => true,
-            Stage::Called | Stage::Calling(_) => false,
+            Stage::Encrypted(_) | Stage::AwaitingPlain | Stage::Plain => true,
+            Stage::Incoming | Stage::Handshaking(_) => false,
         }
     }
 
@@ -158,48 +158,50 @@ impl Channel {
     /// Returns the bytes to send for `plain`. They are empty if the stream is not open yet.
     pub(crate) fn seal(&mut self, plain: Wiped) -> Vec<u8> {
         let transport = match &mut self.stage {
-            Stage::Asking | Stage::Plain => return plain.into_plain(),
-            Stage::Called | Stage::Calling(_) => return Vec::new(),
-            Stage::Sealed(transport) => transport,
+            Stage::AwaitingPlain | Stage::Plain => return plain.into_plain(),
+            Stage::Incoming | Stage::Handshaking(_) => return Vec::new(),
+            Stage::Encrypted(transport) => transport,
         };
         let messages = plain.len().div_ceil(CHUNK_BYTES);
-        let mut sealed = Vec::with_capacity(plain.len() + messages * (LENGTH_BYTES + TAG_BYTES));
+        let mut encrypted = Vec::with_capacity(plain.len() + messages * (LENGTH_BYTES + TAG_BYTES));
         for chunk in plain.chunks(CHUNK_BYTES) {
-            let start = sealed.len();
+            let start = encrypted.len();
             let length = chunk.len() + TAG_BYTES;
-            sealed.extend_from_slice(&length_of(length));
-            sealed.resize(start + LENGTH_BYTES + length, 0);
-            let place = &mut sealed[start + LENGTH_BYTES..];
+            encrypted.extend_from_slice(&length_of(length));
+            encrypted.resize(start + LENGTH_BYTES + length, 0);
+            let place = &mut encrypted[start + LENGTH_BYTES..];
             transport
                 .write_message(chunk, place)
                 .expect("a chunk has room, and 2^64 messages are never sent");
         }
-        sealed
+        encrypted
     }
 
     /// Processes received bytes. A stream fails once its key has been removed, so a peer cannot
     /// keep using an old key through a stream that is already open.
-    pub(crate) fn take(&mut self, seal: &mut Seal, data: &[u8]) -> Taken {
-        let mut taken = Taken::default();
+    pub(crate) fn take(&mut self, seal: &mut Crypto, data: &[u8]) -> Received {
+        let mut received = Received::default();
         if self.key.is_some_and(|key| !seal.has(key)) {
-            taken.fault = Some(Fault::Dropped(DropReason::Key));
-            return taken;
+            received.fault = Some(Fault::Dropped(DropReason::Key));
+            return received;
         }
         if let Stage::Plain = self.stage {
-            taken.plain.extend_from_slice(data);
-            return taken;
+            received.plain.extend_from_slice(data);
+            return received;
         }
         self.held.extend_from_slice(data);
         let mut at = 0;
-        while taken.fault.is_none() {
+        while received.fault.is_none() {
             let rest = &self.held[at..];
             let step = match &mut self.stage {
-                Stage::Called => Channel::on_call(seal, rest, &mut taken),
-                Stage::Calling(handshake) => on_answer(handshake, rest, &mut taken),
-                Stage::Sealed(transport) => on_message(transport, rest, &mut taken),
-                Stage::Asking => on_plain_answer(rest, &mut taken),
+                Stage::Incoming => Channel::on_preamble(seal, rest, &mut received),
+                Stage::Handshaking(handshake) => {
+                    on_handshake_response(handshake, rest, &mut received)
+                }
+                Stage::Encrypted(transport) => on_message(transport, rest, &mut received),
+                Stage::AwaitingPlain => on_plain_response(rest, &mut received),
                 Stage::Plain => {
-                    taken.plain.extend_from_slice(rest);
+                    received.plain.extend_from_slice(rest);
                     at = self.held.len();
                     break;
                 }
@@ -207,21 +209,21 @@ impl Channel {
             match step {
                 Step::Wait => break,
                 Step::Used(count) => at += count,
-                Step::Sealed(count, transport, key) => {
+                Step::Encrypted(count, transport, key) => {
                     at += count;
                     self.key = key.or(self.key);
-                    self.stage = Stage::Sealed(transport);
+                    self.stage = Stage::Encrypted(transport);
                 }
                 Step::Plain => self.stage = Stage::Plain,
                 Step::Answered(count) => {
                     at += count;
-                    let stage = std::mem::replace(&mut self.stage, Stage::Called);
+                    let stage = std::mem::replace(&mut self.stage, Stage::Incoming);
                     match finished(stage) {
                         Some(transport) => {
-                            self.stage = Stage::Sealed(transport);
-                            taken.is_open = true;
+                            self.stage = Stage::Encrypted(transport);
+                            received.is_open = true;
                         }
-                        None => taken.fault = Some(Fault::Dropped(DropReason::Forged)),
+                        None => received.fault = Some(Fault::Dropped(DropReason::Forged)),
                     }
                 }
             }
@@ -231,31 +233,31 @@ impl Channel {
             // Free the buffer, because a link stays open and idle for a long time.
             self.held = Vec::new();
         }
-        taken
+        received
     }
 
     /// Handles the first bytes of an incoming stream.
-    fn on_call(seal: &mut Seal, rest: &[u8], taken: &mut Taken) -> Step {
+    fn on_preamble(seal: &mut Crypto, rest: &[u8], received: &mut Received) -> Step {
         let Some(preamble) = rest.first_chunk::<PREAMBLE_BYTES>() else {
             return Step::Wait;
         };
         let [version, number, mark @ ..] = *preamble;
         if mark != MARK {
-            if seal.takes_plain() {
+            if seal.accepts_plaintext() {
                 return Step::Plain;
             }
-            return refuse(taken, DropReason::Unsealed);
+            return refuse(received, DropReason::Unencrypted);
         }
         if version != VERSION {
-            return refuse(taken, DropReason::Version);
+            return refuse(received, DropReason::Version);
         }
         if seal.numbered(number).next().is_none() {
-            return refuse(taken, DropReason::Key);
+            return refuse(received, DropReason::Key);
         }
         let Some(first) = rest.get(PREAMBLE_BYTES..) else {
             return Step::Wait;
         };
-        let Some((message, count)) = handshake_message(first, taken) else {
+        let Some((message, count)) = handshake_message(first, received) else {
             return Step::Wait;
         };
         let rng: [u8; 32] = seal.rng.random();
@@ -273,10 +275,10 @@ impl Channel {
             }
         }
         let Some((reply, transport, id)) = answered else {
-            return refuse(taken, DropReason::Forged);
+            return refuse(received, DropReason::Forged);
         };
-        taken.reply = reply;
-        Step::Sealed(PREAMBLE_BYTES + count, Box::new(transport), Some(id))
+        received.reply = reply;
+        Step::Encrypted(PREAMBLE_BYTES + count, Box::new(transport), Some(id))
     }
 }
 
@@ -286,46 +288,50 @@ enum Step {
     /// This many bytes were consumed.
     Used(usize),
     /// This many bytes were consumed, and the handshake of an incoming stream is complete.
-    Sealed(usize, Box<TransportState>, Option<KeyId>),
+    Encrypted(usize, Box<TransportState>, Option<KeyId>),
     /// This many bytes were consumed, and the handshake of an outgoing stream is complete.
     Answered(usize),
     /// The stream is not encrypted.
     Plain,
 }
 
-fn refuse(taken: &mut Taken, reason: DropReason) -> Step {
-    taken.reply = CANNOT.to_vec();
-    taken.fault = Some(Fault::Dropped(reason));
+fn refuse(received: &mut Received, reason: DropReason) -> Step {
+    received.reply = REJECTION.to_vec();
+    received.fault = Some(Fault::Dropped(reason));
     Step::Wait
 }
 
 /// Handles the response to this node's handshake.
-fn on_answer(handshake: &mut HandshakeState, rest: &[u8], taken: &mut Taken) -> Step {
-    if rest.starts_with(&CANNOT) {
-        taken.fault = Some(Fault::Cannot);
+fn on_handshake_response(
+    handshake: &mut HandshakeState,
+    rest: &[u8],
+    received: &mut Received,
+) -> Step {
+    if rest.starts_with(&REJECTION) {
+        received.fault = Some(Fault::Rejected);
         return Step::Wait;
     }
-    if CANNOT.starts_with(rest) {
+    if REJECTION.starts_with(rest) {
         return Step::Wait;
     }
-    let Some((message, count)) = handshake_message(rest, taken) else {
+    let Some((message, count)) = handshake_message(rest, received) else {
         return Step::Wait;
     };
     match handshake.read_message(message, &mut []) {
         Ok(_) => Step::Answered(count),
         Err(_) => {
-            taken.fault = Some(Fault::Dropped(DropReason::Forged));
+            received.fault = Some(Fault::Dropped(DropReason::Forged));
             Step::Wait
         }
     }
 }
 
 /// Handles the first response on a plaintext stream: either frames, or the peer's rejection.
-fn on_plain_answer(rest: &[u8], taken: &mut Taken) -> Step {
-    if rest.starts_with(&CANNOT) {
-        taken.fault = Some(Fault::Cannot);
+fn on_plain_response(rest: &[u8], received: &mut Received) -> Step {
+    if rest.starts_with(&REJECTION) {
+        received.fault = Some(Fault::Rejected);
         Step::Wait
-    } else if CANNOT.starts_with(rest) {
+    } else if REJECTION.starts_with(rest) {
         Step::Wait
     } else {
         Step::Plain
@@ -334,31 +340,31 @@ fn on_plain_answer(rest: &[u8], taken: &mut Taken) -> Step {
 
 fn finished(stage: Stage) -> Option<Box<TransportState>> {
     match stage {
-        Stage::Calling(handshake) => handshake.into_transport_mode().ok().map(Box::new),
-        Stage::Called | Stage::Sealed(_) | Stage::Asking | Stage::Plain => None,
+        Stage::Handshaking(handshake) => handshake.into_transport_mode().ok().map(Box::new),
+        Stage::Incoming | Stage::Encrypted(_) | Stage::AwaitingPlain | Stage::Plain => None,
     }
 }
 
 /// Decrypts one transport message.
-fn on_message(transport: &mut TransportState, rest: &[u8], taken: &mut Taken) -> Step {
+fn on_message(transport: &mut TransportState, rest: &[u8], received: &mut Received) -> Step {
     let Some((length, body)) = rest.split_first_chunk::<LENGTH_BYTES>() else {
         return Step::Wait;
     };
     let length = usize::from(u16::from_le_bytes(*length));
     if !(TAG_BYTES..=CHUNK_BYTES + TAG_BYTES).contains(&length) {
-        taken.fault = Some(Fault::Dropped(DropReason::Malformed));
+        received.fault = Some(Fault::Dropped(DropReason::Malformed));
         return Step::Wait;
     }
     let Some(message) = body.get(..length) else {
         return Step::Wait;
     };
-    let start = taken.plain.len();
-    taken.plain.extend_zeroed(length - TAG_BYTES);
-    match transport.read_message(message, &mut taken.plain[start..]) {
+    let start = received.plain.len();
+    received.plain.extend_zeroed(length - TAG_BYTES);
+    match transport.read_message(message, &mut received.plain[start..]) {
         Ok(_) => Step::Used(LENGTH_BYTES + length),
         Err(_) => {
-            taken.plain.truncate(start);
-            taken.fault = Some(Fault::Dropped(DropReason::Forged));
+            received.plain.truncate(start);
+            received.fault = Some(Fault::Dropped(DropReason::Forged));
             Step::Wait
         }
     }
@@ -366,10 +372,10 @@ fn on_message(transport: &mut TransportState, rest: &[u8], taken: &mut Taken) ->
 
 /// Returns a complete handshake message and its size including the length prefix. A wrong length is
 /// rejected without waiting for the body.
-fn handshake_message<'a>(rest: &'a [u8], taken: &mut Taken) -> Option<(&'a [u8], usize)> {
+fn handshake_message<'a>(rest: &'a [u8], received: &mut Received) -> Option<(&'a [u8], usize)> {
     let (length, body) = rest.split_first_chunk::<LENGTH_BYTES>()?;
     if usize::from(u16::from_le_bytes(*length)) != HANDSHAKE_BYTES {
-        taken.fault = Some(Fault::Dropped(DropReason::Malformed));
+        received.fault = Some(Fault::Dropped(DropReason::Malformed));
         return None;
     }
     let message = body.get(..HANDSHAKE_BYTES)?;
@@ -392,7 +398,7 @@ fn length_of(length: usize) -> [u8; LENGTH_BYTES] {
 
 /// Builds the initial handshake state. It never returns `None`, because its parameters are
 /// constants.
-fn begin(seal: &Seal, key: &Derived, rng: [u8; 32], initiates: bool) -> Option<HandshakeState> {
+fn begin(seal: &Crypto, key: &Derived, rng: [u8; 32], initiates: bool) -> Option<HandshakeState> {
     let params = PATTERN.parse().ok()?;
     let mut prologue = b"muster stream".to_vec();
     prologue.extend_from_slice(&[VERSION, key.id.number()]);
@@ -413,9 +419,9 @@ fn begin(seal: &Seal, key: &Derived, rng: [u8; 32], initiates: bool) -> Option<H
 /// call the operating system.
 struct Resolver([u8; 32]);
 
-struct Drawn(StdRng);
+struct SeededRng(StdRng);
 
-impl Random for Drawn {
+impl Random for SeededRng {
     fn try_fill_bytes(&mut self, dest: &mut [u8]) -> Result<(), snow::Error> {
         self.0.fill_bytes(dest);
         Ok(())
@@ -424,7 +430,7 @@ impl Random for Drawn {
 
 impl CryptoResolver for Resolver {
     fn resolve_rng(&self) -> Option<Box<dyn Random>> {
-        Some(Box::new(Drawn(StdRng::from_seed(self.0))))
+        Some(Box::new(SeededRng(StdRng::from_seed(self.0))))
     }
 
     fn resolve_dh(&self, choice: &DHChoice) -> Option<Box<dyn Dh>> {

@@ -33,15 +33,15 @@ impl Service {
 
 /// A notification about an internal call.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Inner {
+pub(crate) enum Internal {
     /// The outcome of a call that this member made.
-    Told {
+    Outcome {
         service: Service,
-        errand: u64,
+        request_id: u64,
         outcome: CallOutcome,
     },
     /// A request that this member must answer.
-    Asked {
+    Request {
         service: Service,
         offer: OfferId,
         body: Vec<u8>,
@@ -51,18 +51,18 @@ pub(crate) enum Inner {
 impl Calls {
     /// Calls a member, or one particular instance of it. The outcome is reported with the given
     /// service and request id.
-    pub(crate) fn call_inner(
+    pub(crate) fn call_internal(
         &mut self,
-        (service, errand): (Service, u64),
+        (service, request_id): (Service, u64),
         (to, instance): (&Name, Option<Instance>),
-        (body, patience): (Vec<u8>, Duration),
+        (body, timeout): (Vec<u8>, Duration),
         cx: &Surroundings<'_>,
     ) {
         let call = NewCall {
             target: Target::Member(to.clone()),
-            topic: Name::new(service.topic()).expect("a name"),
+            topic: Name::new(service.topic()).expect("a service's topic is a valid name"),
             body,
-            deadline: patience,
+            deadline: timeout,
             instance,
             key: None,
             redeliver: false,
@@ -70,42 +70,42 @@ impl Calls {
         };
         // Register it first, because the call may finish immediately.
         let id = self.caller.next_call();
-        self.errands.insert(id, (service, errand));
+        self.internal_calls.insert(id, (service, request_id));
         if self.begin(call, vec![to.clone()], cx).is_err() {
-            self.errands.remove(&id);
+            self.internal_calls.remove(&id);
             let outcome = CallOutcome::NotDone(super::NotDone::Full);
-            self.inner.push_back(Inner::Told {
+            self.internal.push_back(Internal::Outcome {
                 service,
-                errand,
+                request_id,
                 outcome,
             });
         }
     }
 
     /// Answers an internal call.
-    pub(crate) fn answer_inner(&mut self, offer: OfferId, body: Vec<u8>, now: Time) {
+    pub(crate) fn answer_internal(&mut self, offer: OfferId, body: Vec<u8>, now: Time) {
         self.close(offer, CallOutcome::Answered { status: 0, body }, now);
     }
 
-    pub(crate) fn take_inner(&mut self) -> Option<Inner> {
-        self.inner.pop_front()
+    pub(crate) fn poll_internal(&mut self) -> Option<Internal> {
+        self.internal.pop_front()
     }
 
     /// Routes a notification to the service that made the call, or else to the user.
     pub(super) fn report(&mut self, news: CallNews) {
         match &news {
             CallNews::Told { call, outcome, .. } => {
-                if let Some((service, errand)) = self.errands.get(call).copied() {
+                if let Some((service, request_id)) = self.internal_calls.get(call).copied() {
                     let outcome = outcome.clone();
-                    return self.inner.push_back(Inner::Told {
+                    return self.internal.push_back(Internal::Outcome {
                         service,
-                        errand,
+                        request_id,
                         outcome,
                     });
                 }
             }
             CallNews::Over { call } => {
-                if self.errands.remove(call).is_some() {
+                if self.internal_calls.remove(call).is_some() {
                     return;
                 }
             }
@@ -115,12 +115,12 @@ impl Calls {
     }
 
     /// Passes an incoming internal call to its service.
-    pub(super) fn take_in(&mut self, id: OfferId) {
-        if let Some((topic, body)) = self.callee.begin_inner(id)
+    pub(super) fn serve_internal(&mut self, id: OfferId) {
+        if let Some((topic, body)) = self.callee.begin_internal(id)
             && let Some(service) = Service::of(&topic)
         {
             let offer = id;
-            self.inner.push_back(Inner::Asked {
+            self.internal.push_back(Internal::Request {
                 service,
                 offer,
                 body,
@@ -130,9 +130,9 @@ impl Calls {
 }
 
 /// The consumer id recorded for calls that the member serves itself.
-pub(super) const ITSELF: ConsumerId = ConsumerId(0);
+pub(super) const INTERNAL_CONSUMER: ConsumerId = ConsumerId(0);
 
 /// Whether a topic belongs to an internal service.
-pub(super) fn is_inner(topic: &Name) -> bool {
+pub(super) fn is_internal(topic: &Name) -> bool {
     Service::of(topic).is_some()
 }

@@ -2,10 +2,10 @@
 
 use chacha20poly1305::{AeadInPlace, Tag, XNonce};
 
-use super::Seal;
+use super::Crypto;
 use crate::limits;
 use crate::members::{Instance, NameHash};
-use crate::wire::{DropReason, SEALED, VERSION};
+use crate::wire::{DropReason, ENCRYPTED, VERSION};
 
 const NONCE_BYTES: usize = 24;
 const TAG_BYTES: usize = 16;
@@ -15,34 +15,34 @@ const HEAD_BYTES: usize = 2 + NONCE_BYTES;
 
 const _: () = assert!(
     HEAD_BYTES + TAG_BYTES == 1 + limits::SEAL_BYTES,
-    "a plain datagram's version is not sealed"
+    "a plain datagram's version is not encrypted"
 );
 
 /// The origin of a decrypted datagram, taken from its nonce.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Origin {
     sender: NameHash,
-    life: [u8; 8],
+    process: [u8; 8],
     counter: u64,
 }
 
-impl Seal {
+impl Crypto {
     /// Encrypts a datagram from the member `from` in place, if encryption is on. It decrypts only
     /// for the member `to`.
-    pub(crate) fn seal_datagram(&mut self, from: &str, to: NameHash, datagram: &mut Vec<u8>) {
-        if !self.seals() {
+    pub(crate) fn encrypt_datagram(&mut self, from: &str, to: NameHash, datagram: &mut Vec<u8>) {
+        if !self.encrypts() {
             return;
         }
         self.counter += 1;
         let mut nonce = [0; NONCE_BYTES];
         nonce[..8].copy_from_slice(&NameHash::of(from).bytes());
-        nonce[8..16].copy_from_slice(&self.life);
+        nonce[8..16].copy_from_slice(&self.process);
         nonce[16..].copy_from_slice(&self.counter.to_le_bytes());
         let Some(key) = self.primary() else { return };
         let length = datagram.len();
         datagram.resize(length - 1 + HEAD_BYTES, 0);
         datagram.copy_within(1..length, HEAD_BYTES);
-        datagram[0] = SEALED;
+        datagram[0] = ENCRYPTED;
         datagram[1] = key.id.number();
         datagram[2..HEAD_BYTES].copy_from_slice(&nonce);
         let associated = self.associated(key.id.number(), to);
@@ -56,7 +56,7 @@ impl Seal {
 
     /// Decrypts a datagram for the member `me` into `plain`. If plaintext is accepted, a plaintext
     /// datagram is copied unchanged and has no origin.
-    pub(crate) fn open_datagram(
+    pub(crate) fn decrypt_datagram(
         &self,
         me: NameHash,
         datagram: &[u8],
@@ -67,9 +67,9 @@ impl Seal {
             return Err(DropReason::TooLong);
         }
         let (&version, rest) = datagram.split_first().ok_or(DropReason::Malformed)?;
-        if version != SEALED {
-            if !self.takes_plain() {
-                return Err(DropReason::Unsealed);
+        if version != ENCRYPTED {
+            if !self.accepts_plaintext() {
+                return Err(DropReason::Unencrypted);
             }
             plain.extend_from_slice(datagram);
             return Ok(None);
@@ -81,13 +81,13 @@ impl Seal {
         let (body, tag) = body
             .split_last_chunk::<TAG_BYTES>()
             .ok_or(DropReason::Malformed)?;
-        let [sender, life, counter] = thirds(nonce);
+        let [sender, process, counter] = thirds(nonce);
         let (sender, counter) = (NameHash::from(sender), u64::from_le_bytes(counter));
         let mut keys = self.numbered(number).peekable();
         if keys.peek().is_none() {
             return Err(DropReason::Key);
         }
-        if !self.windows.may_be_new(sender, life, counter) {
+        if !self.windows.may_be_new(sender, process, counter) {
             return Err(DropReason::Replayed);
         }
         let associated = self.associated(number, me);
@@ -96,13 +96,13 @@ impl Seal {
             plain.push(VERSION);
             plain.extend_from_slice(body);
             let (nonce, tag) = (XNonce::from_slice(nonce), Tag::from_slice(tag));
-            let opened =
+            let decrypted =
                 key.datagrams
                     .decrypt_in_place_detached(nonce, &associated, &mut plain[1..], tag);
-            if opened.is_ok() {
+            if decrypted.is_ok() {
                 return Ok(Some(Origin {
                     sender,
-                    life,
+                    process,
                     counter,
                 }));
             }
@@ -125,12 +125,12 @@ impl Seal {
         }
         let Origin {
             sender,
-            life,
+            process,
             counter,
         } = origin;
         if self
             .windows
-            .hear(sender, life, (instance, current), counter)
+            .hear(sender, process, (instance, current), counter)
         {
             Ok(())
         } else {
@@ -142,7 +142,7 @@ impl Seal {
     /// because both sides know them.
     fn associated(&self, number: u8, to: NameHash) -> smallvec::SmallVec<[u8; 128]> {
         let mut bytes = smallvec::SmallVec::new();
-        bytes.extend_from_slice(&[SEALED, number]);
+        bytes.extend_from_slice(&[ENCRYPTED, number]);
         bytes.extend_from_slice(&to.bytes());
         bytes.extend_from_slice(self.cluster.as_str().as_bytes());
         bytes

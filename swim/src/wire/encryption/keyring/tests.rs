@@ -32,7 +32,7 @@ fn shown(ring: &Keyring) -> Vec<String> {
 }
 
 #[test]
-fn a_rotation_tells_the_new_key_from_the_old_one_at_each_step() {
+fn a_rotation_distinguishes_the_new_key_from_the_old_at_each_step() {
     let first = ring(4, &[1]);
     let added = first.with(key(2)).expect("there is room");
     assert_eq!(shown(&added), ["1", "2+"]);
@@ -63,7 +63,7 @@ fn a_retired_key_that_is_added_or_used_again_stays() {
 }
 
 #[test]
-fn what_cannot_be_done_is_refused_with_the_reason() {
+fn invalid_changes_are_refused_with_a_reason() {
     let (one, two) = (key(1).id(), key(2).id());
     let only = ring(1, &[1]);
     assert_eq!(only.without(one, None), Err(KeyError::Last(one)));
@@ -79,7 +79,7 @@ fn what_cannot_be_done_is_refused_with_the_reason() {
 }
 
 #[test]
-fn of_equally_many_changes_the_ring_with_more_lasting_keys_counts() {
+fn at_equal_generations_a_superset_of_unexpiring_keys_wins() {
     let retired = |ring: Keyring, number| ring.without(key(number).id(), Some(at(60)));
     let old = retired(ring(1, &[1, 2]), 2).expect("it may go");
     let cases = [

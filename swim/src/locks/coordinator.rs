@@ -3,24 +3,24 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::message::{Asker, Held, Refusal, Request, Response, Stand, Value, Want};
-use super::scene::Scene;
+use super::context::LockContext;
+use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
 use super::table::{Holder, Inherited, Table, Waiter};
-use super::{AGAIN, Errand, LockOutput, Locks, LostCause, PATIENCE, Timer, Token};
+use super::{LockOutput, Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
 use crate::calls::CallOutcome;
 use crate::limits;
 use crate::members::Name;
 
 /// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
 /// lock goes to the next waiter.
-const OFFER: Duration = Duration::from_millis(1500);
+const OFFER_TIMEOUT: Duration = Duration::from_millis(1500);
 
 /// A holder that has been silent for this long has stopped renewing its lock.
 const MISSED: Duration = Duration::from_secs(1);
 
 impl Locks {
     /// Returns the lock table, if this member may currently answer as the coordinator.
-    pub(super) fn lead(&mut self, cx: &Scene<'_>) -> Result<&mut Table, Refusal> {
+    pub(super) fn active_table(&mut self, cx: &LockContext<'_>) -> Result<&mut Table, Refusal> {
         let leading = cx.leading.as_ref().ok_or(Refusal::NotLeading)?;
         let table = self.table.take();
         let mut table = match table {
@@ -55,7 +55,7 @@ impl Locks {
     }
 
     /// Drops the lock table if another member has become the coordinator.
-    pub(super) fn look_at_term(&mut self, cx: &Scene<'_>) {
+    pub(super) fn drop_stale_table(&mut self, cx: &LockContext<'_>) {
         let newest = cx.leader.as_ref().map(|(.., epoch)| *epoch);
         let mine = cx.leading.is_some();
         let is_over = |table: &Table| newest.is_some_and(|newest| newest > table.epoch) && !mine;
@@ -67,7 +67,7 @@ impl Locks {
 
     /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
     /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
-    pub(crate) fn resign(&mut self, heir: &Name, cx: &Scene<'_>) {
+    pub(crate) fn resign(&mut self, successor: &Name, cx: &LockContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -77,16 +77,21 @@ impl Locks {
         };
         let hand_over = Request::HandOver { epoch, held };
         if super::message::encode(&hand_over).len() <= limits::CALL_BYTES {
-            self.call(Errand::Word, heir, &hand_over, PATIENCE);
+            self.call(
+                Purpose::Notification,
+                successor,
+                &hand_over,
+                RESPONSE_TIMEOUT,
+            );
         }
     }
 
-    pub(super) fn on_request(&mut self, request: Request, cx: &Scene<'_>) -> Response {
-        if let Err(refusal) = self.lead(cx) {
+    pub(super) fn on_request(&mut self, request: Request, cx: &LockContext<'_>) -> Response {
+        if let Err(refusal) = self.active_table(cx) {
             return Response::Refused(refusal);
         }
-        let asker = request.asker();
-        if asker.is_some_and(|asker| Some(asker.family) != cx.family) {
+        let requester = request.requester();
+        if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
             return Response::Refused(Refusal::NotLeading);
         }
         let lease_ms = u32::try_from(self.lease(cx).as_millis()).unwrap_or(u32::MAX);
@@ -131,25 +136,25 @@ impl Locks {
             | Request::Published { .. }
             | Request::HandOver { .. }
             | Request::Watch { .. } => {
-                unreachable!("they are answered before")
+                unreachable!("`handle_request` answers these itself")
             }
         }
     }
 
-    fn lease(&self, cx: &Scene<'_>) -> Duration {
+    fn lease(&self, cx: &LockContext<'_>) -> Duration {
         let leading = cx.leading.as_ref();
         leading.map_or(Duration::ZERO, |of| of.lends.until.since(cx.now))
     }
 
     /// Refuses new locks while a voter runs a release without locks. That voter could become the
     /// coordinator, and all holders would then lose their locks.
-    fn refuses_new(&mut self, wants: &[Want], cx: &Scene<'_>) -> Option<Refusal> {
+    fn refuses_new(&mut self, wants: &[Want], cx: &LockContext<'_>) -> Option<Refusal> {
         let leading = cx.leading.as_ref()?;
         if wants.iter().all(|want| want.token.is_some()) {
             return None;
         }
         if leading.has_new_voters || leading.old_voter.is_some() {
-            self.outputs.push_back(LockOutput::AskReleases);
+            self.outputs.push_back(LockOutput::QueryProtocols);
         }
         if leading.has_new_voters {
             return Some(Refusal::NotLeading);
@@ -158,10 +163,12 @@ impl Locks {
     }
 
     fn table(&mut self) -> &mut Table {
-        self.table.as_mut().expect("who leads has a table")
+        self.table
+            .as_mut()
+            .expect("an active coordinator has a table")
     }
 
-    fn on_want(&mut self, from: &Asker, want: Want, cx: &Scene<'_>) -> Stand {
+    fn on_want(&mut self, from: &Requester, want: Want, cx: &LockContext<'_>) -> Stand {
         let name = want.name.clone();
         if let Some(token) = want.token {
             return self.on_claim(from, token, want, cx);
@@ -189,7 +196,7 @@ impl Locks {
         let place = want.place.unwrap_or_else(|| table.next_place());
         let lock = table.locks.entry(name.clone()).or_default();
         lock.waiting.insert(place, Waiter::new(from, want, cx.now));
-        if let Some(token) = self.give(&name, Some(place), cx) {
+        if let Some(token) = self.grant_next(&name, Some(place), cx) {
             return Stand::Held(token);
         }
         let lock = self.table().locks.get(&name);
@@ -198,13 +205,19 @@ impl Locks {
         Stand::Waits {
             place,
             ahead: u16::try_from(ahead).unwrap_or(u16::MAX),
-            holder: holder.map(|holder| holder.by.asker.name.clone()),
+            holder: holder.map(|holder| holder.by.requester.name.clone()),
         }
     }
 
     /// Handles a program's claim that it holds a lock. The claim is accepted if it matches the
     /// table, or if this coordinator is new and an earlier one may have granted the lock.
-    fn on_claim(&mut self, from: &Asker, token: Token, want: Want, cx: &Scene<'_>) -> Stand {
+    fn on_claim(
+        &mut self,
+        from: &Requester,
+        token: Token,
+        want: Want,
+        cx: &LockContext<'_>,
+    ) -> Stand {
         // An earlier coordinator may have granted a longer lease, and the holder's clock may be
         // slower.
         let left = Duration::from_millis(want.left_ms.into());
@@ -216,10 +229,10 @@ impl Locks {
         let is_same = holder.is_some_and(|holder| holder.token == token);
         // The token is public, and a claim of the member's previous process may arrive late.
         let is_holder = |holder: &Holder| {
-            let asker = &holder.by.asker;
+            let requester = &holder.by.requester;
             holder.by.request == want.request
-                && asker.name == from.name
-                && asker.session <= from.session
+                && requester.name == from.name
+                && requester.session <= from.session
         };
         if is_same && !holder.is_some_and(is_holder) {
             return Stand::Lost(LostCause::Unknown);
@@ -251,14 +264,19 @@ impl Locks {
             table.note(&name, token, &from.name, true);
         }
         self.timers.set(Timer::Ends(name), ends);
-        self.tell_watchers();
+        self.notify_watchers();
         Stand::Held(token)
     }
 
     /// Grants a free lock to the first waiter. If that waiter is the requester, whose queue
     /// position is `asks`, it acquires the lock immediately and its token is returned. Any other
     /// waiter is sent an offer.
-    fn give(&mut self, name: &Name, asks: Option<u64>, cx: &Scene<'_>) -> Option<Token> {
+    fn grant_next(
+        &mut self,
+        name: &Name,
+        asks: Option<u64>,
+        cx: &LockContext<'_>,
+    ) -> Option<Token> {
         let lease = self.lease(cx);
         let table = self.table();
         let lock = table.locks.get_mut(name)?;
@@ -282,14 +300,14 @@ impl Locks {
         let Some(token) = table.token() else {
             // This epoch's tokens are exhausted, so the voters must commit a new epoch.
             self.outputs.push_back(LockOutput::NewEpoch);
-            self.timers.set(Timer::Ends(name.clone()), cx.now + AGAIN);
+            self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
             return None;
         };
         let lock = table.locks.get_mut(name)?;
         let (place, by) = lock.waiting.pop_first()?;
         let is_asking = asks == Some(place);
-        let expires = cx.now + if is_asking { lease } else { OFFER };
-        let (to, request) = (by.asker.name.clone(), by.request);
+        let expires = cx.now + if is_asking { lease } else { OFFER_TIMEOUT };
+        let (to, request) = (by.requester.name.clone(), by.request);
         lock.is_known = true;
         lock.holder = Some(Holder {
             by,
@@ -303,7 +321,7 @@ impl Locks {
         self.timers.set(Timer::Ends(name.clone()), expires);
         if is_asking {
             self.table().note(name, token, &to, true);
-            self.tell_watchers();
+            self.notify_watchers();
             return Some(token);
         }
         let offer = Request::Offer {
@@ -312,7 +330,12 @@ impl Locks {
             token,
         };
         let name = name.clone();
-        self.call(Errand::Offer { name, token }, &to, &offer, PATIENCE);
+        self.call(
+            Purpose::Offer { name, token },
+            &to,
+            &offer,
+            RESPONSE_TIMEOUT,
+        );
         None
     }
 
@@ -322,24 +345,24 @@ impl Locks {
         name: &Name,
         token: Token,
         response: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
-        if matches!(response, Ok(Response::Done)) || self.lead(cx).is_err() {
+        if matches!(response, Ok(Response::Done)) || self.active_table(cx).is_err() {
             return;
         }
         let lock = self.table().locks.get_mut(name);
         let is_it = |holder: &mut Holder| holder.token == token && holder.is_offered;
         if lock.is_some_and(|lock| lock.holder.take_if(is_it).is_some()) {
-            self.give(name, None, cx);
+            self.grant_next(name, None, cx);
         }
     }
 
     /// Renews the locks with these tokens, and returns those that are lost.
     fn on_renew(
         &mut self,
-        from: &Asker,
+        from: &Requester,
         tokens: Vec<Token>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Vec<(Token, LostCause)> {
         let expires = cx.now + self.lease(cx);
         let lost = tokens.into_iter().map(|token| (token, LostCause::Unknown));
@@ -348,7 +371,7 @@ impl Locks {
         let locks = self.table().locks.iter_mut();
         let held = locks.filter_map(|(name, lock)| Some((name, lock.holder.as_mut()?)));
         let mut renewed = Vec::new();
-        for (name, holder) in held.filter(|(_, holder)| holder.by.asker == *from) {
+        for (name, holder) in held.filter(|(_, holder)| holder.by.requester == *from) {
             if holder.is_taken {
                 lost.entry(holder.token)
                     .and_modify(|cause| *cause = LostCause::Taken);
@@ -369,11 +392,11 @@ impl Locks {
         for (name, token) in begun {
             self.table().note(&name, token, &from.name, true);
         }
-        self.tell_watchers();
+        self.notify_watchers();
         lost.into_iter().collect()
     }
 
-    fn on_free(&mut self, from: &Asker, name: &Name, request: u64, cx: &Scene<'_>) {
+    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &LockContext<'_>) {
         let table = self.table();
         let Some(lock) = table.locks.get_mut(name) else {
             return;
@@ -390,15 +413,15 @@ impl Locks {
             table.end(name, cause, cx.now);
             self.timers.cancel(&Timer::Ends(name.clone()));
         }
-        self.give(name, None, cx);
-        self.tell_watchers();
+        self.grant_next(name, None, cx);
+        self.notify_watchers();
     }
 
     /// A holder's lease has expired, or a lock with an unknown holder can now be granted.
-    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &Scene<'_>) {
-        let Ok(table) = self.lead(cx) else {
+    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &LockContext<'_>) {
+        let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
-                self.timers.set(Timer::Ends(name.clone()), cx.now + AGAIN);
+                self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
             }
             return;
         };
@@ -408,16 +431,16 @@ impl Locks {
             return;
         }
         table.end(name, LostCause::NotRenewed, cx.now);
-        self.give(name, None, cx);
-        self.tell_watchers();
+        self.grant_next(name, None, cx);
+        self.notify_watchers();
     }
 
     /// Runs when the waiters have had time to report to a new coordinator, and again when all
     /// leases from earlier coordinators have expired.
-    pub(super) fn on_all_known(&mut self, cx: &Scene<'_>) {
-        let Ok(table) = self.lead(cx) else {
+    pub(super) fn on_all_known(&mut self, cx: &LockContext<'_>) {
+        let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
-                self.timers.set(Timer::Known, cx.now + AGAIN);
+                self.timers.set(Timer::Known, cx.now + RETRY);
             }
             return;
         };
@@ -425,18 +448,24 @@ impl Locks {
         let names: Vec<Name> = table.locks.keys().cloned().collect();
         if cx.now < known_from {
             self.timers.set(Timer::Known, known_from);
-        } else if !std::mem::replace(&mut table.is_whole, true) {
+        } else if !std::mem::replace(&mut table.is_complete, true) {
             // Send the watchers the full list, so that they notice which locks are no longer held.
             table.last_change += 1;
             table.changes.clear();
         }
         for name in names {
-            self.give(&name, None, cx);
+            self.grant_next(&name, None, cx);
         }
-        self.tell_watchers();
+        self.notify_watchers();
     }
 
-    fn on_publish(&mut self, name: &Name, token: Token, value: Value, cx: &Scene<'_>) -> Response {
+    fn on_publish(
+        &mut self,
+        name: &Name,
+        token: Token,
+        value: Value,
+        cx: &LockContext<'_>,
+    ) -> Response {
         let lock = self.table().locks.get_mut(name);
         let holder = lock.and_then(|lock| lock.holder.as_mut());
         let is_held = |holder: &&mut Holder| {
@@ -449,10 +478,10 @@ impl Locks {
             return Response::Refused(Refusal::Stale);
         };
         holder.by.value = value.clone();
-        let to = holder.by.asker.name.clone();
+        let to = holder.by.requester.name.clone();
         let name = name.clone();
         let published = Request::Published { name, token, value };
-        self.call(Errand::Word, &to, &published, PATIENCE);
+        self.call(Purpose::Notification, &to, &published, RESPONSE_TIMEOUT);
         Response::Done
     }
 

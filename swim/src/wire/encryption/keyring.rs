@@ -226,7 +226,7 @@ impl HeldKeys {
         !self.ids.contains(&id)
     }
 
-    pub(crate) fn seals_with(&self, id: KeyId) -> bool {
+    pub(crate) fn encrypts_with(&self, id: KeyId) -> bool {
         self.ids.first() == Some(&id)
     }
 }

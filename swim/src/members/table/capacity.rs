@@ -13,7 +13,7 @@ impl Table {
 
     /// If the table is full, returns the member that has been unreachable or departed for the
     /// longest time, among those that `may_go` accepts.
-    pub(crate) fn longest_gone(&self, may_go: impl Fn(&Statement) -> bool) -> Option<Name> {
+    pub(crate) fn eviction_candidate(&self, may_go: impl Fn(&Statement) -> bool) -> Option<Name> {
         if self.index.len() < limits::MEMBERS {
             return None;
         }

@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::context::LockContext;
 use super::message::{self, Change, Refusal, Request, Response};
-use super::scene::Scene;
-use super::{AGAIN, Errand, LockChange, LockNews, LockOutput, Locks, Timer, Token};
+use super::{LockChange, LockNews, LockOutput, Locks, Purpose, RETRY, Timer, Token};
 use crate::agreement::Epoch;
 use crate::calls::{CallOutcome, OfferId};
 use crate::limits;
 use crate::members::{Instance, Name};
 
 /// The timeout of a long poll, after which it is repeated.
-const ASKED: Duration = Duration::from_secs(60);
+const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// On the coordinator: the pending long polls, each with the last change that it has seen.
 #[derive(Debug, Default)]
@@ -36,18 +36,18 @@ impl Watching {
 
 impl Locks {
     /// Starts or stops watching all locks.
-    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &Scene<'_>) {
+    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &LockContext<'_>) {
         if !is_wanted {
             self.watching = Watching::default();
             return self.timers.cancel(&Timer::Watch);
         }
         if !std::mem::replace(&mut self.watching.is_wanted, true) {
-            self.watch_on(cx);
+            self.poll_changes(cx);
         }
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.
-    pub(super) fn watch_on(&mut self, cx: &Scene<'_>) {
+    pub(super) fn poll_changes(&mut self, cx: &LockContext<'_>) {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
         }
@@ -55,7 +55,7 @@ impl Locks {
         if let Some((to, _, epoch)) = &cx.leader {
             let since = self.watching.seen;
             let watch = Request::Watch { since };
-            self.call(Errand::Watch(*epoch), to, &watch, ASKED);
+            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT);
         }
     }
 
@@ -63,7 +63,7 @@ impl Locks {
         &mut self,
         of: Epoch,
         response: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) {
         let asked = self.watching.asked.as_ref();
         if asked.is_none_or(|(.., epoch)| *epoch != of) {
@@ -71,7 +71,7 @@ impl Locks {
         }
         self.watching.asked = None;
         let Ok(Response::Changed { at, whole, changes }) = response else {
-            return self.timers.set(Timer::Watch, cx.now + AGAIN);
+            return self.timers.set(Timer::Watch, cx.now + RETRY);
         };
         // The first response is the initial state, which is not reported as changes.
         let is_news = self.watching.seen.replace(at).is_some();
@@ -91,7 +91,7 @@ impl Locks {
                 self.note_free(change.name);
             }
         }
-        self.watch_on(cx);
+        self.poll_changes(cx);
     }
 
     fn note_held(&mut self, change: Change, is_news: bool) {
@@ -124,20 +124,20 @@ impl Locks {
         &mut self,
         offer: OfferId,
         since: Option<(Epoch, u64)>,
-        cx: &Scene<'_>,
+        cx: &LockContext<'_>,
     ) -> Option<Vec<u8>> {
-        let table = match self.lead(cx) {
+        let table = match self.active_table(cx) {
             Ok(table) => table,
             Err(refusal) => return Some(message::encode(&Response::Refused(refusal))),
         };
         let since = since.filter(|(epoch, _)| *epoch == table.epoch());
         table.watchers.0.push((offer, since.map(|(_, seen)| seen)));
-        self.tell_watchers();
+        self.notify_watchers();
         None
     }
 
     /// Answers the long polls that have not seen the last change.
-    pub(super) fn tell_watchers(&mut self) {
+    pub(super) fn notify_watchers(&mut self) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -157,8 +157,8 @@ impl Locks {
                 }
                 None => table.all_held(),
             };
-            let whole = missed.is_none() && table.is_whole;
-            let body = fitting((table.epoch(), last), whole, changes);
+            let whole = missed.is_none() && table.is_complete;
+            let body = encode_changes((table.epoch(), last), whole, changes);
             self.outputs.push_back(LockOutput::Answer { offer, body });
         }
     }
@@ -173,7 +173,7 @@ impl Locks {
 }
 
 /// Encodes a response with as many of the changes as fit into a call.
-fn fitting(at: (Epoch, u64), mut whole: bool, mut changes: Vec<Change>) -> Vec<u8> {
+fn encode_changes(at: (Epoch, u64), mut whole: bool, mut changes: Vec<Change>) -> Vec<u8> {
     loop {
         let changed = Response::Changed {
             at,

@@ -73,12 +73,12 @@ impl Plaintext {
 }
 
 /// A node's encryption state: its keys, its nonce counter and its replay windows.
-pub(crate) struct Seal {
+pub(crate) struct Crypto {
     cluster: Name,
     keys: Option<Keys>,
     plaintext: Plaintext,
     rng: StdRng,
-    life: [u8; 8],
+    process: [u8; 8],
     counter: u64,
     windows: Windows,
 }
@@ -96,15 +96,15 @@ struct Derived {
     streams: Zeroizing<[u8; 32]>,
 }
 
-impl Seal {
+impl Crypto {
     /// Starts without a key, so nothing is encrypted.
-    pub(crate) fn new(cluster: Name, entropy: [u8; 32]) -> Seal {
+    pub(crate) fn new(cluster: Name, entropy: [u8; 32]) -> Crypto {
         let mut rng = StdRng::from_seed(entropy);
-        Seal {
+        Crypto {
             cluster,
             keys: None,
             plaintext: Plaintext::default(),
-            life: rng.random(),
+            process: rng.random(),
             counter: 0,
             windows: Windows::default(),
             rng,
@@ -145,7 +145,7 @@ impl Seal {
     }
 
     /// Whether outgoing traffic is encrypted.
-    pub(crate) fn seals(&self) -> bool {
+    pub(crate) fn encrypts(&self) -> bool {
         match self.plaintext {
             Plaintext::Refuse | Plaintext::Accept => self.keys.is_some(),
             Plaintext::Send => false,
@@ -153,7 +153,7 @@ impl Seal {
     }
 
     /// Whether unencrypted traffic is accepted.
-    pub(crate) fn takes_plain(&self) -> bool {
+    pub(crate) fn accepts_plaintext(&self) -> bool {
         match self.plaintext {
             Plaintext::Refuse => self.keys.is_none(),
             Plaintext::Accept | Plaintext::Send => true,
@@ -196,9 +196,9 @@ impl Key {
     }
 }
 
-impl fmt::Debug for Seal {
+impl fmt::Debug for Crypto {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Seal")
+        f.debug_struct("Crypto")
             .field("keyring", &self.keyring())
             .field("plaintext", &self.plaintext)
             .finish_non_exhaustive()

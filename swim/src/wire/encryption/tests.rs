@@ -6,10 +6,10 @@ use super::*;
 use crate::limits;
 use crate::members::{Instance, NameHash};
 use crate::wire::wiped::zeroed_so_far;
-use crate::wire::{DropReason, Frame, FrameReader, SEALED, VERSION, encode_frame};
+use crate::wire::{DropReason, ENCRYPTED, Frame, FrameReader, VERSION, encode_frame};
 
-fn seal_of(cluster: &str, entropy: u8, keys: &[u8], plaintext: Plaintext) -> Seal {
-    let mut seal = Seal::new(Name::new(cluster).expect("a name"), [entropy; 32]);
+fn crypto_of(cluster: &str, entropy: u8, keys: &[u8], plaintext: Plaintext) -> Crypto {
+    let mut seal = Crypto::new(Name::new(cluster).expect("a name"), [entropy; 32]);
     let keys: Vec<_> = keys
         .iter()
         .map(|key| (Key::new([*key; 32]), None))
@@ -20,30 +20,30 @@ fn seal_of(cluster: &str, entropy: u8, keys: &[u8], plaintext: Plaintext) -> Sea
     seal
 }
 
-fn seal(entropy: u8, keys: &[u8]) -> Seal {
-    seal_of("prod", entropy, keys, Plaintext::Refuse)
+fn seal(entropy: u8, keys: &[u8]) -> Crypto {
+    crypto_of("prod", entropy, keys, Plaintext::Refuse)
 }
 
 /// Encrypts a datagram from `n1` to `n2`.
-fn sealed(seal: &mut Seal, body: &[u8]) -> Vec<u8> {
+fn encrypted(seal: &mut Crypto, body: &[u8]) -> Vec<u8> {
     let mut datagram = vec![VERSION];
     datagram.extend_from_slice(body);
-    seal.seal_datagram("n1", NameHash::of("n2"), &mut datagram);
+    seal.encrypt_datagram("n1", NameHash::of("n2"), &mut datagram);
     datagram
 }
 
-fn opened(seal: &mut Seal, datagram: &[u8], from: &str) -> Result<Vec<u8>, DropReason> {
-    opened_by("n2", seal, datagram, from)
+fn decrypted(seal: &mut Crypto, datagram: &[u8], from: &str) -> Result<Vec<u8>, DropReason> {
+    decrypted_by("n2", seal, datagram, from)
 }
 
-fn opened_by(
+fn decrypted_by(
     me: &str,
-    seal: &mut Seal,
+    seal: &mut Crypto,
     datagram: &[u8],
     from: &str,
 ) -> Result<Vec<u8>, DropReason> {
     let mut plain = Vec::new();
-    if let Some(origin) = seal.open_datagram(NameHash::of(me), datagram, &mut plain)? {
+    if let Some(origin) = seal.decrypt_datagram(NameHash::of(me), datagram, &mut plain)? {
         seal.hear(origin, from, Instance(1), None)?;
     }
     Ok(plain.split_off(1))
@@ -51,83 +51,90 @@ fn opened_by(
 
 /// Other members reject it even though they have the key, because it may be a redirected recording.
 #[test]
-fn a_datagram_is_opened_by_the_one_it_was_sealed_for() {
+fn a_datagram_decrypts_only_for_its_receiver() {
     let mut sender = seal(1, &[1]);
-    let datagram = sealed(&mut sender, b"words");
+    let datagram = encrypted(&mut sender, b"words");
     let mut receiver = seal(2, &[1]);
     for other in ["n1", "n3", "N2", "n2 ", "prod", ""] {
-        let opened = opened_by(other, &mut receiver, &datagram, "n1");
-        assert_eq!(opened, Err(DropReason::Forged), "{other}");
+        let decrypted = decrypted_by(other, &mut receiver, &datagram, "n1");
+        assert_eq!(decrypted, Err(DropReason::Forged), "{other}");
     }
-    let opened = opened_by("n2", &mut receiver, &datagram, "n1");
-    assert_eq!(opened, Ok(b"words".to_vec()));
+    let decrypted = decrypted_by("n2", &mut receiver, &datagram, "n1");
+    assert_eq!(decrypted, Ok(b"words".to_vec()));
 }
 
 #[test]
-fn a_datagram_is_opened_once_by_those_with_its_key() {
+fn a_datagram_decrypts_once_and_only_with_its_key() {
     let mut sender = seal(1, &[1]);
-    let datagram = sealed(&mut sender, b"secret words");
+    let datagram = encrypted(&mut sender, b"secret words");
     assert_eq!(datagram.len(), 13 + limits::SEAL_BYTES);
-    assert_eq!(datagram[0], SEALED);
+    assert_eq!(datagram[0], ENCRYPTED);
     assert!(!datagram.windows(6).any(|part| part == b"secret"));
     let mut receiver = seal(2, &[2, 1]);
     assert_eq!(
-        opened(&mut receiver, &datagram, "n1"),
+        decrypted(&mut receiver, &datagram, "n1"),
         Ok(b"secret words".to_vec())
     );
     assert_eq!(
-        opened(&mut receiver, &datagram, "n1"),
+        decrypted(&mut receiver, &datagram, "n1"),
         Err(DropReason::Replayed)
     );
     let mut fresh = seal(3, &[1]);
     assert_eq!(
-        opened(&mut fresh, &datagram, "n2"),
+        decrypted(&mut fresh, &datagram, "n2"),
         Err(DropReason::Forged),
         "from another"
     );
     assert_eq!(
-        opened(&mut seal(4, &[3]), &datagram, "n1"),
+        decrypted(&mut seal(4, &[3]), &datagram, "n1"),
         Err(DropReason::Key)
     );
     assert_eq!(
-        opened(&mut seal(4, &[]), &datagram, "n1"),
+        decrypted(&mut seal(4, &[]), &datagram, "n1"),
         Err(DropReason::Key)
     );
-    let mut other = seal_of("other", 4, &[1], Plaintext::Refuse);
-    assert_eq!(opened(&mut other, &datagram, "n1"), Err(DropReason::Forged));
+    let mut other = crypto_of("other", 4, &[1], Plaintext::Refuse);
+    assert_eq!(
+        decrypted(&mut other, &datagram, "n1"),
+        Err(DropReason::Forged)
+    );
 }
 
 #[test]
-fn the_same_words_are_never_sealed_alike() {
+fn equal_plaintexts_give_different_ciphertexts() {
     let mut sender = seal(1, &[1]);
-    let first = sealed(&mut sender, b"words");
-    let second = sealed(&mut sender, b"words");
+    let first = encrypted(&mut sender, b"words");
+    let second = encrypted(&mut sender, b"words");
     // The same holds for another process of the same member.
-    let third = sealed(&mut seal(2, &[1]), b"words");
+    let third = encrypted(&mut seal(2, &[1]), b"words");
     assert_ne!(first[2..26], second[2..26]);
     assert_ne!(first[2..26], third[2..26]);
     assert_ne!(first[26..], second[26..]);
 }
 
 #[test]
-fn plain_is_taken_as_told() {
+fn the_plaintext_policy_is_applied() {
     let plain = [VERSION, 1, 2, 3];
-    for (keys, plaintext, takes, seals) in [
+    for (keys, plaintext, takes, encrypts) in [
         (&[][..], Plaintext::Refuse, true, false),
         (&[1][..], Plaintext::Refuse, false, true),
         (&[1][..], Plaintext::Accept, true, true),
         (&[1][..], Plaintext::Send, true, false),
     ] {
-        let mut seal = seal_of("prod", 1, keys, plaintext);
+        let mut seal = crypto_of("prod", 1, keys, plaintext);
         let expected = if takes {
             Ok(vec![1, 2, 3])
         } else {
-            Err(DropReason::Unsealed)
+            Err(DropReason::Unencrypted)
         };
-        assert_eq!(opened(&mut seal, &plain, "n1"), expected, "{plaintext:?}");
         assert_eq!(
-            sealed(&mut seal, b"words")[0] == SEALED,
-            seals,
+            decrypted(&mut seal, &plain, "n1"),
+            expected,
+            "{plaintext:?}"
+        );
+        assert_eq!(
+            encrypted(&mut seal, b"words")[0] == ENCRYPTED,
+            encrypts,
             "{plaintext:?}"
         );
     }
@@ -135,16 +142,16 @@ fn plain_is_taken_as_told() {
 
 /// Both ends of a stream whose bytes can be split at any point.
 struct Pair {
-    seals: [Seal; 2],
+    encrypts: [Crypto; 2],
     ends: [Channel; 2],
 }
 
 impl Pair {
-    fn new(caller: Seal, callee: Seal, cut: usize) -> Result<Pair, Fault> {
+    fn new(caller: Crypto, callee: Crypto, cut: usize) -> Result<Pair, Fault> {
         let (mut caller, callee) = (caller, callee);
         let (call, first) = Channel::call(&mut caller, None);
         let mut pair = Pair {
-            seals: [caller, callee],
+            encrypts: [caller, callee],
             ends: [call, Channel::called()],
         };
         let (reply, _) = pair.carry(1, &first, cut)?;
@@ -155,23 +162,24 @@ impl Pair {
     fn carry(&mut self, to: usize, bytes: &[u8], cut: usize) -> Result<(Vec<u8>, Vec<u8>), Fault> {
         let (mut reply, mut plain) = (Vec::new(), Vec::new());
         for part in bytes.chunks(cut.max(1)) {
-            let taken = self.ends[to].take(&mut self.seals[to], part);
-            if let Some(fault) = taken.fault {
-                if !taken.reply.is_empty() {
-                    let answer = self.ends[1 - to].take(&mut self.seals[1 - to], &taken.reply);
-                    assert_eq!(answer.fault, Some(Fault::Cannot), "the caller is told");
+            let received = self.ends[to].take(&mut self.encrypts[to], part);
+            if let Some(fault) = received.fault {
+                if !received.reply.is_empty() {
+                    let answer =
+                        self.ends[1 - to].take(&mut self.encrypts[1 - to], &received.reply);
+                    assert_eq!(answer.fault, Some(Fault::Rejected), "the caller is told");
                 }
                 return Err(fault);
             }
-            reply.extend(taken.reply);
-            plain.extend_from_slice(&taken.plain);
+            reply.extend(received.reply);
+            plain.extend_from_slice(&received.plain);
         }
         Ok((reply, plain))
     }
 }
 
 #[test]
-fn a_stream_says_what_was_said_however_it_is_cut() {
+fn a_stream_round_trips_however_it_is_split() {
     // Longer than one transport message.
     let words: Vec<u8> = (0..70_000_u32)
         .map(|at| at.to_le_bytes()[0] ^ 0x5a)
@@ -204,7 +212,7 @@ fn a_stream_under_another_key_name_or_none_is_refused() {
         dropped(Pair::new(seal(1, &[1]), seal(2, &[]), 9)),
         Fault::Dropped(DropReason::Key)
     );
-    let other = seal_of("other", 2, &[1], refuse);
+    let other = crypto_of("other", 2, &[1], refuse);
     assert_eq!(
         dropped(Pair::new(seal(1, &[1]), other, 9)),
         Fault::Dropped(DropReason::Forged)
@@ -212,7 +220,7 @@ fn a_stream_under_another_key_name_or_none_is_refused() {
 }
 
 #[test]
-fn an_ended_or_changed_message_of_a_stream_ends_it() {
+fn a_modified_or_replayed_message_fails_the_stream() {
     let mut pair = Pair::new(seal(1, &[1]), seal(2, &[1]), 9).expect("both have a key");
     let mut bytes = pair.ends[0].seal(b"words".to_vec().into());
     bytes[4] ^= 1;
@@ -225,18 +233,18 @@ fn an_ended_or_changed_message_of_a_stream_ends_it() {
 }
 
 #[test]
-fn a_stream_ends_with_its_key() {
+fn a_stream_fails_once_its_key_is_removed() {
     let mut pair = Pair::new(seal(1, &[1]), seal(2, &[2, 1]), 9).expect("both have a key");
     let ring = |keys: &[u8]| {
         let keys = keys.iter().map(|key| (Key::new([*key; 32]), None));
         Some(Keyring::new(2, keys.collect()).expect("a ring"))
     };
-    pair.seals[1].set(ring(&[3, 1]), Plaintext::Refuse);
+    pair.encrypts[1].set(ring(&[3, 1]), Plaintext::Refuse);
     let words = pair.ends[0].seal(b"words".to_vec().into());
     let (_, heard) = pair.carry(1, &words, 100).expect("the key is still there");
     assert_eq!(heard, b"words");
     for removed in [ring(&[3, 2]), None] {
-        pair.seals[1].set(removed, Plaintext::Accept);
+        pair.encrypts[1].set(removed, Plaintext::Accept);
         let words = pair.ends[0].seal(b"words".to_vec().into());
         let fault = pair.carry(1, &words, 100).expect_err("it is closed");
         assert_eq!(fault, Fault::Dropped(DropReason::Key));
@@ -244,7 +252,7 @@ fn a_stream_ends_with_its_key() {
 }
 
 #[test]
-fn a_key_is_shown_only_when_asked_and_read_back() {
+fn a_key_is_hidden_from_debug_output_and_round_trips() {
     let key = Key::new([7; 32]);
     let text = key.reveal();
     assert_eq!(Key::parse(&text), Ok(key.clone()));
@@ -263,7 +271,7 @@ fn a_key_is_shown_only_when_asked_and_read_back() {
 }
 
 #[test]
-fn a_ring_takes_changes_and_refuses_wrong_ones() {
+fn a_keyring_accepts_valid_changes_and_refuses_invalid_ones() {
     let key = |number| Key::new([number; 32]);
     let ring = Keyring::new(1, vec![(key(1), None)]).expect("a ring");
     assert_eq!(ring.with(key(1)), Err(KeyError::Known(key(1).id())));
@@ -295,7 +303,7 @@ fn a_ring_takes_changes_and_refuses_wrong_ones() {
 }
 
 #[test]
-fn of_two_rings_the_one_that_was_changed_more_counts_or_the_one_that_has_more() {
+fn the_keyring_with_the_higher_generation_or_more_keys_wins() {
     let ring = |generation, keys: &[u8]| {
         let keys = keys.iter().map(|key| (Key::new([*key; 32]), None));
         Keyring::new(generation, keys.collect()).expect("a ring")
@@ -324,19 +332,19 @@ fn of_two_rings_the_one_that_was_changed_more_counts_or_the_one_that_has_more() 
 proptest! {
     #[test]
     fn a_changed_bit_anywhere_is_noticed(at in 0usize..60, bit in 0u8..8) {
-        let mut datagram = sealed(&mut seal(1, &[1]), b"some words to change");
+        let mut datagram = encrypted(&mut seal(1, &[1]), b"some words to change");
         let at = at % datagram.len();
         datagram[at] ^= 1 << bit;
-        prop_assert!(opened(&mut seal(2, &[1]), &datagram, "n1").is_err());
+        prop_assert!(decrypted(&mut seal(2, &[1]), &datagram, "n1").is_err());
     }
 
     #[test]
-    fn anything_at_all_is_taken_without_a_panic(
+    fn arbitrary_input_causes_no_panic(
             bytes in prop::collection::vec(any::<u8>(), 0..300),
             cut in 1usize..100,
         ) {
         let mut receiver = seal(2, &[1]);
-        let _ = opened(&mut receiver, &bytes, "n1");
+        let _ = decrypted(&mut receiver, &bytes, "n1");
         let mut framed = vec![VERSION, Key::new([1; 32]).id().number(), 0xff, 0xff, 48, 0];
         framed.extend_from_slice(&bytes);
         for bytes in [bytes, framed] {
@@ -352,9 +360,9 @@ proptest! {
 }
 
 #[test]
-fn keys_that_are_told_stay_in_no_buffer_of_either_side() {
+fn transmitted_keys_are_zeroed_in_the_buffers_of_both_sides() {
     let mut pair = Pair::new(seal(1, &[1]), seal(2, &[1]), 9).expect("both have a key");
-    let ring = pair.seals[0].keyring().expect("it has keys").clone();
+    let ring = pair.encrypts[0].keyring().expect("it has keys").clone();
     let frame: Frame = Frame::Keys {
         cluster: Name::new("prod").expect("a name"),
         generation: 1,
@@ -366,9 +374,9 @@ fn keys_that_are_told_stay_in_no_buffer_of_either_side() {
     assert_eq!(zeroed_so_far() - before, length, "what was sealed");
     before = zeroed_so_far();
     let mut reader = FrameReader::default();
-    let taken = pair.ends[1].take(&mut pair.seals[1], &bytes);
-    reader.push(&taken.plain);
-    drop(taken);
+    let received = pair.ends[1].take(&mut pair.encrypts[1], &bytes);
+    reader.push(&received.plain);
+    drop(received);
     assert!(matches!(reader.next(), Ok(Some(Frame::Keys { .. }))));
     reader.forget();
     assert_eq!(zeroed_so_far() - before, 2 * length, "what was read");

@@ -5,7 +5,7 @@ use std::ops::Deref;
 use crate::agreement::{Epoch, Lends, Surroundings};
 use crate::members::{Instance, Name};
 
-pub(crate) struct Scene<'a> {
+pub(crate) struct LockContext<'a> {
     pub(crate) around: Surroundings<'a>,
     /// The coordinator that this member knows of, with its instance and epoch.
     pub(crate) leader: Option<(Name, Instance, Epoch)>,
@@ -28,7 +28,7 @@ pub(crate) struct Leading {
     pub(crate) has_new_voters: bool,
 }
 
-impl<'a> Deref for Scene<'a> {
+impl<'a> Deref for LockContext<'a> {
     type Target = Surroundings<'a>;
 
     fn deref(&self) -> &Surroundings<'a> {
