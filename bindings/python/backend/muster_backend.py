@@ -1,6 +1,6 @@
-"""Builds the package as maturin does, with the command `muster` in it.
+"""A build backend that wraps maturin, and adds the `muster` command to the package.
 
-MUSTER_STATIC names a program that is built; without it Cargo builds one.
+MUSTER_STATIC is the path of a prebuilt `muster` binary. If it is not set, Cargo builds one.
 """
 
 import json
@@ -14,13 +14,14 @@ from maturin import *  # noqa: F403  The other hooks are maturin's.
 
 HERE = pathlib.Path(__file__).resolve().parent.parent
 SIDECAR = HERE.parent.parent / "sidecar/Cargo.toml"
-# `data` in pyproject.toml: what is in `scripts` becomes a command. maturin wants the folder for all that it does.
+# See `data` in pyproject.toml: files in `scripts` are installed as commands. All of maturin's hooks
+# need the directory to exist.
 SCRIPTS = HERE / "data/scripts"
 SCRIPTS.mkdir(parents=True, exist_ok=True)
 
 
 def program():
-    """One that runs on any Linux: it has all libraries in it."""
+    """Returns the path of a statically linked `muster` binary, which runs on any Linux."""
     if built := os.environ.get("MUSTER_STATIC"):
         return built
     cargo = ["--manifest-path", str(SIDECAR), "--locked"]
@@ -41,6 +42,6 @@ def build_editable(wheel_directory, config_settings=None, metadata_directory=Non
 
 
 def get_requires_for_build_wheel(config_settings=None):
-    """`--zig` links for systems that are older than this one."""
+    """Adds Zig if `--zig` is given, which links for older versions of glibc."""
     zig = "--zig" in maturin.get_maturin_pep517_args(config_settings)
     return maturin.get_requires_for_build_wheel(config_settings) + ["ziglang"] * zig

@@ -1,4 +1,4 @@
-"""Has members do something now, and prints what became of it: call.py TARGET TOPIC BODY [SOCKET]"""
+"""Calls members and prints the outcomes: call.py TARGET TOPIC BODY [SOCKET]"""
 
 import sys
 

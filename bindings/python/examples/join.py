@@ -1,4 +1,4 @@
-"""Has the agent join a cluster: join.py HOST:PORT [SOCKET]"""
+"""Makes the agent join a cluster: join.py HOST:PORT [SOCKET]"""
 
 import sys
 

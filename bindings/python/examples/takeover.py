@@ -1,4 +1,4 @@
-"""Prints what dead members had in hand, and is done with it: takeover.py [SOCKET]"""
+"""Prints the orphaned ledgers of dead members, then deletes them: takeover.py [SOCKET]"""
 
 import sys
 

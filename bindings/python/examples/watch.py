@@ -1,4 +1,4 @@
-"""Prints who is there, and then what happens to whom: watch.py [SOCKET]"""
+"""Prints the members, and then each event: watch.py [SOCKET]"""
 
 import sys
 
@@ -9,7 +9,7 @@ try:
     members = client.members()
     for member in members:
         print(f"{member.name} is {member.state}", flush=True)
-    for event in client.watch(since=members.cursor):  # they go on exactly where the list ends
-        print(event.type, event.member.name if event.member else "(all members anew)", flush=True)
+    for event in client.watch(since=members.cursor):  # starts with the first event after the list
+        print(event.type, event.member.name if event.member else "(full member list)", flush=True)
 except muster.MusterError as error:
     sys.exit(f"watch: {error}")

@@ -1,4 +1,4 @@
-"""Members inside of this process."""
+"""The embedded agent."""
 
 from __future__ import annotations
 
@@ -69,7 +69,7 @@ def test_mistakes_are_told_all_at_once(tmp_path: Path) -> None:
 
 
 def test_a_held_interpreter_kills_nobody(tmp_path: Path, sidecar: Any) -> None:
-    """For 5 s no other Python code runs, in the process of an embedded member."""
+    """The agent stays responsive while another thread holds the GIL for 5 s."""
     with sidecar.client().watch() as events:
         with Agent(**settings(tmp_path, "a"), join=[sidecar.addr]) as agent:
             await_event(events, EventType.MEMBER_UP, "a")

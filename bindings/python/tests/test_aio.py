@@ -1,4 +1,4 @@
-"""The client for asyncio."""
+"""The asyncio client."""
 
 from __future__ import annotations
 
@@ -133,7 +133,7 @@ def test_a_cancelled_task_ends_whatever_it_was_at(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         for number in range(200):
-            assert await ends(client, 0.00002 * number), f"the task {number} went on"
+            assert await ends(client, 0.00002 * number), f"task {number} ignored its cancellation"
 
     asyncio.run(main())
 

@@ -1,4 +1,4 @@
-"""Members that call each other, beside real sidecars."""
+"""Calls between members, with real agents."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from support import eventually
 
 @contextlib.contextmanager
 def consumer(client: muster.Client, topic: str, do: Callable[[muster.Call], Any]) -> Iterator[None]:
-    """Somebody who takes calls meanwhile."""
+    """Runs a consumer in a thread during the block."""
 
     def work() -> None:
         for call in inbox:
@@ -37,7 +37,7 @@ def consumer(client: muster.Client, topic: str, do: Callable[[muster.Call], Any]
 
 
 def take(inbox: muster.Inbox) -> muster.Call:
-    """The next call, which has to come."""
+    """Waits for the next call, which must arrive."""
     call = inbox.wait(20)
     assert call is not None
     return call
@@ -250,7 +250,7 @@ def test_exceptions_of_signal_handlers_lose_no_call(sidecar: Any) -> None:
     finally:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, before)
-    # Those that had begun when the handler raised are unknown; all others were done.
+    # A call that had started when the handler raised is unknown. All others were answered.
     assert {called.outcome for called in told} <= {Outcome.ANSWERED, Outcome.UNKNOWN}
     done = [n for n, called in enumerate(told) if called.answer]
     assert len(told) == 200 and done
@@ -265,7 +265,7 @@ def test_a_forked_child_makes_its_own(sidecar: Any) -> None:
             status = 1
             try:
                 for _ in range(2):
-                    with pytest.raises(muster.WrongUse, match="make one"):
+                    with pytest.raises(muster.WrongUse, match="create a new one"):
                         inbox.wait(1)
                 inbox.close()
                 status = 0

@@ -1,4 +1,4 @@
-"""The blocking client beside real sidecars."""
+"""The blocking client, with real agents."""
 
 from __future__ import annotations
 
@@ -113,7 +113,7 @@ def test_how_an_app_ended_is_told(sidecar: Any) -> None:
 def test_the_callers_patience_is_the_agents(sidecar: Any, monkeypatch: Any) -> None:
     client = sidecar.client()
     view = client.members().view
-    for longest in [300.0, 0.2]:  # The second as if the caller had more patience than any agent.
+    for longest in [300.0, 0.2]:  # With 0.2, the caller's timeout exceeds the agent's maximum.
         monkeypatch.setattr("muster._questions.AGENT_WAITS", longest)
         start = time.monotonic()
         with pytest.raises(muster.Refused, match=f"view {view + 1000}") as caught:
@@ -140,7 +140,7 @@ def test_arguments_that_cannot_be_taken(sidecar: Any) -> None:
 
 
 class Peer(threading.Thread):
-    """Listens as an agent would, and answers each connection with the next of its answers."""
+    """A mock agent that sends the next of its answers on each connection."""
 
     def __init__(self, path: Path, *answers: bytes) -> None:
         super().__init__(daemon=True)
@@ -153,7 +153,7 @@ class Peer(threading.Thread):
     def run(self) -> None:
         for answer in self.answers:
             connection = self.listener.accept()[0]
-            with connection, contextlib.suppress(OSError):  # Who only looked has hung up.
+            with connection, contextlib.suppress(OSError):  # A client that only looks for the agent disconnects.
                 connection.recv(1000)
                 connection.sendall(answer)
                 if answer == b"":
@@ -271,12 +271,13 @@ def test_exceptions_of_signal_handlers_lose_no_event(sidecar: Any) -> None:
         finally:
             signal.setitimer(signal.ITIMER_REAL, 0)
             signal.signal(signal.SIGALRM, before)
-    # What was a value when the handler raised is gone as any value would be: a few of them.
+    # A few are lost: those that had already been converted to Python objects when the handler
+    # raised.
     assert len(seen) > 250
 
 
 def interrupted(times: int, call: Callable[[], Any]) -> None:
-    """Calls it again and again, and has a signal handler raise in the middle, so many times."""
+    """Runs `call` in a loop, and interrupts it `times` times with a signal handler that raises."""
 
     class Now(Exception):
         pass

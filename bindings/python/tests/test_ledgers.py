@@ -1,4 +1,4 @@
-"""What a dead member had in hand, beside real sidecars."""
+"""Ledgers, with real agents."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from support import eventually
 
 
 def refusal(ask: Callable[[], Any]) -> str:
-    """Why the agent refuses it."""
+    """Returns the problem type with which the agent rejects the request."""
     with pytest.raises(muster.Refused) as refused:
         ask()
     return refused.value.problem

@@ -76,11 +76,11 @@ def test_one_that_was_let_go_guards_nothing_any_more(sidecar: Any) -> None:
     lock = sidecar.client().lock("a")
     with lock:
         assert lock.is_held
-    with pytest.raises(muster.WrongUse, match="'a' no more .freed.: ask for it anew"), lock:
+    with pytest.raises(muster.WrongUse, match="no longer holds the lock 'a' .freed.: call"), lock:
         raise AssertionError("it is not held")
 
 
-@pytest.mark.parametrize("name, timeout, told", [(5, None, "not 5"), ("a", "5s", "'5s': give seconds")])
+@pytest.mark.parametrize("name, timeout, told", [(5, None, "not 5"), ("a", "5s", "'5s': pass a number")])
 def test_wrong_words_are_named(sidecar: Any, name: Any, timeout: Any, told: str) -> None:
     with pytest.raises(TypeError, match=told):
         sidecar.client().lock(name, timeout=timeout)

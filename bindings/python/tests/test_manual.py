@@ -1,7 +1,8 @@
-"""The samples of the manual, typed in beside two members.
+"""Runs the manual's samples against a cluster of two members.
 
-Those of `install.md`, `python.md` and `quickstart.md` have tests of their own, and so has the recipe for a database in `locks.md`.
-What `cluster.md` starts is what the quickstart starts. `containers.md` wants a Docker with images of others, or a Kubernetes.
+The samples in `install.md`, `python.md` and `quickstart.md` have their own tests, and so has the
+database recipe in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
+needs third-party Docker images or Kubernetes.
 """
 
 from __future__ import annotations
@@ -24,18 +25,18 @@ READY = "until muster status --quiet 2>/dev/null; do :; done"
 
 
 def samples(page: str, language: str = "sh") -> List[str]:
-    """The samples of a page in this language."""
+    """Returns a page's code blocks in this language."""
     text = (DOCS / f"{page}.md").read_text(encoding="utf-8")
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.S | re.M)
 
 
 def commands(sample: str) -> List[str]:
-    """Its lines, but for the one that says where the socket is."""
+    """Returns a sample's lines, except the one that sets the socket path."""
     return [line for line in sample.splitlines() if not line.startswith("SOCK=")]
 
 
 class Host:
-    """Runs what is typed beside a member."""
+    """Runs commands on a member."""
 
     def __init__(self, folder: Path, programs: Programs, sidecar: Sidecar) -> None:
         self.programs, self.sidecar = programs, sidecar
@@ -54,12 +55,13 @@ class Host:
         return self.programs.start(sys.executable, "-c", text, **self.options)[1]
 
     def says(self, text: str) -> str:
-        """What is printed by something that ends well."""
+        """Runs a command that must succeed, and returns its output."""
         command = ["bash", "-c", text]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=30, **self.options).stdout
 
     def dies_until(self, *told: Tuple[Said, str]) -> None:
-        """Its sidecar is killed, again if need be: who has just begun to listen may have missed it."""
+        """Kills and restarts the agent until each watcher has printed its text. A watcher that has
+        only just started may miss the first kill."""
 
         def is_told() -> bool:
             self.sidecar.kill()
@@ -73,7 +75,7 @@ class Host:
 def hosts(
     cluster: Callable[..., Sidecar], programs: Programs, tmp_path: Path
 ) -> Iterator[Tuple[Host, Host]]:
-    """Beside `m1` and `m3`, with the programs that the samples start."""
+    """The members `m1` and `m3`, with stand-ins for the programs that the samples start."""
     for name in "server", "scheduler", "take-over", "update":
         program = tmp_path / name
         program.write_text(f'#!/bin/sh\necho "{name} runs: $* $MUSTER_EVENT_TYPE"\nexec sleep 60\n')

@@ -1,4 +1,4 @@
-"""Whole programs: how they end, and the command that comes with the package."""
+"""Interpreter shutdown, and the `muster` command that the package installs."""
 
 from __future__ import annotations
 
@@ -44,7 +44,8 @@ def test_the_package_brings_the_command() -> None:
     ],
 )
 def test_what_is_held_until_the_interpreter_ends(sidecar: Any, tmp_path: Path, made: str) -> None:
-    # What a module of the program's own holds goes before the package, what `sys` holds after it.
+    # At shutdown, objects in `__main__` are freed before the package, and objects in `sys` after
+    # it.
     for holder in ["sys", "sys.modules['__main__']"]:
         ends_well(f"{holder}.kept = {made}", sidecar.socket, str(tmp_path / "other.sock"))
 

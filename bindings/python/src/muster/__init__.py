@@ -1,4 +1,7 @@
-"""Who is here, and who is gone? Clients of a Muster sidecar, and a member inside of the process."""
+"""Cluster membership, failure detection and leader election with Muster.
+
+``Client`` and ``aio.Client`` connect to the local agent. ``Agent`` embeds an agent in this process.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A member inside of this process."""
+"""The embedded agent."""
 
 from __future__ import annotations
 
@@ -14,15 +14,16 @@ from .errors import SettingsError, Silent
 
 Setting = Union[str, int, bool, "os.PathLike[str]", "list[str]", Mapping[str, str]]
 
-#: Milliseconds that the library waits in one go.
+#: The longest single wait in the C library, in milliseconds.
 PART_MS = 50
 
 
 class Agent:
-    """A member that runs on threads of its own, whatever Python does meanwhile.
+    """A cluster member that runs inside this process, on native threads that do not need the GIL.
 
-    Settings have the names of ``muster agent --help``; a list, a dict (``tags``), text, numbers and
-    truth values stand as such. It takes no signals and writes no log. ``with`` leaves at the end.
+    The keyword arguments are the settings of ``muster agent --help``. A value is a string, a path,
+    a number, a boolean, a list or (for ``tags``) a dict. The agent handles no signals and writes no
+    log. It leaves the cluster at the end of a ``with`` block.
 
     >>> with Agent(name="a", bind="127.0.0.1:0", socket=OTHER_SOCKET) as agent:
     ...     agent.client().member("a").is_self
@@ -40,30 +41,30 @@ class Agent:
 
     @property
     def socket(self) -> str:
-        """The path of its local socket."""
+        """The path of the agent's local socket."""
         return self._socket
 
     def client(self) -> Client:
-        """A client of it."""
+        """Returns a new client of this agent."""
         return Client(self.socket)
 
     def check(self) -> None:
-        """Raises ``AgentEnded``, ``NameTaken`` or ``AgentFailed`` when it no longer runs."""
+        """Raises ``AgentEnded``, ``NameTaken`` or ``AgentFailed`` if the agent has stopped."""
         _lib.asked(_lib.lib.muster_agent_check, self._owned.use())
 
     def stop(self, timeout: Optional[float] = LONG_PATIENCE) -> None:
-        """Says goodbye and ends; returns once it has."""
+        """Leaves the cluster gracefully, and waits for the agent to stop."""
         deadline = Deadline(timeout)
-        # In parts, so that signal handlers run meanwhile, and `kill` does what it says.
+        # Use short waits, so that signal handlers can run and `kill` takes effect promptly.
         while _lib.asked(_lib.lib.muster_agent_stop, self._owned.use(), PART_MS) != _lib.OK:
             if deadline.is_over:
                 raise Silent(
-                    f"the agent did not end within {timeout} s; its goodbye goes on, and kill() "
-                    "ends it without one"
+                    f"the agent did not stop within {timeout} s and is still leaving the cluster: "
+                    "call stop() again to keep waiting, or kill() to terminate it"
                 )
 
     def kill(self) -> None:
-        """Ends at once, without a goodbye: the others find it gone."""
+        """Terminates the agent without a leave message. The other members declare it dead."""
         self._owned.close()
 
     def __enter__(self) -> "Agent":
@@ -75,7 +76,7 @@ class Agent:
         error: Optional[BaseException],
         trace: Optional[TracebackType],
     ) -> None:
-        # A forked child has none: it stays the other process's.
+        # A forked child must not stop its parent's agent.
         if self._owned.is_open and self._process == os.getpid():
             try:
                 self.stop()
@@ -84,7 +85,7 @@ class Agent:
 
 
 def toml(name: str, value: Setting) -> str:
-    """A setting's value as TOML.
+    """Formats a setting's value as TOML.
 
     >>> toml("tags", {"role": "worker"}), toml("expect", 3), toml("non_voting", True)
     ('{"role" = "worker"}', '3', 'true')
@@ -98,12 +99,13 @@ def toml(name: str, value: Setting) -> str:
         return "[" + ", ".join(scalar(item) for item in value) + "]"
     except TypeError:
         raise SettingsError(
-            f"the setting {name} is {value!r}: give text, a path, a number, a list or a dict"
+            f"the setting {name} is {value!r}: pass a string, a path, a number, a list or a dict"
         ) from None
 
 
 def scalar(value: object) -> str:
-    """One value as TOML. Texts are as in JSON, but for what is outside of the basic plane, and DEL.
+    """Formats one value as TOML. Strings are escaped as in JSON, except that TOML forbids surrogate
+    pairs and a literal DEL.
 
     >>> scalar("ok 👍"), scalar(3), scalar(False)
     ('"ok 👍"', '3', 'false')

@@ -1,4 +1,4 @@
-"""Members that call each other: who calls, and who does it."""
+"""Calls between members: the caller's and the consumer's side."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ MAX_CONCURRENT = 64
 
 
 class Lines:
-    """What a request answers, line by line. Nothing in here waits."""
+    """A request whose response is a stream of JSON lines. No method blocks."""
 
     def __init__(self, client: Any, path: str, body: bytes = b"") -> None:
         self._client, self._path, self._body = client, path, body
@@ -28,17 +28,17 @@ class Lines:
 
     @property
     def socket(self) -> str:
-        """Where the agent listens."""
+        """The path of the agent's socket."""
         return _lib.text(_lib.lib.muster_client_socket(self._client))
 
     @property
     def descriptor(self) -> Optional[int]:
-        """Readable when more may be here. None: the agent has to be asked again, in a moment."""
+        """Readable when a line may be ready. None if the request is not sent yet: retry shortly."""
         return None if self._handle is None else int(_lib.lib.muster_lines_fd(self._handle))
 
     @property
     def is_agreed(self) -> bool:
-        """Whether the agent has agreed."""
+        """Whether the agent has accepted the request."""
         return self._handle is not None and bool(_lib.lib.muster_lines_is_agreed(self._handle))
 
     @property
@@ -47,7 +47,7 @@ class Lines:
         return self._handle is not None and bool(_lib.lib.muster_lines_is_resuming(self._handle))
 
     def send(self) -> bool:
-        """Asks, if that has not happened. False: the agent has no room for one more connection now."""
+        """Sends the request, once. Returns False if the agent cannot accept a connection now."""
         if self._handle is None:
             method, path = _lib.given("POST"), _lib.given(self._path)
             body = _lib.ffi.from_buffer(self._body)
@@ -58,7 +58,7 @@ class Lines:
         return self._handle is not None
 
     def next_now(self) -> Optional[model.Json]:
-        """The next line, if one is here."""
+        """Returns the next line if one is ready."""
         if not self.send():
             return None
         try:
@@ -73,7 +73,7 @@ class Lines:
         if status != _lib.OK:
             return None
         if line == _lib.ffi.NULL:
-            raise Broken(f"the agent at {self.socket} ended its answer: did it just stop?")
+            raise Broken(f"the agent at {self.socket} ended the response early: check that it is running")
         document: model.Json = _lib.body_of(line)
         return document
 
@@ -94,7 +94,7 @@ class Lines:
 
 
 def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
-    """Returns when a line may be here, another descriptor is readable, or the time is over."""
+    """Waits until a line may be ready, one of ``others`` is readable, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
         Deadline(min(REST, deadline.left)).wait(*others)
@@ -103,7 +103,7 @@ def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
 
 
 class Calling:
-    """A call under way. Nothing in here waits."""
+    """An outgoing call in progress. No method blocks."""
 
     def __init__(self, client: Any, call: _questions.Call) -> None:
         self.lines = Lines(client, call.path, call.body)
@@ -112,23 +112,23 @@ class Calling:
         self.is_over = False
 
     def next_now(self) -> Optional[model.Called]:
-        """What became of it at one more member, if that is known."""
+        """Returns the next member's outcome if one is ready."""
         line = None if self.is_over else self.lines.next_now()
         if line is None:
             return None
-        # The last line adds up.
+        # The last line is a summary.
         self.is_over = "asked" in line
         return None if self.is_over else _questions.read(self.lines.socket, model.called_of, line)
 
     def check(self) -> None:
-        """Raises when the agent says nothing, long after the call was to end."""
+        """Raises if the call's deadline and the grace period have passed."""
         self.deadline.check(self.lines.socket)
 
 
 def answer_of(call: _questions.Call, called: Optional[model.Called]) -> model.Called:
-    """The answer of the one member that was called; raises when there is none."""
+    """Returns the outcome of a call to one member, or raises if it has no answer."""
     if called is None:
-        raise Broken(f"the agent did not say what became of the call to {call.target}")
+        raise Broken(f"the agent did not report the outcome of the call to {call.target}")
     if called.outcome in (model.Outcome.ANSWERED, model.Outcome.TOLD):
         return called
     raise _questions.unanswered(call.topic, called)
@@ -174,7 +174,7 @@ class Claim:
 
 
 class Offer:
-    """A call as the agent gives it to a consumer."""
+    """An incoming call: the base of the blocking and the asyncio ``Call``."""
 
     def __init__(self, client: Any, socket: str, line: model.Json) -> None:
         self.client = client
@@ -182,11 +182,11 @@ class Offer:
         self.claim = Claim()
         self.has_begun = False
         self.is_answered = False
-        #: It has its answer, or nobody waits for one any more.
+        #: Whether the call has been answered, or its caller is no longer waiting.
         self.is_over = False
 
     def __repr__(self) -> str:
-        return f"<call {self.topic!r} of {self.sender!r} with {len(self.body)} bytes>"
+        return f"<call {self.topic!r} from {self.sender!r} with {len(self.body)} bytes>"
 
     def defer(self: OfferT) -> OfferT:
         """Keeps the call open after the inbox has moved on or was closed, so that another thread or
@@ -206,10 +206,10 @@ class Offer:
 
     @contextlib.contextmanager
     def told(self) -> Generator[None, None, None]:
-        """An error that only says that nobody waits for the call any more ends it."""
+        """Suppresses errors that mean that the caller is no longer waiting, and ends the call."""
         try:
             yield
-        except (NoAgent, Broken):  # Calls end with their agent.
+        except (NoAgent, Broken):  # A call does not outlive its agent.
             self._finish()
         except Refused as refused:
             if refused.problem != "no-such-call":
@@ -218,12 +218,12 @@ class Offer:
 
 
 def offer_of(line: model.Json) -> "tuple[int, str, str, bytes]":
-    """What a line of an inbox says."""
+    """Parses a line of an inbox into the call's ID, sender, topic and body."""
     return int(line["id"]), str(line["from"]), str(line["topic"]), model.bytes_of(line, "body")
 
 
 class Offers(Generic[OfferT]):
-    """The calls of a topic, one after another. Nothing in here waits.
+    """The incoming calls of a topic. No method blocks.
 
     The agent sends one call at a time on a connection. A call that is still open when the next one
     is requested takes its connection with it, and a new one is opened.
@@ -238,9 +238,9 @@ class Offers(Generic[OfferT]):
         self.lines = Lines(client, self._path)
         #: Earlier connections, which stay open until the agent has accepted the current one.
         self._before: List[Any] = []
-        #: Whether the agent has ever agreed to give them.
+        #: Whether the agent has ever accepted this consumer.
         self.is_agreed = False
-        #: The one that was given last, or is still to be.
+        #: The call that was received last.
         self.last: Optional[OfferT] = None
         self._first: Optional[OfferT] = None
         self._is_whole = True
@@ -253,23 +253,25 @@ class Offers(Generic[OfferT]):
         return last is not None and last.has_begun and last.claim.is_open and not last.claim.is_held
 
     def open_now(self) -> bool:
-        """Whether the agent has agreed. What came with that is given next."""
+        """Whether the agent has accepted the consumer. Keeps any first call for ``next_now``."""
         if not self.is_agreed:
             self._first = self.next_now()
         return self.is_agreed
 
     def next_now(self) -> Optional[OfferT]:
-        """The next call, if one is here. The previous one is abandoned, unless it holds its claim."""
+        """Returns the next call if one is ready. Abandons the previous one, unless its claim is
+        held."""
         if self._process != os.getpid():
             raise WrongUse(
-                f"this inbox was made by process {self._process}, before a fork: make one here"
+                f"this inbox was created by process {self._process} and cannot be used after a "
+                "fork: create a new one in this process"
             )
         first, self._first = self._first, None
         if first is not None:
             return first
         if not self._is_whole or (self.last is not None and not self.last.is_over):
-            # The agent tells its caller when a consumer is gone. The next one is there before, so that
-            # the calls that wait are not turned away.
+            # Closing the old connection makes the agent report `unknown` to the caller. Open the
+            # new one first, or the queued calls would fail with `no-consumer`.
             if self.last is not None:
                 self._claims.add(weakref.ref(self.last.claim))
             self.lines.move_to(self._before)
@@ -278,7 +280,8 @@ class Offers(Generic[OfferT]):
         if len(self._claims) >= self._max_concurrent:
             # Without a connection, `wait` returns after a short pause.
             return None
-        # An exception of a signal handler may come anywhere: what was offered then is offered again.
+        # A signal handler may raise anywhere. The connection is then replaced, and the agent offers
+        # the interrupted call again.
         self._is_whole = False
         self.last = self._take()
         self._is_whole = True
@@ -290,7 +293,7 @@ class Offers(Generic[OfferT]):
         except (NoAgent, Broken):
             if not self.is_agreed:
                 raise
-            # It may come back, and then gives calls again.
+            # Keep reconnecting, in case the agent restarts.
             self._before.clear()
             self.lines = Lines(self._client, self._path)
             return None
@@ -305,14 +308,14 @@ class Offers(Generic[OfferT]):
 
 
 class Waking(Closing):
-    """What a thread waits for, and any may close."""
+    """A stream that one thread waits on, and any thread may close."""
 
     def __init__(self, what: str, held: Any) -> None:
         self._owned = _lib.Owned(what, held)
         self._bell: Optional[Bell] = None
 
     def close(self) -> None:
-        """Ends it, also for a thread that waits."""
+        """Closes the stream, and wakes a thread that is waiting on it."""
         self._owned.close()
         if self._bell is not None:
             self._bell.ring()
@@ -324,8 +327,10 @@ class Waking(Closing):
 
 
 class Outcomes(Waking):
-    """What becomes of a call, member by member, as soon as it is known: an iterator. Closed, or held
-    by nobody, it gives the call up: what has not begun does not begin."""
+    """An iterator over the outcome of a call on each member, in the order in which they are known.
+
+    Closing it or dropping the last reference cancels the call wherever it has not started.
+    """
 
     def __init__(self, client: Any, call: _questions.Call, waits: Optional[Waits] = None) -> None:
         super().__init__("call", Calling(client, call))
@@ -364,11 +369,14 @@ def call_one(client: Any, asked: _questions.Call, waits: Waits) -> model.Called:
 
 
 class Call(Offer):
-    """A call that this process is to do: ``body`` says with what, ``sender`` which member calls."""
+    """An incoming call. ``body`` is its payload, and ``sender`` is the name of the calling
+    member."""
 
     def begin(self) -> bool:
-        """Tells the caller that it may be done from now on. An inbox has done so for each call that it
-        gives. False: nobody waits for it any more, so leave it."""
+        """Marks the call as started. An inbox does this before it yields a call.
+
+        Returns False if the caller is no longer waiting. Do not execute the call in that case.
+        """
         if not self.has_begun and not self.is_over:
             with self.told():
                 ask(self.client, _questions.begin(self.number), PATIENCE)
@@ -376,8 +384,11 @@ class Call(Offer):
         return not self.is_over
 
     def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
-        """Gives the caller the answer, of at most 64 KiB; ``status`` is 0 for success, or up to 255.
-        False: nobody waits for it any more."""
+        """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
+        failure.
+
+        Returns False if the caller is no longer waiting.
+        """
         answering = _questions.answer(self.number, body, status)
         if not self.begin():
             return False
@@ -389,20 +400,20 @@ class Call(Offer):
 
 
 class Inbox(Waking):
-    """The calls of a topic, as they come to the agent's member: an iterator that ends with ``close``,
-    or never.
+    """An iterator over the calls of a topic that reach the local member. It ends only when it is
+    closed.
 
-    Each call has begun when it is given: its caller knows that it may be done. Answer it before the
-    next turn of the loop. If a turn ends without an answer, or with an exception, the caller is told at
-    once that the outcome is unknown (``consumer-gone``), for nobody can say how much was done. So catch
-    what may fail, and answer with a ``status`` other than 0. A call with ``redeliver`` comes again
-    instead, here or to another consumer.
+    Each call is marked as started before it is yielded. Answer it before the next iteration. If an
+    iteration raises or ends without an answer, the caller immediately receives ``unknown`` with the
+    reason ``consumer-gone``. To report a failure instead, catch the exception and answer with a
+    nonzero ``status``. A call with ``redeliver`` is instead delivered again, to this or another
+    consumer.
 
     To serve calls concurrently, pass ``call.defer()`` to another thread. The inbox pauses while
     ``max_concurrent`` calls are open.
 
-    When the agent restarts, calls come again as soon as it is back. Only one thread at a time may read
-    an inbox. Any thread may close it.
+    The inbox reconnects automatically when the agent restarts. Only one thread at a time may read
+    it. Any thread may close it.
     """
 
     def __init__(
@@ -424,13 +435,13 @@ class Inbox(Waking):
                 self._wait(offers.lines, deadline)
 
     def wait(self, timeout: Optional[float] = None) -> Optional[Call]:
-        """The next call; None when none came within so many seconds."""
+        """Waits for the next call. Returns None after ``timeout`` seconds."""
         offers: Offers[Call] = self._owned.use()
         here = threading.get_ident()
         if self._thread != here and (self._is_waiting or offers.has_call_in_progress):
             raise WrongUse(
-                "another thread waits for the calls of this inbox, or has one in hand: give each thread "
-                "an inbox of its own"
+                "another thread is waiting on this inbox or handling one of its calls: give each "
+                "thread its own inbox"
             )
         self._thread, self._is_waiting = here, True
         try:
@@ -446,7 +457,7 @@ class Inbox(Waking):
             offers: Offers[Call] = self._owned.use()
             call = offers.next_now()
             if call is not None:
-                with contextlib.suppress(Silent):  # It may be back soon, and then offers it again.
+                with contextlib.suppress(Silent):  # If the agent recovers, it offers the call again.
                     if call.begin():
                         return call
             elif deadline.is_over:

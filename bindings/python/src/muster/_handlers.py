@@ -37,7 +37,7 @@ class Handlers:
         _STARTED_FOR.set((*others, self))
 
     def take_over(self) -> None:
-        """The inbox moves on: from now on, only the tasks keep the call open."""
+        """Called when the inbox moves on. From then on, only the tasks keep the call open."""
         self._is_taken_over = True
         claim = self._claim()
         if claim is not None and claim.is_open and not claim.is_deferred:

@@ -1,4 +1,4 @@
-"""The C library, with its handles as objects and its statuses as exceptions."""
+"""Wraps the C library: its handles become objects, and its statuses become exceptions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from typing import Any, Callable, Iterable, List, Optional, Tuple, TypeVar
 
 from . import errors
 
-# Made from the header: it has no types to import.
+# Generated from the C header, without type information.
 _native = import_module("muster._native")
 ffi: Any = _native.ffi
 lib: Any = _native.lib
@@ -27,42 +27,42 @@ CHECK_INTERVAL = 0.1
 
 
 def text(pointer: Any) -> str:
-    """A text that a getter gave."""
+    """Decodes a C string."""
     value: bytes = ffi.string(pointer)
     return value.decode("utf-8", "replace")
 
 
 def given(value: Optional[str]) -> Any:
-    """A text for an argument; NULL for none."""
+    """Converts a string to a C argument, and None to NULL."""
     if value is None:
         return ffi.NULL
     if "\0" in value:
-        raise errors.UsageError("a text with a zero byte cannot be passed to Muster")
+        raise errors.UsageError("Muster does not accept strings that contain a NUL character")
     try:
         return ffi.new("char[]", value.encode("utf-8"))
     except UnicodeEncodeError as error:
-        raise errors.UsageError(f"{value!r} is no text: {error.reason}") from None
+        raise errors.UsageError(f"cannot encode {value!r} as UTF-8: {error.reason}") from None
 
 
 def seconds(timeout: Optional[float]) -> Optional[float]:
-    """A patience; None for as long as it takes."""
+    """Validates a timeout in seconds. None means no limit."""
     if isinstance(timeout, str):
-        raise TypeError(f"the timeout is {timeout!r}: give seconds as a number, or None for ever")
+        raise TypeError(f"the timeout is {timeout!r}: pass a number of seconds, or None for no limit")
     if timeout is None or timeout == math.inf:
         return None
     if math.isnan(timeout):
-        raise errors.UsageError("the timeout is not a number: give seconds, or None for ever")
+        raise errors.UsageError("the timeout is NaN: pass a number of seconds, or None for no limit")
     return max(0.0, float(timeout))
 
 
 def milliseconds(timeout: Optional[float]) -> int:
-    """A patience as the library wants it."""
+    """Converts a timeout to the C library's ``timeout_ms``."""
     patience = seconds(timeout)
     return -1 if patience is None else int(min(patience, 1e9) * 1000)
 
 
 def fail(status: int, error: Any) -> errors.MusterError:
-    """The exception for what a call came to; frees the error."""
+    """Returns the exception for a failed call, and frees the C error."""
     if error == ffi.NULL:
         return errors.from_status(status, text(lib.muster_status_text(status)))
     try:
@@ -78,7 +78,8 @@ def fail(status: int, error: Any) -> errors.MusterError:
 
 
 def asked(function: Any, *arguments: Any) -> int:
-    """Calls what only has a status; what asks to call again is no failure."""
+    """Calls a function that returns only a status. Raises unless that is OK or means "call
+    again"."""
     error = ffi.new("muster_error **")
     status = int(function(*arguments, error))
     if status == OK or (status in (AGAIN, TIMEOUT, INTERRUPTED) and error[0] == ffi.NULL):
@@ -87,12 +88,13 @@ def asked(function: Any, *arguments: Any) -> int:
 
 
 def attempt(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
-    """Calls what gives a handle, or says to call again."""
+    """Calls a function that returns a handle. The handle is None if the status means "call
+    again"."""
     free = getattr(lib, kind + "_free")
     place, error = ffi.new(kind + " **"), ffi.new("muster_error **")
     owned: List[Any] = []
-    # An exception of a signal handler may come right after any call. So what owns the handle is made
-    # and kept in one; until then the handle is freed here.
+    # A signal handler may raise after any call. So a single call both creates the handle's owner
+    # and stores it. Until that has happened, the `finally` block frees the handle.
     try:
         status = function(*arguments, place, error)
         if status == OK:
@@ -107,7 +109,7 @@ def attempt(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
 
 
 def made(kind: str, function: Any, *arguments: Any) -> Any:
-    """Calls what gives a handle."""
+    """Calls a function that returns a handle. Raises unless the status is OK."""
     status, handle = attempt(kind, function, *arguments)
     if status != OK:
         raise errors.from_status(status, text(lib.muster_status_text(status)))
@@ -115,7 +117,7 @@ def made(kind: str, function: Any, *arguments: Any) -> Any:
 
 
 class Owned:
-    """A handle until it is closed. It is freed once no call of any thread uses it any more."""
+    """Owns a handle. After ``close``, the handle is freed as soon as no thread is using it."""
 
     def __init__(self, what: str, handle: Any) -> None:
         self._what = what
@@ -126,10 +128,10 @@ class Owned:
         return self._handle is not None
 
     def use(self) -> Any:
-        """The handle, which lives at least as long as what is returned."""
+        """Returns the handle, which stays valid for as long as the result is referenced."""
         handle = self._handle
         if handle is None:
-            raise errors.Closed(f"this {self._what} is closed: make another one")
+            raise errors.Closed(f"this {self._what} is closed: create a new one")
         return handle
 
     def close(self) -> None:
@@ -137,9 +139,11 @@ class Owned:
 
 
 def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None) -> T:
-    """Calls what may wait inside of the library, so that signal handlers run meanwhile, Ctrl-C's too.
+    """Runs a blocking library call so that signal handlers, including Ctrl-C's, can interrupt it.
+
     ``check`` is called regularly, and raises to end the wait. The result of an interrupted call is
-    dropped."""
+    dropped.
+    """
     if check is None and threading.current_thread() is not threading.main_thread():
         return call()
     made: List[T] = []
@@ -149,7 +153,7 @@ def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None)
     def run() -> None:
         try:
             made.append(call())
-        except BaseException as error:  # For whoever waits.
+        except BaseException as error:  # Raised again in the waiting thread.
             failed.append(error)
         finally:
             over.set()
@@ -164,7 +168,7 @@ def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None)
 
 
 def open_client(socket: Optional[str], timeout: Optional[float]) -> Any:
-    """A client handle."""
+    """Finds the agent and returns a client handle."""
     path, patience = given(socket), milliseconds(timeout)
     return patiently(lambda: made("muster_client", lib.muster_client_open, path, patience))
 
@@ -176,34 +180,34 @@ def bytes_of(response: Any) -> bytes:
 
 
 def header_of(response: Any, name: str) -> Optional[str]:
-    """A header of a response."""
+    """The value of a response header, or None if it is absent."""
     value = lib.muster_response_header(response, given(name))
     return None if value == ffi.NULL else text(value)
 
 
 def body_of(response: Any) -> Any:
-    """The JSON document of a response, or its text; None when it is empty."""
+    """The body of a response: parsed if it is JSON, None if it is empty, and otherwise a string."""
     content = bytes_of(response)
     if not content:
         return None
     if text(lib.muster_response_media_type(response)) == "application/json":
-        with contextlib.suppress(ValueError):  # What is no JSON is told as the text it is.
+        with contextlib.suppress(ValueError):  # Invalid JSON is returned as a string.
             return json.loads(content)
     return content.decode("utf-8", "replace")
 
 
 def path_of(socket: "Optional[str | bytes | os.PathLike[Any]]") -> Optional[str]:
-    """A path as text."""
+    """Converts a socket path to a string."""
     if socket is None:
         return None
     path = os.fsdecode(socket)
     if not path:
-        raise errors.UsageError("the path of the socket is empty: give one, or None")
+        raise errors.UsageError("the socket path is empty: pass a path, or None for the default")
     return path
 
 
 def types_of(types: "Optional[str | Iterable[str]]") -> Any:
-    """Types of events as the library wants them."""
+    """Converts event types to the C library's comma-separated list."""
     if types is None or isinstance(types, str):
         return given(types)
     return given(",".join(str(kind) for kind in types))

@@ -1,4 +1,4 @@
-"""Locks: one process leads."""
+"""Locks and their leases."""
 
 from __future__ import annotations
 
@@ -14,10 +14,11 @@ from ._calls import Lines, wait
 from ._waiting import PATIENCE, Closing, Deadline, Waits
 from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
 
-#: The lock counts as lost when this part of its lease is left: time enough to stop.
+#: A lock counts as lost when this fraction of its lease is left, so that the holder has time to
+#: stop.
 LAST = 1 / 3
 
-#: Problems and statuses of refusals that come as a line, after the agent had agreed.
+#: The problem type and HTTP status for each reason in a `refused` line.
 REFUSED = {
     "held": ("lock-held", 409),
     "unsure": ("no-coordinator", 503),
@@ -27,12 +28,12 @@ REFUSED = {
     "leaving": ("stopping", 503),
 }
 
-#: What an agent that restarts says for a moment; None: nothing, for it is gone.
+#: The problem types that occur while an agent restarts. None stands for a connection error.
 RESTARTS = (None, "stopping", "not-ready")
 
 
 class Lease:
-    """How a lock stands, as its lines tell. Nothing in here waits."""
+    """The state of a lock request, according to the lines received so far. No method blocks."""
 
     def __init__(
         self,
@@ -46,7 +47,8 @@ class Lease:
         self._waits = waits
         self._client, self._wanted = client, (name, value, app)
         self._process = os.getpid()
-        #: Until when the lock is waited for, and until when the agent is to have said that it was in vain.
+        #: `_patience` limits the wait for the lock. `deadline` is later, and limits the wait for
+        #: the agent to report that timeout.
         self._patience = Deadline(timeout)
         patience = _lib.seconds(timeout)
         self.deadline = Deadline(None if patience is None else patience + PATIENCE)
@@ -77,11 +79,11 @@ class Lease:
         check()
 
     def has_begun(self) -> bool:
-        """Whether the lock is held, by what has come."""
+        """Reads the available lines, and returns whether the lock has been acquired."""
         try:
             while self.read():
                 if self.reason is not None:
-                    # This process was stopped when it was its turn, and until that was over.
+                    # The lock was granted and expired while this process was suspended.
                     self.lines.end()
                     self._ask()
                 elif self.token:
@@ -89,19 +91,20 @@ class Lease:
         except (NoAgent, Broken, Refused) as error:
             if not self._restarts(error):
                 raise
-            # This is one of those that wait again, once it is back.
+            # Queue again when the agent is back.
             self._ask()
         self.deadline.check(self.lines.socket)
         return False
 
     def _restarts(self, error: MusterError) -> bool:
-        """Whether the error only says that the agent restarts, and there is time to wait for it. There was
-        one when the client was made."""
+        """Whether the error may be due to an agent restart, and there is time left to wait. An
+        agent was running when the client was created, so a missing one is assumed to be
+        restarting."""
         problem = error.problem if isinstance(error, Refused) else None
         return problem in RESTARTS and not self._patience.is_over
 
     def read(self) -> bool:
-        """Takes in the next line. False: none is here."""
+        """Processes the next line. Returns False if none is ready."""
         line = self.lines.next_now()
         self._is_resuming = line is None and self.lines.is_resuming
         if line is not None:
@@ -117,11 +120,11 @@ class Lease:
             self.lose(line["reason"])
         elif state == "refused":
             problem, status = REFUSED.get(line["reason"], (line["reason"], 0))
-            raise Refused(f"the agent refused: {line['detail']}", problem, status)
+            raise Refused(f"the agent rejected the request: {line['detail']}", problem, status)
 
     @property
     def left(self) -> float:
-        """Seconds until it counts as lost, unless it is renewed."""
+        """The seconds until the lock counts as lost, unless it is renewed."""
         return self._end - time.clock_gettime(time.CLOCK_BOOTTIME)
 
     @property
@@ -131,24 +134,24 @@ class Lease:
 
     @property
     def reason(self) -> Optional[str]:
-        """Why it is lost; None while it is not."""
+        """Why the lock was lost, or None if it has not been."""
         is_renewed = self.left > 0 and not self.is_inherited
         if self._reason is None and self.token and not is_renewed:
             self._reason = "agent-gone" if self._is_resuming else "not-renewed"
         return self._reason
 
     def lose(self, reason: str) -> None:
-        """It is lost, and stays so."""
+        """Marks the lock as permanently lost. An earlier reason takes precedence."""
         self._reason = self.reason or reason
 
     def close(self) -> None:
-        """Lets go of it: the next one has it."""
+        """Releases the lock."""
         self.lose("freed")
         self.lines.end()
 
 
 class Held:
-    """A lock that this process has."""
+    """A held lock: the base of the blocking and the asyncio ``Lock``."""
 
     def __init__(self, name: str, lease: Lease) -> None:
         self.name = name
@@ -156,27 +159,31 @@ class Held:
 
     @property
     def token(self) -> int:
-        """Larger than that of every earlier holder: whoever is written to can refuse an older one."""
+        """The fencing token, which is larger than that of every earlier holder. Send it with each
+        write, and have the database reject older tokens."""
         return self._lease.token
 
     @property
     def until(self) -> float:
-        """Until when it is held, unless it is renewed; in seconds of ``time.CLOCK_BOOTTIME``."""
+        """When the lease expires unless it is renewed, in seconds of ``time.CLOCK_BOOTTIME``."""
         return self._lease.until
 
     @property
     def reason(self) -> Optional[str]:
-        """Why it is lost, by a stable word such as ``not-renewed``; None while it is held."""
+        """Why the lock was lost, as a stable code such as ``not-renewed``. None while it is
+        held."""
         return self._lease.reason
 
     @property
     def is_held(self) -> bool:
-        """Whether it is not lost; exact also when this process was stopped until now."""
+        """Whether the lock is still held. Correct even immediately after the process was
+        suspended."""
         return self.reason is None
 
 
 class Lost(threading.Event):
-    """Looks at the clock, too: a process that was stopped finds it set before it acts again."""
+    """An event that also checks the lease, so that it is set as soon as a suspended process
+    resumes."""
 
     def __init__(self, lease: Lease) -> None:
         super().__init__()
@@ -190,13 +197,15 @@ class Lost(threading.Event):
 
 
 class Lock(Held, Closing):
-    """A lock that this process has until it is closed, nobody holds this any more, or the process ends.
+    """A lock that this process holds until it is closed or garbage-collected, or the process exits.
 
-    ``lost`` is set when the agent reports the loss, or when a third of the lease is left. The lock
-    survives a restart of the agent that is over by then.
-    End then what needs the lock: the next one has it when this is closed, or when the lease is over.
-    A thread renews it: code that holds the interpreter for two seconds loses it. A forked child does
-    not have it.
+    The event ``lost`` is set when the agent reports that the lock is lost, or when a third of the
+    lease is left. Stop all work that depends on the lock then: the next waiter acquires it as soon
+    as this object is closed or the lease expires. The lock survives a restart of the agent that
+    completes before ``lost`` is set.
+
+    A background thread renews the lock, so code that holds the GIL for two seconds loses it. A
+    forked child does not inherit the lock.
     """
 
     def __init__(self, name: str, lease: Lease) -> None:
@@ -214,7 +223,7 @@ class Lock(Held, Closing):
             raise
 
     def __enter__(self) -> "Lock":
-        """It is held already, and only once: what is let go or lost is to be asked for anew."""
+        """Checks that the lock is still held. A lock that was released or lost cannot be reused."""
         if self._lease.is_inherited:
             raise WrongUse(
                 f"the lock {self.name!r} was acquired before a fork, and belongs to the process that "
@@ -222,18 +231,18 @@ class Lock(Held, Closing):
             )
         if self.reason is not None:
             raise WrongUse(
-                f"this process has the lock {self.name!r} no more ({self.reason}): ask for it anew "
-                "with `client.lock`, for each `with`"
+                f"this process no longer holds the lock {self.name!r} ({self.reason}): call "
+                "`client.lock` again for each `with` block"
             )
         return self
 
     def close(self) -> None:
-        """Lets go of it."""
+        """Releases the lock."""
         self._lease.close()
 
 
 def follow(lock: "weakref.ref[Lock]", lease: Lease, lost: threading.Event) -> None:
-    """Reads the lines until the lock is lost, or nobody holds it any more."""
+    """Reads the renewals until the lock is lost or garbage-collected."""
     try:
         while lease.reason is None:
             if lock() is None:

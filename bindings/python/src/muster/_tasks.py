@@ -1,4 +1,4 @@
-"""How a task waits for an agent."""
+"""Waiting for the agent on an asyncio event loop."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ async def ask(
 ) -> T:
     """Sends a request and waits for the response. ``check`` is called regularly while the response
     is late, and raises to end the wait."""
-    # Not by `asyncio.wait_for`: before Python 3.12 it forgets that the task was cancelled when the
-    # answer comes at the same time.
+    # Avoid `asyncio.wait_for`: before Python 3.12, it loses a cancellation that coincides with the
+    # response.
     deadline, socket = Deadline(timeout), _lib.text(_lib.lib.muster_client_socket(client))
     last: Optional[Refused] = None
     while True:
@@ -48,7 +48,8 @@ async def _await(
 ) -> Any:
     descriptor = int(_lib.lib.muster_call_fd(call))
     while True:
-        # First, so that other tasks get a turn with each question, however fast the answer is.
+        # Wait before reading, so that each request yields to other tasks even if the response is
+        # ready.
         ready = asyncio.get_running_loop().create_future()
         await readable(descriptor, ready, min(deadline.left, _lib.CHECK_INTERVAL))
         _, response = _lib.attempt("muster_response", _lib.lib.muster_call_take, call)
@@ -73,7 +74,7 @@ def _finish(waiting: "asyncio.Future[None]") -> None:
 async def readable(
     descriptor: int, ready: "asyncio.Future[None]", timeout: Optional[float] = None
 ) -> None:
-    """Returns when a descriptor is readable, somebody says so, or the time is over."""
+    """Waits until the descriptor is readable, ``ready`` is done, or the timeout expires."""
     loop = asyncio.get_running_loop()
     loop.add_reader(descriptor, _finish, ready)
     timer = None if timeout is None else loop.call_later(timeout, _finish, ready)
@@ -86,7 +87,7 @@ async def readable(
 
 
 async def more(lines: Lines, deadline: Deadline, ready: "asyncio.Future[None]") -> None:
-    """Returns when a line may be here, somebody says so, or the time is over."""
+    """Waits until a line may be ready, ``ready`` is done, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
         await asyncio.wait([ready], timeout=min(REST, deadline.left))
@@ -95,8 +96,10 @@ async def more(lines: Lines, deadline: Deadline, ready: "asyncio.Future[None]") 
 
 
 async def in_thread(call: Callable[[], T]) -> T:
-    """Calls what blocks. Nobody waits for it once this is cancelled: `asyncio.run` would wait at its
-    end for a thread of the loop's own."""
+    """Runs a blocking call in a daemon thread, which is abandoned if the task is cancelled.
+
+    The loop's executor is not used, because `asyncio.run` waits for its threads before it returns.
+    """
     loop = asyncio.get_running_loop()
     done: "asyncio.Future[T]" = loop.create_future()
 
@@ -113,7 +116,7 @@ async def in_thread(call: Callable[[], T]) -> T:
         failed: Optional[BaseException] = None
         try:
             made.append(call())
-        except BaseException as error:  # For whoever waits.
+        except BaseException as error:  # Raised again in the waiting task.
             failed = error
         with contextlib.suppress(RuntimeError):  # The loop is closed.
             loop.call_soon_threadsafe(finish, made, failed)

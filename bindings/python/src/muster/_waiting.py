@@ -1,4 +1,4 @@
-"""How a thread waits for an agent."""
+"""Waiting for the agent in a blocking thread."""
 
 from __future__ import annotations
 
@@ -16,30 +16,31 @@ from .errors import Closed, Refused
 T = TypeVar("T")
 C = TypeVar("C", bound="Closing")
 
-#: Seconds that an answer is waited for, unless told otherwise.
+#: The default timeout of a request, in seconds.
 PATIENCE = 10.0
 
-#: Seconds that a goodbye, or a decision of the coordinator, may take.
+#: The default timeout for leaving, and for requests that need the coordinator, in seconds.
 LONG_PATIENCE = 65.0
 
-#: Seconds for what needs other members: the agent itself waits for half of that.
+#: The default timeout of ledger requests, in seconds. The agent waits half as long for other
+#: members.
 LEDGER_PATIENCE = 20.0
 
-#: Seconds that an agent may be late with what it says at a deadline.
+#: How long after a call's deadline the agent may still report the outcome, in seconds.
 GRACE = 2.0
 
-#: Seconds until an agent whose queue of connections is full is asked again.
+#: The delay before a retry when the agent cannot accept a connection, in seconds.
 REST = 0.02
 
-#: Seconds that a system call waits at most: what is longer is waited for in parts.
+#: The longest timeout passed to a system call, in seconds. Longer waits are split.
 LONGEST = 86_400.0
 
 
 class Closing:
-    """What ``with`` closes at its end."""
+    """A context manager that calls ``close`` on exit."""
 
     def close(self) -> None:
-        """Nothing is held; for ``with``."""
+        """Does nothing, unless a subclass overrides it."""
 
     def __enter__(self: C) -> C:
         return self
@@ -155,7 +156,7 @@ def _await(
 
 
 class Deadline:
-    """A point in time until which is waited, or none."""
+    """The time at which a wait ends, which may be never."""
 
     def __init__(self, timeout: Optional[float]) -> None:
         self._timeout = _lib.seconds(timeout)
@@ -167,22 +168,22 @@ class Deadline:
 
     @property
     def left(self) -> float:
-        """Seconds until it is over, or for which the system waits at most."""
+        """The seconds until the deadline, capped at what one system call may wait."""
         return LONGEST if self._end is None else min(LONGEST, max(0.0, self._end - time.monotonic()))
 
     @property
     def remaining(self) -> Optional[float]:
-        """Seconds until it is over; None: it never is."""
+        """The seconds until the deadline, or None if there is no limit."""
         return None if self._end is None else max(0.0, self._end - time.monotonic())
 
     def check(self, socket: str, last: Optional[Refused] = None) -> None:
-        """Raises when it is over: what the agent said last, if it said anything."""
+        """If the deadline has passed, raises the agent's ``last`` rejection, or else ``Silent``."""
         if self.is_over:
             raise last or _questions.silent(socket, self._timeout)
 
     def wait(self, *descriptors: int) -> None:
-        """Returns when one of the descriptors is readable, the time is over, or a long while is."""
-        if not hasattr(select, "poll"):  # eventlet has taken it away, and lets others run in `select`.
+        """Waits until a descriptor is readable or ``left`` seconds have passed."""
+        if not hasattr(select, "poll"):  # eventlet removes `poll`, and patches `select` instead.
             select.select(descriptors, [], [], self.left)
             return
         poller = select.poll()
@@ -192,9 +193,9 @@ class Deadline:
 
 
 class Bell:
-    """Wakes those who wait, once and for all."""
+    """A pipe that wakes waiting threads. Once it has been signalled, it stays readable."""
 
-    # Held: at the end of the interpreter modules are emptied before this may go.
+    # Keep a reference: at interpreter shutdown, `os` may be cleared before `__del__` runs.
     _close = staticmethod(os.close)
 
     def __init__(self) -> None:
@@ -202,7 +203,7 @@ class Bell:
         self._process = os.getpid()
 
     def ring(self) -> None:
-        # A forked child has the same pipe: its parent would hear it for ever.
+        # A forked child shares the pipe, and would leave it permanently readable in the parent.
         if self._process == os.getpid():
             os.write(self._writing, b"!")
 

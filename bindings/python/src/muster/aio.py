@@ -1,4 +1,5 @@
-"""The client for asyncio: no thread, all of it on the loop."""
+"""The asyncio client. It runs on the event loop, and uses a thread only for attaching and detaching
+apps."""
 
 from __future__ import annotations
 
@@ -34,12 +35,12 @@ from .errors import Broken, Closed, MusterError, Silent, WrongUse
 
 T = TypeVar("T")
 
-#: Events that are here already and come without giving other tasks a turn.
+#: The number of ready events that a stream returns before it yields to other tasks.
 AT_ONCE = 64
 
 
 class Client:
-    """As ``muster.Client``, with coroutines. Making one looks for the agent, which takes no time.
+    """Like ``muster.Client``, with coroutines. The constructor looks for the agent without waiting.
 
     >>> import asyncio
     >>> async def main():
@@ -73,51 +74,54 @@ class Client:
         consistent: bool = False,
         timeout: Optional[float] = PATIENCE,
     ) -> model.Members:
-        """The members, filtered."""
+        """Lists the members that match the filters. See ``muster.Client.members``."""
         question = _questions.members(state, tags, app, at_least, consistent, timeout)
         return await self._ask(question, timeout)
 
     async def member(self, name: str, *, timeout: Optional[float] = PATIENCE) -> model.Member:
-        """One member."""
+        """Looks up a member by name."""
         return await self._ask(_questions.member(name), timeout)
 
     async def coordinator(
         self, *, wait: Optional[float] = None, timeout: Optional[float] = PATIENCE
     ) -> model.Coordinator:
-        """Who decides now; ``wait`` is how many seconds to wait for one."""
+        """Returns the current coordinator. If there is none, waits up to ``wait`` seconds for
+        one."""
         patience = None if timeout is None else timeout + (wait or 0.0)
         return await self._ask(_questions.coordinator(wait), patience)
 
     async def status(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """The agent itself, as its document."""
+        """Returns the local agent's status, as the JSON document of ``GET /v1/status``."""
         return await self._ask(_questions.status(), timeout)
 
     async def ring(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """Who watches whom, as the agent's document."""
+        """Returns which members monitor each other, as the JSON document of ``GET /v1/ring``."""
         return await self._ask(_questions.ring(), timeout)
 
     async def evidence(self, name: str, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """Why a member was suspected or removed, as the agent's document."""
+        """Returns the evidence for why a member was suspected or removed, as a JSON document."""
         return await self._ask(_questions.evidence(name), timeout)
 
     async def set_tag(self, key: str, value: str, *, timeout: Optional[float] = PATIENCE) -> None:
-        """Publishes a tag of the agent's member, or changes it."""
+        """Sets a tag on the local member."""
         await self._ask(_questions.set_tag(key, value), timeout)
 
     async def remove_tag(self, key: str, *, timeout: Optional[float] = PATIENCE) -> None:
-        """Publishes a tag no longer."""
+        """Removes a tag from the local member."""
         await self._ask(_questions.remove_tag(key), timeout)
 
     async def join(self, *seeds: str, timeout: Optional[float] = PATIENCE) -> None:
-        """Joins a cluster through its members, ``host:port`` each."""
+        """Joins a cluster through these seeds (``host:port``). Does not wait for the join to
+        complete."""
         await self._ask(_questions.join(seeds), timeout)
 
     async def leave(self, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
-        """Has the agent say goodbye and stop; returns once the others know."""
+        """Makes the agent leave the cluster and stop. Returns when the other members are
+        notified."""
         await self._ask(_questions.leave(), timeout)
 
     async def remove(self, name: str, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
-        """Has the coordinator remove a member that is gone."""
+        """Asks the coordinator to remove a member that is no longer running."""
         await self._ask(_questions.remove(name), timeout)
 
     async def write_ledger(
@@ -130,16 +134,16 @@ class Client:
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> model.WrittenLedger:
-        """Writes what this process has in hand, for who takes over when it dies. When this returns, so
-        many other members hold it, all others where there are fewer. With ``instance``, from the first
-        answer, it is refused (``closed``) once that life of the member has ended."""
+        """Writes a ledger, and returns when ``copies`` other members have stored it. See
+        ``muster.Client.write_ledger``."""
         question = _questions.write_ledger(name, body, copies, instance, attachment)
         return await self._ask(question, timeout)
 
     async def left_ledgers(
         self, *, timeout: Optional[float] = LEDGER_PATIENCE
     ) -> List[model.LeftLedger]:
-        """Those whose writers are gone, and that nobody has taken over."""
+        """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
+        deleted."""
         return await self._ask(_questions.left_ledgers(), timeout)
 
     async def ledger(
@@ -151,8 +155,8 @@ class Client:
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> model.Ledger:
-        """What a member left behind last, or what it writes now; with ``instance``, in that life. Of a member that is gone
-        nothing newer is written after that."""
+        """Reads a member's most recently orphaned ledger, or else its current one. See
+        ``muster.Client.ledger``."""
         return await self._ask(_questions.ledger(member, name, instance, attachment), timeout)
 
     async def drop_ledger(
@@ -164,8 +168,8 @@ class Client:
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> None:
-        """Has nobody hold a ledger any more: what was in it is taken over. Name the ``instance`` and the
-        ``attachment`` of the one that was read: where that is in doubt, it is refused."""
+        """Deletes a ledger after its work has been taken over. Pass the ``instance`` and
+        ``attachment`` of the ledger that you read: an ambiguous request is rejected."""
         await self._ask(_questions.drop_ledger(member, name, instance, attachment), timeout)
 
     @contextlib.asynccontextmanager
@@ -177,7 +181,10 @@ class Client:
         value: str = "",
         app: Optional[str] = None,
     ) -> AsyncGenerator["Lock", None]:
-        """Waits until this process has a lock. A loop that is held up for two seconds loses it.
+        """Waits for a lock, and holds it during the ``async with`` block. See
+        ``muster.Client.lock``.
+
+        The event loop renews the lock, so code that blocks the loop for two seconds loses it.
 
         >>> import asyncio
         >>> async def main():
@@ -200,19 +207,19 @@ class Client:
                 following.cancel()
 
     async def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
-        """Those that somebody has, or waits for."""
+        """Lists the locks that have a holder or waiters."""
         return await self._ask(_questions.locks(), timeout)
 
     async def held_lock(
         self, name: str, *, timeout: Optional[float] = LONG_PATIENCE
     ) -> model.LockInfo:
-        """Who has a lock, and who had it before."""
+        """Returns a lock's current and earlier holders."""
         return await self._ask(_questions.held_lock(name), timeout)
 
     async def publish_lock(
         self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_PATIENCE
     ) -> None:
-        """Has the holder with this token publish something else, of at most 256 bytes."""
+        """Changes the value (up to 256 bytes) that the holder with this token publishes."""
         await self._ask(_questions.publish_lock(name, token, value), timeout)
 
     async def take_lock(
@@ -222,12 +229,13 @@ class Client:
         *,
         timeout: Optional[float] = LONG_PATIENCE,
     ) -> None:
-        """Takes a lock away from its holder, with ``token`` from that one only. The next one has it when
-        the holder has let go, or when the lease is over."""
+        """Revokes a lock. With ``token``, it is revoked only from the holder with that token. The
+        next waiter acquires it when the holder releases it or the lease expires."""
         await self._ask(_questions.take_lock(name, token), timeout)
 
     async def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> App:
-        """Attaches an app. Only this call takes a thread, until the agent has answered.
+        """Attaches an app. See ``muster.Client.attach``. Uses a thread until the agent has
+        responded.
 
         >>> import asyncio
         >>> async def main():
@@ -248,7 +256,8 @@ class Client:
         content_type: Optional[str] = None,
         timeout: Optional[float] = PATIENCE,
     ) -> Any:
-        """Anything else that the local socket can do; its JSON document, or its text."""
+        """Sends any request of the HTTP API. Returns the parsed JSON, or else the body as a
+        string."""
         return await self._ask(_questions.anything(method, path, body, content_type), timeout)
 
     async def call(
@@ -262,8 +271,10 @@ class Client:
         key: Optional[str] = None,
         redeliver: bool = False,
     ) -> model.Called:
-        """Has a program beside one member do something now, and gives its answer. A task that is
-        cancelled gives the call up: what has not begun does not begin."""
+        """Calls one member and returns its answer. See ``muster.Client.call``.
+
+        Cancelling the task cancels the call, unless it has already started.
+        """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
         async with Outcomes(Calling(self._handle, call), self._waits) as outcomes:
             try:
@@ -283,13 +294,13 @@ class Client:
         key: Optional[str] = None,
         redeliver: bool = False,
     ) -> "Outcomes":
-        """The same for any number of members: what became of it at each, as soon as that is known."""
+        """Like ``call``, for any number of members. Yields each outcome as soon as it is known."""
         call = _questions.call(target, topic, body, deadline, instance, key, redeliver)
         return Outcomes(Calling(self._handle, call), self._waits)
 
     def inbox(self, topic: str, *, max_concurrent: int = MAX_CONCURRENT) -> "Inbox":
-        """Takes the calls of a topic, which this process is to do: from the start of ``async with``,
-        or from when the first one is waited for.
+        """Returns an inbox for the calls of a topic. It starts receiving when you enter its
+        ``async with`` block or first wait for a call.
 
         >>> import asyncio
         >>> async def main():
@@ -307,7 +318,8 @@ class Client:
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
-        """What happens after the cursor ``since``, or from now on; of these types, or of all."""
+        """Opens an event stream. It starts after the cursor ``since``, or with the next event.
+        ``types`` selects the event types."""
         return Events(BlockingEvents(self._handle, since, types), self._waits)
 
     async def __aenter__(self) -> "Client":
@@ -327,8 +339,8 @@ class Client:
 
 
 class App(BlockingApp):
-    """As ``muster.App``, also for ``async with``: the loop goes on while the agent is told of its
-    end."""
+    """Like ``muster.App``. It also supports ``async with``, which detaches without blocking the
+    loop."""
 
     async def __aenter__(self) -> "App":
         return self
@@ -343,7 +355,7 @@ class App(BlockingApp):
 
 
 class Lost(asyncio.Event):
-    """Looks at the clock, too: a loop that was held up finds it set before it acts again."""
+    """An event that also checks the lease, so that it is set as soon as a blocked loop resumes."""
 
     def __init__(self, lease: Lease) -> None:
         super().__init__()
@@ -357,7 +369,8 @@ class Lost(asyncio.Event):
 
 
 class Lock(Held):
-    """As ``muster.Lock``, until ``async with`` ends or its task is cancelled."""
+    """Like ``muster.Lock``. It is held until the ``async with`` block ends or its task is
+    cancelled."""
 
     def __init__(self, name: str, lease: Lease) -> None:
         super().__init__(name, lease)
@@ -381,8 +394,8 @@ async def _more(lease: Lease, deadline: Deadline) -> None:
 
 
 class Events:
-    """The events of an agent: ``async for event in client.watch()``. For one task at a time; any may
-    close it."""
+    """An event stream: ``async for event in client.watch()``. Only one task at a time may read it.
+    Any task may close it."""
 
     def __init__(self, events: BlockingEvents, waits: Optional[Waits] = None) -> None:
         self._events = events
@@ -391,9 +404,9 @@ class Events:
         self._at_once = 0
 
     async def next(self) -> model.Event:
-        """The next event; waits for it."""
+        """Waits for the next event."""
         if self._waiting is not None:
-            raise WrongUse("another task waits for an event of this stream: it is for one at a time")
+            raise WrongUse("another task is waiting on this event stream: give each task its own")
         with self._waits.reading(self.close, indefinite=True):
             return await self._next()
 
@@ -406,7 +419,7 @@ class Events:
             self._at_once = 0
             self._waiting = asyncio.get_running_loop().create_future()
             try:
-                # Held, so that nobody else gets its descriptor meanwhile.
+                # Keep the handle alive, so that its descriptor is not reused during the wait.
                 held = self._events.hold()
                 await readable(int(_lib.lib.muster_events_fd(held)), self._waiting)
             finally:
@@ -414,16 +427,16 @@ class Events:
 
     @property
     def cursor(self) -> Optional[str]:
-        """Where another stream would go on."""
+        """The cursor from which another stream can resume."""
         return self._events.cursor
 
     @property
     def is_connected(self) -> bool:
-        """Whether the agent is connected now."""
+        """Whether the stream is connected to the agent."""
         return self._events.is_connected
 
     def close(self) -> None:
-        """Ends the stream, also of a task that waits for an event."""
+        """Closes the stream, and wakes a task that is waiting on it."""
         self._events.close()
         wake(self._waiting)
 
@@ -452,7 +465,7 @@ class Events:
 
 
 class Waking:
-    """What a task waits for, and any may close."""
+    """A stream that one task waits on, and any task may close."""
 
     def __init__(self, what: str, held: Any) -> None:
         self._owned = _lib.Owned(what, held)
@@ -460,14 +473,14 @@ class Waking:
         self._is_taken = False
 
     def close(self) -> None:
-        """Ends it, also for a task that waits."""
+        """Closes the stream, and wakes a task that is waiting on it."""
         self._owned.close()
         wake(self._waiting)
 
     @contextlib.contextmanager
     def _turn(self) -> Generator[None, None, None]:
         if self._is_taken:
-            raise WrongUse("another task waits for this already: it is for one at a time")
+            raise WrongUse("another task is waiting on this object: use it from one task at a time")
         self._is_taken = True
         try:
             yield
@@ -492,16 +505,18 @@ class Waking:
 
 
 class Outcomes(Waking):
-    """What becomes of a call, member by member, as soon as it is known: ``async for called in
-    client.call_all(...)``. Closed, or held by nobody, it gives the call up: what has not begun does not
-    begin."""
+    """The outcome of a call on each member, in the order in which they are known:
+    ``async for called in client.call_all(...)``.
+
+    Closing it or dropping the last reference cancels the call wherever it has not started.
+    """
 
     def __init__(self, calling: Calling, waits: Optional[Waits] = None) -> None:
         super().__init__("call", calling)
         self._waits = waits or Waits()
 
     async def next(self) -> Optional[model.Called]:
-        """What became of it at one more member; None after the last one."""
+        """Waits for the next member's outcome. Returns None after the last one."""
         with self._turn(), self._waits.reading(self.close, indefinite=False):
             while True:
                 calling: Calling = self._owned.use()
@@ -531,11 +546,13 @@ class Outcomes(Waking):
 
 
 class Call(Offer):
-    """As ``muster.Call``, with coroutines."""
+    """Like ``muster.Call``, with coroutines."""
 
     async def begin(self) -> bool:
-        """Tells the caller that it may be done from now on. An inbox has done so for each call that it
-        gives. False: nobody waits for it any more, so leave it."""
+        """Marks the call as started. An inbox does this before it yields a call.
+
+        Returns False if the caller is no longer waiting. Do not execute the call in that case.
+        """
         if not self.has_begun and not self.is_over:
             with self.told():
                 await ask(self.client, _questions.begin(self.number), PATIENCE)
@@ -543,8 +560,11 @@ class Call(Offer):
         return not self.is_over
 
     async def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
-        """Gives the caller the answer, of at most 64 KiB; ``status`` is 0 for success, or up to 255.
-        False: nobody waits for it any more."""
+        """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
+        failure.
+
+        Returns False if the caller is no longer waiting.
+        """
         answering = _questions.answer(self.number, body, status)
         if not await self.begin():
             return False
@@ -556,12 +576,13 @@ class Call(Offer):
 
 
 class Inbox(Waking):
-    """The calls of a topic: ``async for call in client.inbox("kill")``. As ``muster.Inbox``, for one task
-    at a time.
+    """The incoming calls of a topic: ``async for call in client.inbox("kill")``. Like
+    ``muster.Inbox``, for one task at a time.
 
     A call also stays open while tasks that the loop body started are running, so
-    ``create_task(handle(call))`` serves calls concurrently. If they all finish without answering, the
-    caller receives ``unknown``. To pass a call to a task that already exists, use ``call.defer()``.
+    ``create_task(handle(call))`` serves calls concurrently. If they all finish without answering,
+    the caller receives ``unknown``. To pass a call to a task that already exists, use
+    ``call.defer()``.
     """
 
     def __init__(self, offers: "Offers[Call]", waits: Optional[Waits] = None) -> None:
@@ -584,7 +605,7 @@ class Inbox(Waking):
             handlers.take_over()
 
     async def next(self) -> Call:
-        """The next call; waits for it."""
+        """Waits for the next call."""
         with self._turn(), self._waits.reading(self.close, indefinite=True):
             self._hand_over()
             while True:
@@ -593,7 +614,7 @@ class Inbox(Waking):
                 if call is None:
                     await self._wait(offers.lines, Deadline(None))
                     continue
-                with contextlib.suppress(Silent):  # It may be back soon, and then offers it again.
+                with contextlib.suppress(Silent):  # If the agent recovers, it offers the call again.
                     if await call.begin():
                         break
         self._handlers = Handlers(call)

@@ -1,4 +1,4 @@
-"""What can go wrong, by kind. Every message says what happened, to what, and what to do next."""
+"""The exceptions of this package. Their messages give the cause and the next step."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ class MusterError(Exception):
 
 
 class UsageError(MusterError, ValueError):
-    """An argument cannot be taken."""
+    """An argument is invalid."""
 
     status = 12
 
@@ -40,43 +40,43 @@ class Closed(UsageError):
 
 
 class NoAgent(MusterError, ConnectionError):
-    """No agent listens there, or at any of the usual places: start one, or name another socket."""
+    """No agent is listening at the given or default paths. Start one, or specify another socket."""
 
     status = 20
 
 
 class Denied(MusterError, PermissionError):
-    """The system does not let this user connect to the socket."""
+    """This user is not permitted to connect to the socket."""
 
     status = 21
 
 
 class NotMuster(MusterError):
-    """What listens there is no Muster agent."""
+    """The path is not a socket, or the program listening on it is not a Muster agent."""
 
     status = 22
 
 
 class VersionMismatch(MusterError):
-    """The agent is older or newer than this package, and lacks or changed what was asked for."""
+    """The agent is older or newer than this package, and lacks or has changed a feature."""
 
     status = 23
 
 
 class Broken(MusterError, ConnectionError):
-    """The connection ended before the answer was complete: did the agent just stop?"""
+    """The connection closed before the response was complete. The agent may have stopped."""
 
     status = 24
 
 
 class Silent(MusterError, TimeoutError):
-    """The agent took the connection and did not answer in time."""
+    """The agent accepted the connection but did not respond in time."""
 
     status = 25
 
 
 class Refused(MusterError):
-    """The agent refused what was asked; ``problem`` says why, by a stable word.
+    """The agent rejected the request. ``problem`` is a stable error code.
 
     >>> Refused("no", "urn:muster:problem:no-such-member", 404).problem
     'no-such-member'
@@ -91,9 +91,9 @@ class Refused(MusterError):
 
 
 class NotDone(MusterError):
-    """A call never began, and never will: it may be repeated. ``reason`` says why, by a stable word.
+    """A call never started and never will, so it is safe to retry. ``reason`` is a stable code.
 
-    >>> NotDone("nobody took it", "no-consumer", "m3").reason
+    >>> NotDone("m3 has no consumer", "no-consumer", "m3").reason
     'no-consumer'
     """
 
@@ -104,7 +104,7 @@ class NotDone(MusterError):
 
 
 class OutcomeUnknown(MusterError):
-    """A call may have been done, or not. ``reason`` says why nobody knows, by a stable word.
+    """A call may have been executed. ``reason`` is a stable code for why the outcome is unknown.
 
     >>> OutcomeUnknown("it died", "member-gone", "m3").member
     'm3'
@@ -117,43 +117,43 @@ class OutcomeUnknown(MusterError):
 
 
 class WrongUse(MusterError, RuntimeError):
-    """A handle is used by two threads at once, or in another process than the one that made it."""
+    """A handle was used by two threads at the same time, or after a fork."""
 
     status = 15
 
 
 class SystemFailed(MusterError, OSError):
-    """The system refuses what is needed, such as one more descriptor."""
+    """The operating system refused a resource, such as a file descriptor."""
 
     status = 27
 
 
 class LibraryPanic(MusterError):
-    """A mistake inside of Muster itself: please report it."""
+    """Muster hit an internal error. Please report it."""
 
     status = 13
 
 
 class SettingsError(MusterError, ValueError):
-    """Settings of an embedded agent are wrong: the message lists all that are."""
+    """An embedded agent's settings are invalid. The message lists all the errors."""
 
     status = 40
 
 
 class NameTaken(MusterError):
-    """A newer member has taken the name of the embedded agent: do not start it again."""
+    """A newer member has taken the embedded agent's name. Do not restart the agent."""
 
     status = 41
 
 
 class AgentFailed(MusterError):
-    """The embedded agent could not start, or had to end."""
+    """The embedded agent could not start, or stopped because of an error."""
 
     status = 42
 
 
 class AgentEnded(MusterError):
-    """The embedded agent has ended."""
+    """The embedded agent has stopped."""
 
     status = 43
 
@@ -182,7 +182,7 @@ _BY_STATUS: Dict[int, Type[MusterError]] = {
 def from_status(
     status: int, message: str, problem: Optional[str] = None, http_status: int = 0
 ) -> MusterError:
-    """The exception for a status of the library."""
+    """Returns the exception for a status code of the C library."""
     if status == 26:
         return Refused(message, problem or "", http_status)
     if status == 2:

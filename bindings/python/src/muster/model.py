@@ -1,4 +1,4 @@
-"""Members and events, as values: frozen, comparable, and made for pattern matching."""
+"""Members, events, calls, ledgers and locks as frozen dataclasses that support pattern matching."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ class _Word(str, enum.Enum):
 
 
 class State(_Word):
-    """How a member is, as the local sidecar sees it.
+    """A member's state, as the local agent sees it.
 
     >>> State("alive") is State.ALIVE
     True
@@ -37,7 +37,7 @@ class State(_Word):
 
 
 class Verdict(_Word):
-    """What was agreed about one life of a member."""
+    """The cluster's agreed decision about an instance of a member."""
 
     UP = "up"
     DEAD = "dead"
@@ -50,7 +50,8 @@ class Verdict(_Word):
 
 
 class EventType(_Word):
-    """What happened. ``OTHER`` is a type of a newer agent: ``Event.raw["type"]`` has its word."""
+    """The type of an event. ``OTHER`` stands for a newer type, whose name is
+    ``Event.raw["type"]``."""
 
     MEMBER_SUSPECT = "member-suspect"
     MEMBER_UNREACHABLE = "member-unreachable"
@@ -63,7 +64,7 @@ class EventType(_Word):
     APP_UP = "app-up"
     APP_DOWN = "app-down"
     APP_HEALTH = "app-health"
-    #: These two are told only to streams that name them.
+    #: These two are sent only to streams that request them by name.
     LOCK_HELD = "lock-held"
     LOCK_FREE = "lock-free"
     COORDINATOR_CHANGED = "coordinator-changed"
@@ -80,19 +81,19 @@ class EventType(_Word):
 
 
 class Outcome(_Word):
-    """What became of a call at one member.
+    """The outcome of a call on one member.
 
     >>> Outcome("not-done") is Outcome.NOT_DONE
     True
     """
 
-    #: It was done, and this is the answer.
+    #: The call was executed, and its answer is included.
     ANSWERED = "answered"
-    #: It will be done; no answer was asked for.
+    #: The call was delivered to a consumer, and no answer was requested.
     TOLD = "told"
-    #: It never began, and never will.
+    #: The call never started and never will.
     NOT_DONE = "not-done"
-    #: It may have been done.
+    #: The call may have been executed.
     UNKNOWN = "unknown"
     OTHER = "other"
 
@@ -103,7 +104,7 @@ class Outcome(_Word):
 
 @dataclass(frozen=True)
 class Member:
-    """A member as the local sidecar sees it."""
+    """A member, as the local agent sees it."""
 
     name: str
     addr: str
@@ -124,7 +125,7 @@ class Member:
 
 @dataclass(frozen=True)
 class Members:
-    """All members that were asked for, in the order of their names."""
+    """The members that matched a query, sorted by name."""
 
     view: int
     epoch: int
@@ -138,13 +139,13 @@ class Members:
         return len(self.members)
 
     def get(self, name: str) -> Optional[Member]:
-        """The member of that name, if it is in the list."""
+        """Returns the member with this name, or None if it is not in the list."""
         return next((member for member in self.members if member.name == name), None)
 
 
 @dataclass(frozen=True)
 class Event:
-    """Something that happened to a member, an app, a lock, or the cluster."""
+    """A change to a member, an app, a lock or the cluster."""
 
     type: EventType
     member: Optional[Member]
@@ -158,18 +159,18 @@ class Event:
 
     @property
     def lock(self) -> Optional[str]:
-        """The lock that ``member`` has from now on, or had."""
+        """For a lock event, the name of the lock that ``member`` acquired or released."""
         return self.raw.get("lock")
 
     @property
     def token(self) -> Optional[int]:
-        """That of the lock's holder."""
+        """For a lock event, the holder's fencing token."""
         return self.raw.get("token")
 
 
 @dataclass(frozen=True)
 class Reset(Event):
-    """Events may be missing before this one: ``members`` are all there are, as they are now."""
+    """Events may have been missed. ``members`` is the full current member list."""
 
     reason: str = ""
     members: Tuple[Member, ...] = ()
@@ -177,7 +178,8 @@ class Reset(Event):
 
 @dataclass(frozen=True)
 class Coordinator:
-    """Who decides. Take ``epoch`` once, from an answer with ``is_self``, for the whole term."""
+    """The current coordinator. To use ``epoch`` as a fencing token, read it once from a result with
+    ``is_self``, and keep it for the whole term."""
 
     name: str
     addr: Optional[str]
@@ -187,8 +189,8 @@ class Coordinator:
 
 @dataclass(frozen=True)
 class Called:
-    """What became of a call at one member. ``reason`` says why it was not done or is not known;
-    ``status`` is that of the answer: 0 for success."""
+    """The result of a call on one member. ``reason`` explains the outcomes ``not-done`` and
+    ``unknown``. ``status`` is the answer's status, which is 0 for success."""
 
     member: str
     instance: Optional[int]
@@ -199,7 +201,7 @@ class Called:
 
 
 def time_of(text: str) -> datetime:
-    """A time of the API.
+    """Parses a timestamp of the HTTP API.
 
     >>> time_of("2026-01-02T03:04:05.678Z").isoformat()
     '2026-01-02T03:04:05.678000+00:00'
@@ -212,7 +214,7 @@ def time_of(text: str) -> datetime:
 
 
 def member_of(raw: Json) -> Member:
-    """A member of a document."""
+    """Parses a member."""
     verdict = raw.get("verdict")
     return Member(
         name=raw["name"],
@@ -234,13 +236,13 @@ def member_of(raw: Json) -> Member:
 
 
 def members_of(raw: Json) -> Members:
-    """A list of members of a document."""
+    """Parses a member list."""
     members = tuple(member_of(member) for member in raw["members"])
     return Members(view=raw["view"], epoch=raw["epoch"], cursor=raw["cursor"], members=members)
 
 
 def event_of(raw: Json) -> Event:
-    """An event of a document."""
+    """Parses an event."""
     kind = EventType(raw["type"])
     member = raw.get("member")
     common: Dict[str, Any] = {
@@ -261,14 +263,14 @@ def event_of(raw: Json) -> Event:
 
 
 def coordinator_of(raw: Json) -> Coordinator:
-    """A coordinator of a document."""
+    """Parses a coordinator."""
     return Coordinator(
         name=raw["name"], addr=raw.get("addr"), epoch=raw["epoch"], is_self=raw["self"]
     )
 
 
 def called_of(raw: Json) -> Called:
-    """An outcome of a call."""
+    """Parses the outcome of a call."""
     return Called(
         member=raw["member"],
         instance=raw.get("instance"),
@@ -280,7 +282,7 @@ def called_of(raw: Json) -> Called:
 
 
 def bytes_of(raw: Json, name: str) -> bytes:
-    """A field that is text, or else in base64.
+    """Reads a binary field, which the agent sends either as a string or in base64.
 
     >>> bytes_of({"body": "é"}, "body"), bytes_of({"body_base64": "/w=="}, "body"), bytes_of({}, "body")
     (b'\\xc3\\xa9', b'\\xff', b'')
@@ -294,54 +296,54 @@ def bytes_of(raw: Json, name: str) -> bytes:
 
 @dataclass(frozen=True)
 class WrittenLedger:
-    """A ledger that enough other members hold."""
+    """The result of a successful write to a ledger."""
 
-    #: The life of the member that it belongs to.
+    #: The instance of the member that owns the ledger.
     instance: int
-    #: The attachment of the app of the same name; 0: none runs.
+    #: The attachment number of the app with the same name, or 0 if none is attached.
     attachment: int
-    #: Grows with each write of the member.
+    #: Increases with each write on the member.
     version: int
-    #: How many other members hold it.
+    #: The number of other members that store a copy.
     copies: int
 
 
 @dataclass(frozen=True)
 class LeftLedger:
-    """A ledger whose writer is gone, and that nobody has taken over."""
+    """An orphaned ledger: its writer is gone, and it has not been deleted."""
 
     member: str
     name: str
     instance: int
-    #: The attachment of the app of the same name; 0: there was none.
+    #: The attachment number of the app with the same name, or 0 if there was none.
     attachment: int
     version: int
-    #: How many bytes it has.
+    #: The size of the body in bytes.
     size: int
-    #: How many members hold it; 0: it is lost.
+    #: The number of members that store a copy. 0 means that the ledger is lost.
     copies: int
 
 
 @dataclass(frozen=True)
 class Ledger:
-    """What a member wrote last."""
+    """The latest version of a ledger."""
 
     member: str
     name: str
     instance: int
-    #: The attachment of the app of the same name; 0: there was none.
+    #: The attachment number of the app with the same name, or 0 if there was none.
     attachment: int
     version: int
     body: bytes
 
 
 def written_ledger_of(raw: Json) -> WrittenLedger:
-    """From the agent's document."""
+    """Parses the response to a ledger write."""
     return WrittenLedger(raw["instance"], raw["attachment"], raw["version"], raw["copies"])
 
 
 def left_ledgers_of(raw: Json) -> List[LeftLedger]:
-    """From the agent's document."""
+    """Parses the list of orphaned ledgers."""
     return [
         LeftLedger(
             one["member"],
@@ -358,19 +360,19 @@ def left_ledgers_of(raw: Json) -> List[LeftLedger]:
 
 @dataclass(frozen=True)
 class LockHolder:
-    """Who has a lock."""
+    """The holder of a lock."""
 
-    #: Beside which member.
+    #: The member on which the holder runs.
     member: str
-    #: The life in which the member's process began.
+    #: The instance with which that member's process started.
     instance: int
-    #: For which app, where it said so.
+    #: The holder's app, if it named one.
     app: Optional[str]
 
 
 @dataclass(frozen=True)
 class PastLock:
-    """Who had a lock."""
+    """An earlier holder of a lock."""
 
     member: str
     token: int
@@ -385,22 +387,22 @@ class LockInfo:
     """A lock, as the coordinator knows it."""
 
     name: str
-    #: None: nobody has it.
+    #: None if the lock is free.
     holder: Optional[LockHolder]
     token: Optional[int]
     since: Optional[datetime]
-    #: What the holder publishes.
+    #: The value that the holder publishes.
     value: str
-    #: How many wait for it.
+    #: The number of waiters.
     waiting: int
-    #: Who had it before, last first. Only where one lock was asked for.
+    #: The earlier holders, most recent first. Only ``held_lock`` returns them.
     past: Tuple[PastLock, ...]
-    #: Since when the coordinator knows who has it; of what was before it tells nothing.
+    #: When the coordinator's records begin. Earlier holders are not listed.
     known_since: datetime
 
 
 def lock_of(raw: Json) -> LockInfo:
-    """From the agent's document."""
+    """Parses a lock."""
     holder, since = raw["holder"], raw["since"]
     return LockInfo(
         name=raw["name"],
@@ -415,11 +417,11 @@ def lock_of(raw: Json) -> LockInfo:
 
 
 def past_lock_of(raw: Json) -> PastLock:
-    """From the agent's document."""
+    """Parses an earlier holder of a lock."""
     since, until = time_of(raw["since"]), time_of(raw["until"])
     return PastLock(raw["member"], raw["token"], since, until, raw["reason"])
 
 
 def locks_of(raw: Json) -> List[LockInfo]:
-    """From the agent's document."""
+    """Parses the list of locks."""
     return [lock_of(one) for one in raw["locks"]]
