@@ -1,4 +1,4 @@
-//! Has members do something now, and prints what became of it: call TARGET TOPIC BODY [SOCKET]
+//! Calls members and prints the outcomes: call TARGET TOPIC BODY [SOCKET]
 
 use std::env;
 use std::path::Path;

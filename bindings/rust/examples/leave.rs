@@ -1,4 +1,4 @@
-//! Has the agent say goodbye and stop: leave [SOCKET]
+//! Makes the agent leave the cluster and stop: leave [SOCKET]
 
 use std::env;
 use std::path::Path;
@@ -8,7 +8,7 @@ use muster_client::Client;
 fn main() {
     let socket = env::args().nth(1);
     let client = Client::find(socket.as_deref().map(Path::new));
-    // Until the others know.
+    // Waits until it has left.
     if let Err(error) = client.and_then(|client| client.leave()) {
         eprintln!("leave: {error}");
         std::process::exit(1);

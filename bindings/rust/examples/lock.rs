@@ -1,4 +1,4 @@
-//! Has a lock until it is lost, and says its token: lock NAME [SOCKET]
+//! Acquires a lock, prints its fencing token, and holds it until it is lost: lock NAME [SOCKET]
 
 use std::env;
 use std::path::Path;
@@ -24,7 +24,7 @@ fn main() {
 
 fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
     let lines = Client::find(socket)?.lock(&WantedLock::new(name))?;
-    // Another thread reads them, so that this one stops in time when none comes any more.
+    // Read in another thread, so that this one can stop in time if no further line arrives.
     let (teller, told) = mpsc::channel();
     thread::spawn(move || lines.for_each(|line| drop(teller.send(line))));
     let mut token = None;
@@ -46,7 +46,7 @@ fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Until a third of the lease is left: time enough to stop.
+/// The time until a third of the lease is left, when the holder must begin to stop.
 fn time_left(held: &LockLine) -> Duration {
     let lease = Duration::from_millis(held.lease_ms.unwrap_or_default());
     let end = held.until.unwrap_or_default() - lease.as_secs_f64() / 3.0;

@@ -1,4 +1,4 @@
-//! Prints what dead members had in hand, and is done with it: takeover [SOCKET]
+//! Prints the orphaned ledgers of dead members, then deletes them: takeover [SOCKET]
 
 use std::env;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! Prints who is there, and then what happens to whom: watch [SOCKET]
+//! Prints the members, and then each event: watch [SOCKET]
 
 use std::env;
 use std::path::Path;
@@ -19,11 +19,11 @@ fn watch(socket: Option<&Path>) -> Result<(), Error> {
     for member in &members.members {
         println!("{} is {}", member.name, member.state);
     }
-    // They go on exactly where the list ends.
+    // The stream starts with the first event after the list.
     for told in client.watch(Some(&members.cursor), &[])? {
         match told? {
             StreamData::Event(event) => println!("{} {}", event.kind, event.member.name),
-            StreamData::Reset(reset) => println!("{} (all members anew)", reset.kind),
+            StreamData::Reset(reset) => println!("{} (full member list)", reset.kind),
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Members that call each other: what is asked of whom, what became of it, and who does it.
+//! Calls between members: the request, its outcomes, and the consumer's inbox.
 
 use std::borrow::Cow;
 use std::path::Path;
@@ -15,13 +15,13 @@ use crate::shapes::{CallSummary, Called, Offered};
 use crate::uri::{percent_encoded, query, target};
 use crate::waiting::{Awaited, Work, finish};
 
-/// How long a call may take when nothing else is said.
+/// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long after the deadline an agent that says nothing is taken for stopped.
+/// How long after a call's deadline the agent may still report the outcome.
 const GRACE: Duration = Duration::from_secs(1);
 
-/// Something to tell a member now: [`Client::call`](crate::Client::call) does it.
+/// A request to programs on other members. Send it with [`Client::call`](crate::Client::call).
 ///
 /// ```
 /// use std::time::Duration;
@@ -43,8 +43,9 @@ pub struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// For a member by its name, `@coordinator`, `@any.KEY=VALUE`, `@all` or `@all.KEY=VALUE`; the
-    /// topic is a name on which the members agree.
+    /// Creates a call with a deadline of 10 seconds. `target` is a member's name, `@coordinator`,
+    /// `@any.KEY=VALUE`, `@all`, `@all.KEY=VALUE` or `@lock.NAME`. `topic` is a name that your
+    /// programs agree on.
     pub fn new(target: impl Into<Cow<'a, str>>, topic: impl Into<Cow<'a, str>>) -> Call<'a> {
         Call {
             target: target.into(),
@@ -58,54 +59,55 @@ impl<'a> Call<'a> {
         }
     }
 
-    /// The same with a body, of at most 64 KiB.
+    /// Sets the body, of up to 64 KiB.
     #[must_use]
     pub fn with_body(self, body: impl Into<Cow<'a, [u8]>>) -> Call<'a> {
         let body = body.into();
         Call { body, ..self }
     }
 
-    /// Nothing begins later, and the outcome is known by then.
+    /// Sets the deadline. The call never starts after it, and its outcome is reported by then.
     #[must_use]
     pub fn within(self, deadline: Duration) -> Call<'a> {
         Call { deadline, ..self }
     }
 
-    /// Only for this life of the member.
+    /// Restricts the call to this instance of the member.
     #[must_use]
     pub fn to_life(self, instance: u64) -> Call<'a> {
         let instance = Some(instance);
         Call { instance, ..self }
     }
 
-    /// Done once, however often it is called: the next call with the same key gets the same
-    /// outcome, for ten minutes. Needs [`to_life`](Call::to_life).
+    /// Sets an idempotency key. For ten minutes, a call with the same key returns the first call's
+    /// outcome instead of being executed again. Requires [`to_life`](Call::to_life).
     #[must_use]
     pub fn with_key(self, key: impl Into<Cow<'a, str>>) -> Call<'a> {
         let key = Some(key.into());
         Call { key, ..self }
     }
 
-    /// What a consumer had begun when it died is done again by the next one.
+    /// If a consumer dies after starting the call, delivers it to the next consumer. The call may
+    /// then be executed more than once.
     #[must_use]
     pub fn redelivered(self) -> Call<'a> {
         let redeliver = true;
         Call { redeliver, ..self }
     }
 
-    /// The members are told, and do not answer.
+    /// Delivers the call without waiting for an answer. The outcome is then `told`.
     #[must_use]
     pub fn unanswered(self) -> Call<'a> {
         let answers = false;
         Call { answers, ..self }
     }
 
-    /// How long it may take.
+    /// The time that the call may take.
     pub fn deadline(&self) -> Duration {
         self.deadline
     }
 
-    /// How long its agent is waited for.
+    /// How long to wait for the agent to report an outcome.
     pub(crate) fn patience(&self) -> Duration {
         self.deadline.saturating_add(GRACE)
     }
@@ -127,7 +129,7 @@ impl<'a> Call<'a> {
     }
 }
 
-/// A line of the answer to a call.
+/// A line of the response to a call.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum CallLine {
@@ -135,8 +137,8 @@ enum CallLine {
     Summary(CallSummary),
 }
 
-/// What becomes of a call, for each member as soon as it is known. When it is dropped, nothing
-/// begins any more that has not begun.
+/// An iterator over the outcome of a call on each member, in the order in which they are known.
+/// Dropping it cancels the call wherever it has not started.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -159,7 +161,7 @@ pub struct Outcomes {
 }
 
 impl Outcomes {
-    /// How many members were called, and how many did what: known once all outcomes are.
+    /// The number of members called, and of each outcome. Available after the last outcome.
     pub fn summary(&self) -> Option<&CallSummary> {
         self.summary.as_ref()
     }
@@ -185,7 +187,7 @@ impl Work for Outcomes {
                     self.is_over = true;
                     return Err(Error::broken(
                         self.lines.socket(),
-                        "it did not tell all outcomes",
+                        "it did not report all outcomes",
                     ));
                 }
                 None => return Ok(None),
@@ -207,7 +209,7 @@ impl Work for Outcomes {
 impl Iterator for Outcomes {
     type Item = Result<Called, Error>;
 
-    /// Waits until one more is known; ends after the last one, and after an error.
+    /// Waits for the next outcome. The iterator ends after the last one, or after an error.
     fn next(&mut self) -> Option<Result<Called, Error>> {
         let patience = self.patience;
         let next = finish(self, patience);
@@ -216,20 +218,20 @@ impl Iterator for Outcomes {
     }
 }
 
-/// A request that calls, until the agent has agreed.
+/// A call request that the agent has not accepted yet.
 pub(crate) struct Calling<'a> {
     opening: Opening<'a, CallLine>,
     patience: Duration,
 }
 
 impl<'a> Calling<'a> {
-    /// An agent that is silent for so long beyond the deadline is taken for stopped.
+    /// `patience` is the timeout for each outcome.
     pub(crate) fn new(
         socket: &'a Path,
         request: &'a Request<'a>,
         patience: Duration,
     ) -> Calling<'a> {
-        let opening = Opening::new(socket, request, "it takes no calls");
+        let opening = Opening::new(socket, request, "it does not support calls");
         Calling { opening, patience }
     }
 }
@@ -256,16 +258,16 @@ impl Work for Calling<'_> {
     }
 }
 
-/// The calls of a topic, as they come to the agent's member:
-/// [`Client::inbox`](crate::Client::inbox) gives it. When it is dropped, no more come, and what it
-/// had begun has an unknown outcome.
+/// The calls of a topic that reach the local member. Open it with
+/// [`Client::inbox`](crate::Client::inbox). Dropping it stops the delivery of calls, and a call
+/// that was started but not answered gets the outcome `unknown`.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// let client = muster_client::Client::find(None)?;
 /// for call in client.inbox("kill")? {
 ///     let call = call?;
-///     client.begin_call(call.id)?; // from now on it may have been done
+///     client.begin_call(call.id)?; // do no work before this succeeds
 ///     client.answer_call(call.id, 0, b"done")?;
 /// }
 /// # Ok(())
@@ -286,7 +288,7 @@ impl Work for Inbox {
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
         match self.0.try_next()? {
             Some(Line::Is(offered)) => Ok(Some(offered)),
-            Some(Line::End) => Err(Error::broken(self.0.socket(), "it gives no more calls")),
+            Some(Line::End) => Err(Error::broken(self.0.socket(), "the inbox was closed")),
             None => Ok(None),
         }
     }
@@ -303,8 +305,7 @@ impl Work for Inbox {
 impl Iterator for Inbox {
     type Item = Result<Offered, Error>;
 
-    /// Waits for the next call. An error says that the agent gives no more, as after a restart: ask
-    /// for another inbox then.
+    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
     fn next(&mut self) -> Option<Result<Offered, Error>> {
         Some(finish(self, Duration::MAX))
     }

@@ -32,12 +32,12 @@ pub(crate) enum ClockCheck {
 }
 
 impl ClockCheck {
-    /// Call it before the request is sent.
+    /// Call this before the request is sent.
     pub(crate) fn start() -> ClockCheck {
         ClockCheck::Pending(now())
     }
 
-    /// Call it as soon as the head of the response has arrived.
+    /// Call this as soon as the head of the response has arrived.
     pub(crate) fn verify(&mut self, head: &Head) -> Result<(), Error> {
         if let ClockCheck::Pending(sent) = *self {
             let agent = head.header("muster-clock").and_then(|at| at.parse().ok());

@@ -1,4 +1,4 @@
-//! A connection to a local socket; nothing in here waits.
+//! A non-blocking connection to the agent's socket.
 
 use std::io::{self, IoSlice};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -12,32 +12,32 @@ use rustix::net::{
     SocketType, connect, recv, sendmsg, socket_with,
 };
 
-/// Bytes read in one go.
+/// The size of the read buffer.
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
-/// Largest answer: 65,536 members with all their tags stay below.
+/// The maximum size of a response. It is enough for 65,536 members with all their tags.
 pub(crate) const ANSWER_BYTES: usize = 256 * 1024 * 1024;
 
-/// A connection, and what of the request is still to be sent. Forked children do not keep it open.
+/// A connection, and the unsent part of its request. Forked children do not keep it open.
 #[derive(Debug)]
 pub(crate) struct Connection {
     socket: Arc<ProcessLocal<OwnedFd>>,
     unsent: Vec<u8>,
 }
 
-/// What came of reading once.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Read {
-    /// Nothing is there now.
+    /// No data is available.
     Nothing,
-    /// So many bytes.
+    /// This many bytes were read.
     Bytes(usize),
-    /// The other side closed.
+    /// The peer closed the connection.
     End,
 }
 
 impl Connection {
-    /// `None`: the listener's queue is full now.
+    /// Connects, or returns `None` if the listen queue is full.
     pub(crate) fn open(path: &Path) -> io::Result<Option<Connection>> {
         let address = SocketAddrUnix::new(path).map_err(|_| io::ErrorKind::InvalidInput)?;
         let flags = SocketFlags::CLOEXEC | SocketFlags::NONBLOCK;
@@ -53,7 +53,8 @@ impl Connection {
         }
     }
 
-    /// Sends what there is room for now, without a copy of it; the rest goes with `read`.
+    /// Sends as much as fits into the socket buffer, and copies only the rest, which `read` sends
+    /// later.
     pub(crate) fn send(&mut self, head: &[u8], body: &[u8]) -> io::Result<()> {
         let sent = self.send_some(&[IoSlice::new(head), IoSlice::new(body)])?;
         if sent < head.len() + body.len() {
@@ -72,7 +73,7 @@ impl Connection {
         Arc::downgrade(&self.socket)
     }
 
-    /// Whether it also waits for room to send.
+    /// Whether part of the request is unsent, so that the caller must also poll for writability.
     pub(crate) fn is_sending(&self) -> bool {
         !self.unsent.is_empty()
     }
@@ -93,7 +94,7 @@ impl Connection {
         }
     }
 
-    /// Without the signal that a peer which went away would cause.
+    /// Sends without raising `SIGPIPE` if the peer has closed the connection.
     fn send_some(&self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
         let whole = parts.iter().map(|part| part.len()).sum();
         let mut nothing = SendAncillaryBuffer::default();
@@ -102,7 +103,7 @@ impl Connection {
                 Ok(count) => return Ok(count),
                 Err(Errno::INTR) => {}
                 Err(Errno::AGAIN) => return Ok(0),
-                // It may have answered before it closed: reading tells.
+                // The agent may have responded before it closed, so let the next read decide.
                 Err(Errno::PIPE | Errno::CONNRESET) => return Ok(whole),
                 Err(error) => return Err(error.into()),
             }

@@ -1,10 +1,9 @@
-//! The events of an agent as they come: one descriptor that stays the same, whatever happens to the
-//! connections behind it.
+//! The blocking event stream. It has one descriptor, which stays the same across reconnects.
 //!
-//! Nothing runs by itself: whoever asks for the next event also connects anew, when it is time. The
-//! descriptor is an epoll of the connection, of a timer, and of a bell that rings while news are
-//! here already. The timer says when to connect again, and when a silent agent is given up. Only a
-//! wait also looks at what other threads wake it by: a program's own loop has its own ways.
+//! There is no background thread: reading the next event also reconnects if that is due. The
+//! descriptor is an epoll instance that watches the connection, a timer for reconnects and for the
+//! silence timeout, and an eventfd that is readable while items are buffered. The waker's eventfd
+//! is polled only by `wait`, because a program's own event loop has its own way to wake up.
 
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
@@ -26,58 +25,59 @@ use crate::sse::StreamData;
 use crate::stream::Stream;
 use crate::waiting::{Woken, wait};
 
-/// What happens to the members, as it happens: [`Client::watch`](crate::Client::watch) opens it.
+/// The agent's event stream. Open it with [`Client::watch`](crate::Client::watch).
 ///
-/// As an iterator it waits for the next event, for ever. It connects again by itself and goes on
-/// after the last event; what was lost for good is told by a [`StreamData::Reset`] with all
-/// members. A stream that never was connected gives its first error instead of trying in silence.
-/// After an error it may be asked on: it tries again.
+/// As an iterator, it blocks until the next event. It reconnects automatically and resumes after
+/// the last event. If events were lost, it yields a [`StreamData::Reset`] with the full member
+/// list. A stream that has never connected returns its first error instead of retrying silently. An
+/// error does not end the stream: call `next` again to retry.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// use muster_client::{Client, StreamData};
 ///
-/// for told in Client::find(None)?.watch(None, &["member-dead"])? {
-///     match told? {
+/// for data in Client::find(None)?.watch(None, &["member-dead"])? {
+///     match data? {
 ///         StreamData::Event(dead) => println!("{} is dead", dead.member.name),
-///         StreamData::Reset(now) => println!("something was missed: {} members",
-///         now.members.len()), } }
+///         StreamData::Reset(now) => println!("missed events; {} members", now.members.len()),
+///     }
+/// }
 /// # Ok(())
 /// # }
 /// ```
 ///
-/// In an event loop of your own: wait until its descriptor is readable, then take what is there
-/// with [`try_next`](Events::try_next).
+/// To use it in your own event loop, wait until its descriptor is readable, then call
+/// [`try_next`](Events::try_next).
 #[derive(Debug)]
 pub struct Events {
     stream: Stream,
     epoll: ProcessLocal<OwnedFd>,
-    /// Whether the present connection is in the epoll.
+    /// Whether the current connection is registered with `epoll`.
     is_watched: bool,
     timer: ProcessLocal<OwnedFd>,
-    /// When the timer fires: no later than there is something to do.
+    /// When the timer fires, which is never later than the stream's deadline.
     fires: Instant,
     bell: ProcessLocal<OwnedFd>,
     rings: bool,
     waker: EventsWaker,
 }
 
-/// Ends the wait of another thread for events.
+/// Interrupts another thread's wait for events.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// let events = muster_client::Client::find(None)?.watch(None, &[])?;
 /// let waker = events.waker();
-/// let watching = std::thread::spawn(move || events.for_each(|told| println!("{told:?}")));
+/// let watching = std::thread::spawn(move || events.for_each(|data| println!("{data:?}")));
 /// waker.wake();
-/// watching.join().expect("it does not panic");
+/// watching.join().expect("the thread does not panic");
 /// # Ok(())
 /// # }
 /// ```
 #[derive(Clone, Debug)]
 pub struct EventsWaker(Arc<ProcessLocal<OwnedFd>>);
 
-/// What a wait for news came to.
+/// The result of [`Events::wait`].
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -85,24 +85,25 @@ pub struct EventsWaker(Arc<ProcessLocal<OwnedFd>>);
 ///
 /// let mut events = Client::find(None)?.watch(None, &["member-dead"])?;
 /// if let Waited::Late = events.wait(Duration::from_secs(60))? {
-///     println!("a minute without a death");
+///     println!("no member died for a minute");
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Debug)]
 pub enum Waited {
-    /// There are some.
+    /// The next item of the stream.
     News(News),
-    /// Nothing came in the time given.
+    /// The timeout expired.
     Late,
     /// A signal handler ran.
     Signal,
-    /// Another thread ended the wait.
+    /// An [`EventsWaker`] interrupted the wait.
     Woken,
 }
 
 impl Events {
-    /// Connects at once, or soon when the agent's queue is full; an error when nobody is there.
+    /// Connects immediately, or shortly afterwards if the agent's listen queue is full. Fails if no
+    /// agent is listening.
     pub(crate) fn open(
         socket: PathBuf,
         since: Option<&str>,
@@ -133,7 +134,7 @@ impl Events {
         Ok(events)
     }
 
-    /// What is there now. Never waits.
+    /// Returns the next item if one is ready. Never blocks.
     pub fn try_next(&mut self) -> Result<Option<News>, Error> {
         self.stream.turn()?;
         self.follow()?;
@@ -142,11 +143,11 @@ impl Events {
         news
     }
 
-    /// Waits for news on this thread, at most for so long.
+    /// Blocks until the next item is ready, for up to `patience`.
     pub fn wait(&mut self, patience: Duration) -> Result<Waited, Error> {
         let begun = Instant::now();
         loop {
-            // First: where events never end, whoever takes them is to be reached as well.
+            // Check this first, so that a stream that always has events can be interrupted too.
             if self.waker.was_used() {
                 return Ok(Waited::Woken);
             }
@@ -163,26 +164,25 @@ impl Events {
         }
     }
 
-    /// What ends a wait of this stream from another thread.
+    /// Returns a handle with which another thread can interrupt a wait on this stream.
     pub fn waker(&self) -> EventsWaker {
         self.waker.clone()
     }
 
-    /// The cursor of the last event given, to go on from in another stream; none before there is
-    /// one.
+    /// The cursor from which another stream can resume, or `None` if there is none yet.
     pub fn cursor(&self) -> Option<&str> {
         self.stream.cursor()
     }
 
-    /// Whether a connection stands on which the agent has answered.
+    /// Whether the agent has responded on the current connection.
     pub fn is_connected(&self) -> bool {
         self.stream.is_connected()
     }
 
-    /// Has the descriptor tell of the connection that there is now, and of the time.
+    /// Updates the epoll instance and the timer to the stream's current connection and deadline.
     fn follow(&mut self) -> Result<(), Error> {
         if let Some(gone) = self.stream.take_gone() {
-            // Closing is not enough: a child that is being spawned may still have it open.
+            // Closing does not deregister it while a child that is being spawned has a duplicate.
             let _ = epoll::delete(&self.epoll, &gone);
             self.is_watched = false;
         }
@@ -212,13 +212,13 @@ impl Events {
         set.map(drop).map_err(system)
     }
 
-    /// Keeps the descriptor readable while news are here.
+    /// Keeps the descriptor readable while items are buffered.
     fn ring(&mut self, rings: bool) {
         if self.rings == rings {
             return;
         }
         self.rings = rings;
-        // Neither can fail: a bell that rings is read, one that does not has room.
+        // Neither can fail: the counter only alternates between 0 and 1.
         if rings {
             let _ = rustix::io::write(&self.bell, &1_u64.to_ne_bytes());
         } else {
@@ -236,7 +236,7 @@ impl AsFd for Events {
 impl Iterator for Events {
     type Item = Result<StreamData, Error>;
 
-    /// Waits for the next event; none when another thread ended the wait.
+    /// Waits for the next event. Returns `None` if an [`EventsWaker`] interrupted the wait.
     fn next(&mut self) -> Option<Result<StreamData, Error>> {
         loop {
             match self.wait(Duration::MAX) {
@@ -255,7 +255,7 @@ impl EventsWaker {
         if self.0.is_inherited() {
             return;
         }
-        // It fails only where it was woken more often than can be counted.
+        // This fails only if the counter would overflow, and then it is readable anyway.
         let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
     }
 
@@ -272,7 +272,7 @@ fn open(
 
 fn system(error: impl Into<io::Error>) -> Error {
     Error::System {
-        what: "open what a stream of events needs",
+        what: "set up the descriptors of an event stream",
         error: error.into(),
     }
 }

@@ -1,5 +1,5 @@
-//! The events of an agent over connections that come and go, without IO: bytes and time come in,
-//! news go out.
+//! The sans-IO state machine of an event stream across reconnects. It takes bytes and the time, and
+//! returns [`News`].
 
 #[cfg(test)]
 mod tests;
@@ -14,14 +14,14 @@ use crate::http::{Decoder, Request};
 use crate::sse::{Message, Parser};
 use crate::uri::{query, target};
 
-/// The rests between tries to connect: the first, and the longest.
+/// The first and the longest delay between attempts to connect.
 const FIRST_REST: Duration = Duration::from_millis(50);
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
-/// An agent says something every 15 s; one that is silent for longer is given up.
+/// How long a connection may be silent before it is replaced. Agents send a keepalive every 15 s.
 const SILENCE: Duration = Duration::from_secs(40);
 
-/// What a stream has to tell.
+/// An item of an event stream: an event, or a change in the state of the connection.
 ///
 /// ```no_run
 /// use std::time::Duration;
@@ -31,8 +31,8 @@ const SILENCE: Duration = Duration::from_secs(40);
 /// while let Waited::News(news) = events.wait(Duration::from_secs(60))? {
 ///     match news {
 ///         News::Event(message) => println!("{}", message.data),
-///         News::Lost(_) => println!("the agent is away"),
-///         News::Back => println!("it is back"),
+///         News::Lost(_) => println!("the connection was lost"),
+///         News::Back => println!("reconnected"),
 ///     }
 /// }
 /// # Ok::<(), muster_client::Error>(())
@@ -41,29 +41,30 @@ const SILENCE: Duration = Duration::from_secs(40);
 pub enum News {
     /// An event, as the agent sent it.
     Event(Message),
-    /// The connection is gone, and another is tried for. No error: the agent ended it in order.
+    /// The connection was lost, and the stream is reconnecting. There is no error if the agent
+    /// ended the response cleanly.
     Lost(Option<Error>),
-    /// An agent answers again; the events go on after the last one.
+    /// The stream has reconnected, and resumes after the last event.
     Back,
 }
 
-/// Where a stream of events is.
+/// The state of an event stream.
 #[derive(Debug)]
 pub(crate) struct Feed {
     pub(crate) socket: PathBuf,
     types: Option<String>,
     link: Link,
     parser: Parser,
-    /// What came and was not taken.
+    /// Items that were received but not yet returned.
     news: VecDeque<Result<News, Error>>,
-    /// Up to where all is in `news` or was given: there the next connection goes on.
+    /// The cursor after the last event received. The next connection resumes from here.
     heard: Option<String>,
-    /// Up to where all was given.
+    /// The cursor after the last event returned.
     cursor: Option<String>,
     rest: Duration,
-    /// Whether an agent ever answered: before, whatever fails is an error.
+    /// Whether an agent has ever responded. Until then, every failure is returned as an error.
     was_up: bool,
-    /// Whether a loss was told, and no return yet.
+    /// Whether a failure was reported, and `News::Back` has not followed yet.
     is_away: bool,
 }
 
@@ -74,16 +75,17 @@ enum Link {
     },
     Up {
         decoder: Decoder,
-        /// What an answer that is no stream says.
+        /// The body of an error response.
         refusal: Vec<u8>,
         last: Instant,
     },
 }
 
 impl Feed {
-    /// A stream after the cursor `since`, or of what comes next; of these types, or of all.
+    /// A stream that starts after `since`, or with the next event. Empty `types` select the default
+    /// types.
     pub(crate) fn new(socket: PathBuf, since: Option<&str>, types: &[&str], now: Instant) -> Feed {
-        // Empty as the cursor of a stream that gave nothing yet.
+        // The C API returns an empty string for a stream that has no cursor yet.
         let given = since.filter(|since| !since.is_empty()).map(str::to_owned);
         Feed {
             socket,
@@ -99,7 +101,7 @@ impl Feed {
         }
     }
 
-    /// What to ask on the next connection.
+    /// The request for the next connection.
     pub(crate) fn request(&self) -> Request<'static> {
         let since = self.heard.iter().map(|since| ("since", since.as_str()));
         let types = self.types.iter().map(|types| ("types", types.as_str()));
@@ -117,12 +119,12 @@ impl Feed {
         matches!(self.link, Link::Up { .. })
     }
 
-    /// Whether an agent has answered on it.
+    /// Whether the agent has responded on the current connection.
     pub(crate) fn is_connected(&self) -> bool {
         matches!(&self.link, Link::Up { decoder, .. } if decoder.head().is_some())
     }
 
-    /// When it has something to do though nothing comes.
+    /// When to reconnect, or to give up on a silent connection.
     pub(crate) fn deadline(&self) -> Instant {
         match &self.link {
             Link::Down { again } => *again,
@@ -130,12 +132,11 @@ impl Feed {
         }
     }
 
-    /// Whether there are news.
     pub(crate) fn has_news(&self) -> bool {
         !self.news.is_empty()
     }
 
-    /// The cursor of the last event given, if there is any yet.
+    /// The cursor after the last event returned, if there is one yet.
     pub(crate) fn cursor(&self) -> Option<&str> {
         self.cursor.as_deref()
     }
@@ -150,7 +151,7 @@ impl Feed {
         };
     }
 
-    /// The agent has no room for one more connection: that passes.
+    /// Schedules the next attempt to connect, with exponential backoff.
     pub(crate) fn handle_full(&mut self, now: Instant) {
         self.link = Link::Down {
             again: now + self.rest,
@@ -158,7 +159,7 @@ impl Feed {
         self.rest = (self.rest * 2).min(LONGEST_REST);
     }
 
-    /// The next bytes of the connection.
+    /// Processes bytes from the connection.
     pub(crate) fn handle_bytes(&mut self, bytes: &[u8], now: Instant) {
         let Link::Up {
             decoder,
@@ -188,7 +189,7 @@ impl Feed {
             return;
         }
         if head.media_type != "text/event-stream" {
-            let error = Error::not_muster(&self.socket, "it sends no events");
+            let error = Error::not_muster(&self.socket, "its response is not an event stream");
             return self.handle_failure(error, now);
         }
         self.take(&body);
@@ -198,7 +199,7 @@ impl Feed {
                 self.handle_failure(error, now);
             }
             Ok(()) if self.parser.pending() > ANSWER_BYTES => {
-                let error = Error::not_muster(&self.socket, "its event has no end");
+                let error = Error::not_muster(&self.socket, "an event is too long");
                 self.handle_failure(error, now);
             }
             Ok(()) if is_done => self.lose(None, now),
@@ -222,13 +223,14 @@ impl Feed {
             }
             Some(_) if is_whole => self.lose(None, now),
             Some(_) | None => {
-                let error = Error::broken(&self.socket, "it closed in the middle");
+                let error = Error::broken(&self.socket, "the response is incomplete");
                 self.handle_failure(error, now);
             }
         }
     }
 
-    /// There is no connection, or no more. What passes is no error once an agent has answered.
+    /// The connection failed or could not be opened. Once an agent has responded, a transient
+    /// failure is reported as `News::Lost` instead of an error.
     pub(crate) fn handle_failure(&mut self, error: Error, now: Instant) {
         if self.was_up && error.is_passing() {
             return self.lose(Some(error), now);
@@ -238,7 +240,7 @@ impl Feed {
         self.news.push_back(Err(error));
     }
 
-    /// Nothing comes now.
+    /// No data is available. Gives up on the connection if it has been silent for too long.
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         if let Link::Up { last, .. } = &self.link {
             let silent = now.saturating_duration_since(*last);
@@ -248,7 +250,7 @@ impl Feed {
         }
     }
 
-    /// The next of the news.
+    /// Returns the next buffered item.
     pub(crate) fn poll_news(&mut self) -> Result<Option<News>, Error> {
         let next = self.news.pop_front().transpose()?;
         match &next {
@@ -256,7 +258,7 @@ impl Feed {
                 self.cursor.clone_from(&message.id);
             }
             Some(_) => {}
-            // Ids also come without an event, when none of its types happened.
+            // The agent also sends IDs without an event, for events that the filter excludes.
             None => self.cursor.clone_from(&self.heard),
         }
         Ok(next)
@@ -277,7 +279,7 @@ impl Feed {
         }
     }
 
-    /// Tells that the connection is gone, once until an agent is back.
+    /// Schedules a reconnect, and reports `News::Lost` once per outage.
     fn lose(&mut self, error: Option<Error>, now: Instant) {
         self.handle_full(now);
         if !std::mem::replace(&mut self.is_away, true) {

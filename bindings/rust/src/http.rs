@@ -1,4 +1,5 @@
-//! HTTP/1.1 as far as a client of one request needs it: bytes in any pieces to one answer. No IO.
+//! A minimal sans-IO HTTP/1.1 client, for one request per connection. The decoder accepts the
+//! response in pieces of any size.
 
 mod request;
 #[cfg(test)]
@@ -6,62 +7,62 @@ mod tests;
 
 pub use request::Request;
 
-/// Largest head of an answer.
+/// The maximum size of a response's status line and headers.
 const HEAD_BYTES: usize = 64 * 1024;
 
-/// Most headers of an answer.
+/// The maximum number of headers in a response.
 const HEADERS: usize = 64;
 
-/// Longest line that gives the size of a chunk.
+/// The maximum length of a chunk-size line.
 const SIZE_LINE_BYTES: usize = 256;
 
-/// Something that is not HTTP/1.1.
+/// The response is not valid HTTP/1.1.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub(crate) struct NotHttp(pub(crate) &'static str);
 
-/// The head of an answer.
+/// The status and headers of a response.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Head {
     pub(crate) status: u16,
     /// In lower case, without parameters.
     pub(crate) media_type: String,
-    /// Names and values; what is no text is left out.
+    /// Names and values. Headers that are not UTF-8 are omitted.
     pub(crate) headers: Vec<(String, String)>,
 }
 
-/// Where the decoder is.
+/// The part of the response that the decoder expects next.
 #[derive(Debug)]
 enum Stage {
     Head,
-    /// A body of so many more bytes.
+    /// A body with this many bytes left.
     Counted(u64),
-    /// A body as long as the connection.
+    /// A body that ends when the connection closes.
     Open,
-    /// Within the line that gives the size of a chunk.
+    /// A chunk-size line.
     Size,
-    /// So many more bytes of a chunk.
+    /// A chunk with this many bytes left.
     Chunk(u64),
-    /// The line end after a chunk.
+    /// The line break after a chunk.
     ChunkEnd,
     /// Lines after the last chunk.
     Trailer,
     Done,
 }
 
-/// Decodes one answer.
+/// Decodes one response.
 #[derive(Debug)]
 pub(crate) struct Decoder {
     stage: Stage,
-    /// The head, or a line, that is not whole yet.
+    /// The incomplete head or line.
     partial: Vec<u8>,
     head: Option<Head>,
-    /// Whether the answer ends with its head, whatever that says of a body.
+    /// Whether the response has no body regardless of its headers, as for `HEAD`.
     head_only: bool,
 }
 
 impl Decoder {
-    /// Of the answer to a request of that method.
+    /// A decoder for the response to a request with this method.
     pub(crate) fn new(method: &str) -> Decoder {
         Decoder {
             head_only: method.eq_ignore_ascii_case("HEAD"),
@@ -79,7 +80,7 @@ impl Decoder {
         matches!(self.stage, Stage::Done)
     }
 
-    /// Takes the next bytes; what of them is body is appended to `body`.
+    /// Decodes the next bytes, and appends the body's part of them to `body`.
     pub(crate) fn push(&mut self, mut bytes: &[u8], body: &mut Vec<u8>) -> Result<(), NotHttp> {
         while !bytes.is_empty() {
             bytes = match self.stage {
@@ -105,13 +106,13 @@ impl Decoder {
                     rest
                 }
                 Stage::Size | Stage::ChunkEnd | Stage::Trailer => self.on_line(bytes)?,
-                Stage::Done => return Err(NotHttp("there is more than one answer")),
+                Stage::Done => return Err(NotHttp("it sent more data after its response")),
             };
         }
         Ok(())
     }
 
-    /// The connection ended: whether the answer is whole now.
+    /// Handles the end of the connection, and returns whether the response is complete.
     pub(crate) fn end(&mut self) -> bool {
         if matches!(self.stage, Stage::Open) {
             self.stage = Stage::Done;
@@ -125,10 +126,10 @@ impl Decoder {
         let mut headers = [httparse::EMPTY_HEADER; HEADERS];
         let mut response = httparse::Response::new(&mut headers);
         let parsed = response.parse(&self.partial);
-        let end = match parsed.map_err(|_| NotHttp("its answer is not HTTP"))? {
+        let end = match parsed.map_err(|_| NotHttp("its response is not HTTP"))? {
             httparse::Status::Complete(end) => end,
             httparse::Status::Partial if self.partial.len() > HEAD_BYTES => {
-                return Err(NotHttp("the head of its answer is too long"));
+                return Err(NotHttp("its response headers are too long"));
             }
             httparse::Status::Partial => return Ok(&[]),
         };
@@ -138,12 +139,16 @@ impl Decoder {
         self.stage = match head.header("content-length") {
             _ if self.head_only || matches!(head.status, 100..=199 | 204 | 304) => Stage::Done,
             _ if chunked => Stage::Size,
-            Some(length) => counted(length.parse().map_err(|_| NotHttp("bad content-length"))?),
+            Some(length) => counted(
+                length
+                    .parse()
+                    .map_err(|_| NotHttp("invalid content-length"))?,
+            ),
             None => Stage::Open,
         };
         self.head = Some(head);
         self.partial.clear();
-        // The end lies within `bytes`: before them the head was not whole.
+        // The end is within `bytes`, because the head was incomplete without them.
         Ok(&bytes[end - before..])
     }
 
@@ -152,7 +157,7 @@ impl Decoder {
         let (line, rest) = bytes.split_at(end.map_or(bytes.len(), |end| end + 1));
         self.partial.extend_from_slice(line);
         if self.partial.len() > SIZE_LINE_BYTES {
-            return Err(NotHttp("the line before a chunk is too long"));
+            return Err(NotHttp("a chunk-size line is too long"));
         }
         if end.is_some() {
             let line = std::mem::take(&mut self.partial);
@@ -166,7 +171,7 @@ impl Decoder {
             Stage::ChunkEnd if line.is_empty() => Stage::Size,
             Stage::Trailer if line.is_empty() => Stage::Done,
             Stage::Trailer => Stage::Trailer,
-            Stage::Size => match chunk_size(line).ok_or(NotHttp("bad size of a chunk"))? {
+            Stage::Size => match chunk_size(line).ok_or(NotHttp("invalid chunk size"))? {
                 0 => Stage::Trailer,
                 size => Stage::Chunk(size),
             },
@@ -175,7 +180,7 @@ impl Decoder {
             | Stage::Open
             | Stage::Chunk(_)
             | Stage::ChunkEnd
-            | Stage::Done => return Err(NotHttp("a chunk is longer than it says")),
+            | Stage::Done => return Err(NotHttp("a chunk exceeds its declared size")),
         };
         Ok(())
     }
@@ -213,7 +218,7 @@ fn counted(left: u64) -> Stage {
     }
 }
 
-/// Appends at most `left` of `bytes` to `body`; gives the rest.
+/// Appends up to `left` bytes to `body`, and returns the rest.
 fn take<'a>(bytes: &'a [u8], left: u64, body: &mut Vec<u8>) -> &'a [u8] {
     let count = usize::try_from(left).unwrap_or(usize::MAX).min(bytes.len());
     let (taken, rest) = bytes.split_at(count);

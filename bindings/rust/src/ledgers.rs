@@ -1,19 +1,19 @@
-//! Which ledger of a member is meant.
+//! Selects one of a member's ledgers.
 
 use std::borrow::Cow;
 
 use crate::shapes::LeftLedger;
 use crate::uri::{percent_encoded, query, target};
 
-/// A ledger that a member wrote: the last one of its name, unless a life is given.
+/// Identifies a ledger by its member and name, and optionally by its instance and attachment.
 ///
 /// ```
 /// use muster_client::LedgerOf;
 ///
 /// let last = LedgerOf::new("m3", "web");
-/// let of_that_life = LedgerOf::new("m3", "web").in_life(1_767_322_645_123_456);
+/// let of_instance = LedgerOf::new("m3", "web").in_life(1_767_322_645_123_456);
 /// # let left = muster_client::shapes::LeftLedger::default();
-/// let of_that_one = LedgerOf::from(&left); // from `Client::left_ledgers`
+/// let orphaned = LedgerOf::from(&left); // from `Client::left_ledgers`
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerOf<'a> {
@@ -24,7 +24,8 @@ pub struct LedgerOf<'a> {
 }
 
 impl<'a> LedgerOf<'a> {
-    /// The last one of this name that was left behind; without one, what is written now.
+    /// The most recently orphaned ledger with this name or, if there is none, the one that the
+    /// member is currently writing.
     pub fn new(member: impl Into<Cow<'a, str>>, name: impl Into<Cow<'a, str>>) -> LedgerOf<'a> {
         LedgerOf {
             member: member.into(),
@@ -34,14 +35,15 @@ impl<'a> LedgerOf<'a> {
         }
     }
 
-    /// That of this life of the member.
+    /// Selects the ledger of this instance of the member.
     #[must_use]
     pub fn in_life(self, instance: u64) -> LedgerOf<'a> {
         let instance = Some(instance);
         LedgerOf { instance, ..self }
     }
 
-    /// That of this attachment of the app; 0: of none.
+    /// Selects the ledger of this attachment of the app. 0 selects the ledger written without an
+    /// app.
     #[must_use]
     pub fn of_attachment(self, attachment: u64) -> LedgerOf<'a> {
         let attachment = Some(attachment);
@@ -55,7 +57,7 @@ impl<'a> LedgerOf<'a> {
     }
 }
 
-/// The one that was left behind.
+/// Selects exactly this orphaned ledger.
 impl<'a> From<&'a LeftLedger> for LedgerOf<'a> {
     fn from(left: &'a LeftLedger) -> LedgerOf<'a> {
         LedgerOf {
@@ -67,7 +69,7 @@ impl<'a> From<&'a LeftLedger> for LedgerOf<'a> {
     }
 }
 
-/// A query of the numbers that are given.
+/// A query string with the numbers that are present.
 pub(crate) fn numbers(instance: Option<u64>, attachment: Option<u64>) -> String {
     let text = |number: Option<u64>| number.map(|number| number.to_string());
     let (instance, attachment) = (text(instance), text(attachment));

@@ -1,4 +1,4 @@
-//! Locks: one process leads.
+//! Lock requests and their responses.
 
 use std::borrow::Cow;
 use std::io;
@@ -15,14 +15,14 @@ use crate::shapes::LockLine;
 use crate::uri::{percent_encoded, query, target};
 use crate::waiting::{Awaited, Work, finish};
 
-/// A lock that is wanted: [`Client::lock`](crate::Client::lock) waits for it.
+/// A request for a lock. Send it with [`Client::lock`](crate::Client::lock).
 ///
 /// ```
 /// use std::time::Duration;
 /// use muster_client::WantedLock;
 ///
 /// let broker = WantedLock::new("broker").with_value("10.0.0.1:5672");
-/// let now_or_not = WantedLock::new("broker").within(Duration::ZERO);
+/// let no_wait = WantedLock::new("broker").within(Duration::ZERO);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WantedLock<'a> {
@@ -33,7 +33,7 @@ pub struct WantedLock<'a> {
 }
 
 impl<'a> WantedLock<'a> {
-    /// The lock of this name, waited for as long as it takes.
+    /// Requests the lock with this name, without a timeout.
     pub fn new(name: impl Into<Cow<'a, str>>) -> WantedLock<'a> {
         WantedLock {
             name: name.into(),
@@ -43,21 +43,22 @@ impl<'a> WantedLock<'a> {
         }
     }
 
-    /// Its holder publishes this, at most 256 bytes: where it is to be found, as a rule.
+    /// Sets a value of up to 256 bytes that the holder publishes, typically its address.
     #[must_use]
     pub fn with_value(self, value: impl Into<Cow<'a, str>>) -> WantedLock<'a> {
         let value = value.into();
         WantedLock { value, ..self }
     }
 
-    /// For an app, so that others see whose it is.
+    /// Names the app that holds the lock. This is informational only.
     #[must_use]
     pub fn for_app(self, app: impl Into<Cow<'a, str>>) -> WantedLock<'a> {
         let app = Some(app.into());
         WantedLock { app, ..self }
     }
 
-    /// Waited for so long; zero: who has it is told at once.
+    /// Sets how long to wait for the lock. With zero, the request fails immediately if the lock is
+    /// held, and the error names the holder.
     #[must_use]
     pub fn within(self, timeout: Duration) -> WantedLock<'a> {
         let timeout = Some(timeout);
@@ -142,7 +143,7 @@ impl Work for LockLines {
             Some(Line::End) => {
                 self.is_over = true;
                 let socket = self.lines.socket();
-                Err(Error::broken(socket, "it tells no more of the lock"))
+                Err(Error::broken(socket, "the lock request was closed"))
             }
             None => Ok(None),
         }
@@ -160,8 +161,8 @@ impl Work for LockLines {
 impl Iterator for LockLines {
     type Item = Result<LockLine, Error>;
 
-    /// Waits for the next line. Ends after the last word, and after an error: then the lock is
-    /// lost.
+    /// Waits for the next line. The iterator ends after a `lost` or `refused` line, or after an
+    /// error. The lock is not held then.
     fn next(&mut self) -> Option<Result<LockLine, Error>> {
         let next = finish(self, Duration::MAX);
         self.is_over |= next.is_err();
@@ -169,12 +170,12 @@ impl Iterator for LockLines {
     }
 }
 
-/// A request for a lock, until the agent says how it stands.
+/// A lock request that the agent has not accepted yet.
 pub(crate) struct Locking<'a>(Opening<'a, LockLine>);
 
 impl<'a> Locking<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Locking<'a> {
-        Locking(Opening::new(socket, request, "it has no locks"))
+        Locking(Opening::new(socket, request, "it does not support locks"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The methods of both clients, from one table.
+//! Generates the request methods of both clients from one table.
 
 use std::time::Duration;
 
@@ -14,9 +14,9 @@ use crate::shapes::{
 };
 use crate::uri::query;
 
-/// Each row is a method of [`Client`] and one of [`AsyncClient`]: what it is for, a call and what
-/// may follow it as an example, its signature, and the question that it asks (`as client` where
-/// that depends on the client).
+/// Each row defines a method of [`Client`] and one of [`AsyncClient`]. It has the documentation, an
+/// example call with an optional next line, the signature, and the request. `as client` lets the
+/// request use the client.
 macro_rules! methods {
     ($(
         $(#[doc = $about:literal])+
@@ -66,18 +66,18 @@ macro_rules! methods {
 }
 
 methods! {
-    /// Who the agent is, what it sees in short, and how it fares.
+    /// Returns the local agent's identity, a summary of the cluster, and its health.
     [r#"let status = client.status()"#, r#"println!("{} in {}", status.name, status.cluster);"#]
     fn status() -> Status { question::status() }
 
-    /// The version of the agent, also of one that is otherwise not understood.
+    /// Returns the agent's version, even if this crate cannot parse the rest of its status.
     [r#"let version = client.version()"#]
     fn version() -> String { question::version() }
 
-    /// The members that the agent knows, in the order of their names. The filter has the parameters
-    /// of `GET /v1/members`: `state`, `name`, `tag.KEY`, `app`. With `at_least` (a view) or
-    /// `consistent` (`true`) the agent first waits until it knows as much, nearly as long as this
-    /// client does.
+    /// Lists the members, sorted by name. `filter` has the parameters of `GET /v1/members`:
+    /// `state`, `name`, `tag.KEY` and `app`. With `at_least` (a view number) or `consistent`
+    /// (`true`), the agent first waits until it is that up to date, for slightly less than this
+    /// client's timeout.
     [
         r#"let workers = client.members(&[("tag.role", "worker"), ("state", "alive")])"#,
         r#"println!("{} workers", workers.members.len());"#
@@ -86,93 +86,96 @@ methods! {
         question::members(&query(filter), client.patience())
     }
 
-    /// One member.
+    /// Looks up a member by name.
     [r#"let member = client.member("n3")"#, r#"println!("n3 is {}", member.state);"#]
     fn member(name: &str) -> Member { question::member(name) }
 
-    /// One member, once the agent knows this incarnation of it or a later one: what a change of a
-    /// tag gave, at whatever agent that was.
+    /// Looks up a member, waiting until the agent knows this incarnation of it or a later one. Pass
+    /// the result of `set_tag` or `remove_tag` to read that change on any agent.
     [r#"let member = client.member_since("n3", "1767322645123456.2")"#]
     fn member_since(name: &str, incarnation: &str) -> Member as client {
         question::member_since(name, incarnation, client.patience())
     }
 
-    /// What is known against a member: who suspected it, who was asked, and what was decided.
+    /// Returns the evidence against a member: who suspected it, who probed it, and the verdict.
     [r#"let evidence = client.evidence("n3")"#, r#"println!("{:?}", evidence.cases.first());"#]
     fn evidence(name: &str) -> Evidence { question::evidence(name) }
 
-    /// Who decides now. Without a coordinator the agent waits for one, so long or five minutes at
-    /// most; when none comes it refuses (`no-coordinator`). The epoch is a fencing token.
+    /// Returns the current coordinator, whose epoch is a fencing token. If there is none, the agent
+    /// waits for up to `wait` (at most five minutes), and then fails with `no-coordinator`.
     [
         r#"let coordinator = client.coordinator(Some(std::time::Duration::from_secs(30)))"#,
-        r#"println!("{} decides, epoch {}", coordinator.name, coordinator.epoch);"#
+        r#"println!("{} in epoch {}", coordinator.name, coordinator.epoch);"#
     ]
     fn coordinator(wait: Option<Duration>) -> Coordinator { question::coordinator(wait) }
 
-    /// Who watches the agent's member, and whom it watches.
+    /// Returns the members that monitor the local member, and that it monitors.
     [r#"let ring = client.ring()"#, r#"println!("{}", ring.buddies.join(", "));"#]
     fn ring() -> Rings { question::ring() }
 
-    /// Publishes a tag of the agent's member, or changes it. Gives the incarnation that has it, for
-    /// `member_since` at any agent; none where the agent is of the first release.
+    /// Sets a tag on the local member. Returns the incarnation with that change, for `member_since`
+    /// on any agent, or `None` if the agent runs release 0.1.
     [r#"let incarnation = client.set_tag("role", "worker")"#]
     fn set_tag(key: &str, value: &str) -> Option<String> { question::set_tag(key, value) }
 
-    /// Publishes a tag no longer. Gives the incarnation without it.
+    /// Removes a tag from the local member. Returns the incarnation with that change.
     [r#"let incarnation = client.remove_tag("role")"#]
     fn remove_tag(key: &str) -> Option<String> { question::remove_tag(key) }
 
-    /// Joins a cluster through one of its members or several, each as `host:port`. Returns at once:
-    /// the members show when it has come about.
+    /// Joins a cluster through these seeds (`host:port`). Returns immediately: check the member
+    /// list to see when the join has completed.
     [r#"client.join(&["10.0.0.1:7946"])"#]
     fn join(seeds: &[impl AsRef<str>]) -> () { question::join(seeds) }
 
-    /// Has the agent say goodbye and stop. Returns once the others know.
+    /// Makes the agent leave the cluster gracefully and stop. Returns when the other members have
+    /// been notified.
     [r#"client.leave()"#]
     fn leave() -> () { question::leave() }
 
-    /// Has the coordinator remove a member that is gone, or with `force` also one that answers.
-    /// Returns once that is agreed.
+    /// Asks the coordinator to remove a member that is no longer running, or with `force` one that
+    /// still responds. Returns when the removal is committed.
     [r#"let removed = client.remove("n3", false)"#, r#"println!("in view {}", removed.view);"#]
     fn remove(name: &str, force: bool) -> Removed { question::remove(name, force) }
 
-    /// Rebuilds a quorum that is lost for good, from all members that answer: the last resort.
+    /// Rebuilds a permanently lost quorum. This is a last resort. `survivors` must name all members
+    /// that are still running.
     [r#"client.recover(&["n1", "n2"])"#]
     fn recover(survivors: &[impl AsRef<str>]) -> () { question::recover(survivors) }
 
-    /// The apps of the agent's member.
+    /// Lists the local member's apps.
     [r#"let apps = client.apps()"#, r#"println!("{:?}", apps.apps.get("web"));"#]
     fn apps() -> Apps { question::apps() }
 
-    /// Says how an app ended, before it is found out.
+    /// Ends an app and reports how it exited. Call this before the agent detects the exit itself.
     [
         r#"client.end_app("web", &muster_client::shapes::Ended { status: Some(3), ..Default::default() })"#
     ]
     fn end_app(app: &str, ended: &Ended) -> () { question::end_app(app, ended) }
 
-    /// Says how an app is, one of [`HEALTHS`](crate::shapes::HEALTHS), and a few words to that.
+    /// Reports an app's health, which is one of [`HEALTHS`](crate::shapes::HEALTHS), with a short
+    /// note.
     [r#"client.report_app("web", "warning", "queue long")"#]
     fn report_app(app: &str, health: &str, note: &str) -> () {
         question::report_app(app, health, note)
     }
 
-    /// Begins a call that an inbox gave: only then may anything be done for it. A refusal
-    /// (`no-such-call`) says that nobody waits for it any more.
+    /// Marks a call from an inbox as started. Do no work for the call until this has succeeded. It
+    /// fails with `no-such-call` if the caller is no longer waiting.
     [r#"client.begin_call(17)"#]
     fn begin_call(id: u64) -> () { question::begin_call(id) }
 
-    /// Answers a call that has begun, with 0 for success and at most 64 KiB.
+    /// Answers a started call. `status` is 0 for success, and `body` can be up to 64 KiB.
     [r#"client.answer_call(17, 0, b"done")"#]
     fn answer_call(id: u64, status: u8, body: &[u8]) -> () {
         question::answer_call(id, status, body)
     }
 
-    /// Writes what the agent's member has in hand, at most 64 KiB. Once this returns, `copies`
-    /// other members hold it, all others where there are fewer. Where `instance` is given, it is
-    /// refused (`closed`) once that life has ended.
+    /// Writes a ledger of up to 64 KiB, which records the local member's work in progress. Returns
+    /// when `copies` other members have stored it, or all of them if there are fewer. With
+    /// `instance`, it fails with `closed` once that instance has ended.
     [
         r#"let written = client.write_ledger("web", b"jobs 4711 4712", 2, None)"#,
-        r#"println!("{} others hold it", written.copies);"#
+        r#"println!("stored {} copies", written.copies);"#
     ]
     fn write_ledger(
         name: &str, body: &[u8], copies: usize, instance: Option<u64>
@@ -180,75 +183,82 @@ methods! {
         question::write_ledger(name, body, copies, instance)
     }
 
-    /// The ledgers whose writers are gone, and that nobody has taken over.
+    /// Lists the orphaned ledgers: those whose writers are gone, and that are not yet deleted.
     [
         r#"let left = client.left_ledgers()"#,
         r#"for ledger in left.ledgers { println!("{} of {}", ledger.name, ledger.member); }"#
     ]
     fn left_ledgers() -> LeftLedgers { question::left_ledgers() }
 
-    /// What a member wrote last. Of one that is gone nothing newer is written after that.
+    /// Reads the latest version of a ledger. Reading an orphaned ledger closes it to further
+    /// writes.
     [
         r#"let ledger = client.ledger(&muster_client::LedgerOf::new("m3", "web"))"#,
         r#"println!("{}", String::from_utf8_lossy(&ledger.body));"#
     ]
     fn ledger(of: &LedgerOf<'_>) -> Ledger { question::ledger(of) }
 
-    /// Has nobody hold a ledger any more: what was in it is taken over. It is refused where it is
-    /// in doubt which one that is.
+    /// Deletes a ledger after its work has been taken over. Fails if `of` is ambiguous.
     [r#"client.drop_ledger(&muster_client::LedgerOf::new("m3", "web"))"#]
     fn drop_ledger(of: &LedgerOf<'_>) -> () { question::drop_ledger(of) }
 
-    /// Who has which lock, and how many wait for it.
+    /// Lists the locks, with their holders and the number of waiters.
     [
         r#"let locks = client.locks()"#,
         r#"for lock in locks.locks { println!("{} {:?}", lock.name, lock.holder); }"#
     ]
     fn locks() -> Locks { question::locks() }
 
-    /// Who has a lock, and who had it before.
+    /// Returns a lock's current and earlier holders.
     [r#"let lock = client.held_lock("broker")"#, r#"println!("{} {}", lock.state, lock.value);"#]
     fn held_lock(name: &str) -> Lock { question::held_lock(name) }
 
-    /// Has the holder of a lock publish something, with its token. It is refused (`stale-token`)
-    /// once another one has the lock, or nobody.
+    /// Changes the value that a lock's holder publishes. Fails with `stale-token` unless `token` is
+    /// the current holder's.
     [r#"client.publish_lock("broker", 17, "10.0.0.1:5672")"#]
     fn publish_lock(name: &str, token: u64, value: &str) -> () {
         question::publish_lock(name, token, value)
     }
 
-    /// Takes a lock away from its holder; from this one only, if there is a token.
-    [r#"client.take_lock("broker", None)"#]
-    fn take_lock(name: &str, token: Option<u64>) -> () { question::take_lock(name, token) }
+    /// Revokes a lock. With `token`, it is revoked only from the holder with that token. The next
+    /// waiter acquires it when the holder releases it or the lease expires.
+    [r#"client.revoke_lock("broker", None)"#]
+    fn revoke_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
 
-    /// Which keys the cluster has, by their ids, and who has which.
+    /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
+    [r#"client.take_lock("broker", None)"#]
+    fn take_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+
+    /// Lists the IDs of the cluster's keys, and which members have each key.
     [r#"let keys = client.keys()"#, r#"println!("{:?}", keys.keys.first());"#]
     fn keys() -> Keys { question::keys() }
 
-    /// Has all members open with one more key; without one the agent draws it.
+    /// Installs a key on all members, for decryption only. With `None`, the agent generates it.
     [r#"let keys = client.add_key(None)"#]
     fn add_key(key: Option<&str>) -> Keys { question::add_key(key) }
 
-    /// Has all members have a key that the agent has.
+    /// Installs a key that the local agent already has on all members.
     [r#"let keys = client.spread_key("1f0c2a9b5d7e3846")"#]
     fn spread_key(id: &str) -> Keys { question::spread_key(id) }
 
-    /// Has all members seal with a key.
+    /// Makes all members encrypt with this key.
     [r#"let keys = client.use_key("1f0c2a9b5d7e3846")"#]
     fn use_key(id: &str) -> Keys { question::use_key(id) }
 
-    /// Has all members forget a key, after a grace for those that are away: the agent's own, when
-    /// none is given. With `force` also one that is still used.
+    /// Removes a key from all members. It still decrypts during `grace` (by default the agent's
+    /// `key_grace`), so that absent members can return. `force` removes it even if a member
+    /// encrypts with it or does not respond.
     [r#"let keys = client.remove_key("1f0c2a9b5d7e3846", None, false)"#]
     fn remove_key(id: &str, grace: Option<Duration>, force: bool) -> Keys {
         question::remove_key(id, grace, force)
     }
 
-    /// Whether this member is in the agreed view and the quorum is held: a refusal says why not.
+    /// Readiness check. Fails with the reason unless the local member is in the agreed view and has
+    /// a quorum.
     [r#"client.ready()"#]
     fn ready() -> () { question::ready() }
 
-    /// Whether the agent gets on: a refusal says why it is to be started anew.
+    /// Liveness check. If it fails, the error gives the reason, and the agent should be restarted.
     [r#"client.healthy()"#]
     fn healthy() -> () { question::healthy() }
 }

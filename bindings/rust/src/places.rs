@@ -1,14 +1,13 @@
-//! The usual places of the local socket.
+//! The default paths of the agent's socket.
 
 use std::env;
 use std::path::PathBuf;
 
-/// Places of the local socket when none is given, the best one first: clients look in all of them
-/// in this order.
+/// The default paths of the agent's socket, in the order in which clients try them.
 ///
 /// ```
-/// let places = muster_client::socket_candidates();
-/// assert!(places.contains(&"/run/muster/muster.sock".into()));
+/// let paths = muster_client::socket_candidates();
+/// assert!(paths.contains(&"/run/muster/muster.sock".into()));
 /// ```
 pub fn socket_candidates() -> Vec<PathBuf> {
     let mut candidates = Vec::new();

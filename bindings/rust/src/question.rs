@@ -1,8 +1,8 @@
-//! What an agent can be asked, each question with what its answer gives: the one list of routes for
-//! every kind of client.
+//! The requests of the HTTP API, each with the parser for its response. All clients share them.
 //!
-//! [`Client`](crate::Client) has a method for each. In an event loop of your own a question is sent
-//! by [`Client::begin`](crate::Client::begin), and reads what came:
+//! [`Client`](crate::Client) has a method for each request. In your own event loop, send the
+//! request with [`Client::begin`](crate::Client::begin), and parse the response with
+//! [`Question::read`]:
 //!
 //! ```no_run
 //! # fn main() -> Result<(), muster_client::Error> {
@@ -11,7 +11,7 @@
 //! let client = Client::find(None)?;
 //! let question = question::member("n3");
 //! if let Some(mut call) = client.begin(question.request())? {
-//!     // … once the descriptor of the call is readable:
+//!     // … once the call's descriptor is readable:
 //!     if let Some(answer) = call.take()? {
 //!         println!("n3 is {}", question.read(&answer, client.socket())?.state);
 //!     }
@@ -41,25 +41,25 @@ mod keys;
 
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 
-/// Agents wait no longer, whatever they are asked.
+/// The longest timeout that an agent accepts.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
-/// How long the others may take: for a goodbye, for a decision, or to tell which keys they have.
+/// How long the agent may wait for other members, as for a leave, a verdict or a key change.
 const OTHERS: Duration = Duration::from_secs(60);
 
-/// How long others may take to hold a ledger, or to say whether they do.
+/// How long the agent may wait for other members to store or find a ledger.
 const WRITING: Duration = Duration::from_secs(10);
 
 const JSON: &str = "application/json";
 
 pub(crate) const BYTES: &str = "application/octet-stream";
 
-/// A request that the agent knows, and what its answer gives.
+/// A request of the HTTP API, and the parser for its response.
 ///
 /// ```no_run
 /// use muster_client::{Client, question};
 ///
-/// let question = question::ring(); // what `Client::ring` asks
+/// let question = question::ring(); // the request of `Client::ring`
 /// let rings = Client::find(None)?.ask(&question)?;
 /// println!("{}", rings.buddies.join(", "));
 /// # Ok::<(), muster_client::Error>(())
@@ -71,29 +71,30 @@ pub struct Question<'a, T> {
     read: fn(&Response) -> Result<T, Unread>,
 }
 
-/// Why an answer gives nothing.
+/// Why a response could not be parsed.
 enum Unread {
     NoJson,
     Json(serde_json::Error),
 }
 
 impl<'a, T> Question<'a, T> {
-    /// What is sent.
+    /// The HTTP request.
     pub fn request(&self) -> &Request<'a> {
         &self.request
     }
 
-    /// How long the agent may have to wait itself before it can answer.
+    /// How long the agent itself may wait before it responds. This is added to the client's
+    /// timeout.
     pub(crate) fn takes(&self) -> Duration {
         self.takes
     }
 
-    /// What the answer of the agent at `socket` gives.
+    /// Parses the response. `socket` is used in error messages.
     pub fn read(&self, answer: &Response, socket: &Path) -> Result<T, Error> {
         (self.read)(answer).map_err(|unread| match unread {
-            Unread::NoJson => Error::not_muster(socket, "its answer is no JSON"),
+            Unread::NoJson => Error::not_muster(socket, "its response is not JSON"),
             Unread::Json(error) => {
-                Error::unreadable(socket, format!("its answer cannot be read ({error})"))
+                Error::unreadable(socket, format!("cannot parse its response ({error})"))
             }
         })
     }
@@ -111,7 +112,7 @@ impl<'a, T> Question<'a, T> {
     }
 
     fn with(self, body: &impl Serialize) -> Question<'a, T> {
-        let body = serde_json::to_vec(body).expect("the shapes have only text as keys");
+        let body = serde_json::to_vec(body).expect("all map keys are strings");
         Question {
             request: self.request.with_body(JSON, body),
             ..self
@@ -123,7 +124,7 @@ impl<'a, T> Question<'a, T> {
     }
 }
 
-/// `GET /v1/status`, with its counters by name or in a type of one's own.
+/// `GET /v1/status`. `S` is the type of the counters: a map by name, or your own struct.
 ///
 /// ```
 /// # use muster_client::question;
@@ -133,7 +134,7 @@ pub fn status<S: DeserializeOwned>() -> Question<'static, Status<S>> {
     Question::new("GET", "/v1/status".to_owned(), document)
 }
 
-/// The version of the agent, also of one whose status cannot be read otherwise.
+/// Reads only the version from `GET /v1/status`, so it works with any release of the agent.
 ///
 /// ```
 /// # use muster_client::question;
@@ -146,9 +147,9 @@ pub fn version() -> Question<'static, String> {
     })
 }
 
-/// `GET /v1/members` with a query, such as `state=alive`. Where that has the agent wait
-/// (`at_least`, `consistent`), it gives up a moment before its caller does, after `patience`: it
-/// can say what is missing.
+/// `GET /v1/members`, with a query such as `state=alive`. If the query makes the agent wait
+/// (`at_least`, `consistent`), the agent's timeout is set slightly below `patience`, so that its
+/// error can say what was missing.
 ///
 /// ```
 /// use std::time::Duration;
@@ -179,8 +180,7 @@ pub fn member(name: &str) -> Question<'static, Member> {
     Question::new("GET", path("/v1/members/", name), document)
 }
 
-/// `GET /v1/members/{name}` once the agent knows this incarnation of it; it waits for that, at most
-/// for `patience`.
+/// `GET /v1/members/{name}`. The agent waits up to `patience` until it knows this incarnation.
 ///
 /// ```
 /// # use std::time::Duration;
@@ -222,7 +222,7 @@ pub fn remove(name: &str, force: bool) -> Question<'static, Removed> {
     Question::new("DELETE", target, document).taking(OTHERS)
 }
 
-/// `GET /v1/coordinator`; the agent waits for one so long.
+/// `GET /v1/coordinator`. The agent waits up to `wait` for a coordinator.
 ///
 /// ```
 /// # use muster_client::question;
@@ -247,7 +247,7 @@ pub fn ring() -> Question<'static, Rings> {
     Question::new("GET", "/v1/ring".to_owned(), document)
 }
 
-/// `PUT /v1/tags/{key}`; gives the incarnation that has it.
+/// `PUT /v1/tags/{key}`. Returns the incarnation with that change.
 ///
 /// ```
 /// # use muster_client::question;
@@ -261,7 +261,7 @@ pub fn set_tag<'a>(key: &str, value: &'a str) -> Question<'a, Option<String>> {
     }
 }
 
-/// `DELETE /v1/tags/{key}`; gives the incarnation that has it no more.
+/// `DELETE /v1/tags/{key}`. Returns the incarnation with that change.
 ///
 /// ```
 /// # use muster_client::question;
@@ -313,7 +313,7 @@ pub fn apps() -> Question<'static, Apps> {
     Question::new("GET", "/v1/apps".to_owned(), document)
 }
 
-/// `POST /v1/apps/{app}`, whose answer lasts as long as the app.
+/// `POST /v1/apps/{app}`. The response stays open while the app is attached.
 ///
 /// ```
 /// # use muster_client::question;
@@ -351,7 +351,7 @@ pub fn report_app(app: &str, health: &str, note: &str) -> Question<'static, ()> 
     })
 }
 
-/// `POST /v1/inbox/{topic}`, whose answer lasts.
+/// `POST /v1/inbox/{topic}`. The response stays open, and has one line for each call.
 pub fn inbox(topic: &str) -> Question<'static, ()> {
     Question::new("POST", path("/v1/inbox/", topic), nothing)
 }
@@ -371,7 +371,7 @@ pub fn answer_call(id: u64, status: u8, body: &[u8]) -> Question<'_, ()> {
     }
 }
 
-/// `PUT /v1/ledgers/{name}`; of this life of the member only, where one is given.
+/// `PUT /v1/ledgers/{name}`. With `instance`, it succeeds only for that instance of the member.
 ///
 /// ```
 /// # use muster_client::question;
@@ -395,7 +395,7 @@ pub fn write_ledger<'a>(
     }
 }
 
-/// `GET /v1/ledgers`: those that were left behind.
+/// `GET /v1/ledgers`, for the orphaned ledgers.
 ///
 /// ```
 /// # use muster_client::question;
@@ -405,7 +405,7 @@ pub fn left_ledgers() -> Question<'static, LeftLedgers> {
     Question::new("GET", "/v1/ledgers?state=dead".to_owned(), document).taking(WRITING)
 }
 
-/// `GET /v1/locks`: who has which.
+/// `GET /v1/locks`.
 ///
 /// ```
 /// # use muster_client::question;
@@ -425,7 +425,7 @@ pub fn held_lock(name: &str) -> Question<'static, Lock> {
     Question::new("GET", path("/v1/locks/", name), document).taking(OTHERS)
 }
 
-/// `PUT /v1/locks/{name}/value`: what its holder publishes.
+/// `PUT /v1/locks/{name}/value`, which changes the value that the holder publishes.
 ///
 /// ```
 /// # use muster_client::question;
@@ -441,19 +441,24 @@ pub fn publish_lock<'a>(name: &str, token: u64, value: &'a str) -> Question<'a, 
     }
 }
 
-/// `DELETE /v1/locks/{name}`: takes it away from its holder, from that one only if there is a
-/// token.
+/// `DELETE /v1/locks/{name}`, which revokes the lock. With `token`, it is revoked only from the
+/// holder with that token.
 ///
 /// ```
 /// # use muster_client::question;
-/// let question = question::take_lock("broker", Some(17));
+/// let question = question::revoke_lock("broker", Some(17));
 /// assert_eq!(question.request().target(), "/v1/locks/broker?token=17");
 /// ```
-pub fn take_lock(name: &str, token: Option<u64>) -> Question<'static, ()> {
+pub fn revoke_lock(name: &str, token: Option<u64>) -> Question<'static, ()> {
     let token = token.map(|token| token.to_string());
     let parameters: Vec<(&str, &str)> = token.iter().map(|token| ("token", &**token)).collect();
     let target = target(&path("/v1/locks/", name), &query(&parameters));
     Question::new("DELETE", target, nothing).taking(OTHERS)
+}
+
+/// An alias of [`revoke_lock`]. It does not acquire the lock.
+pub fn take_lock(name: &str, token: Option<u64>) -> Question<'static, ()> {
+    revoke_lock(name, token)
 }
 
 /// `GET /v1/members/{member}/ledgers/{name}`.
@@ -478,7 +483,7 @@ pub fn drop_ledger(of: &LedgerOf<'_>) -> Question<'static, ()> {
     Question::new("DELETE", of.target(), nothing).taking(WRITING)
 }
 
-/// `GET /readyz`: a refusal says why this member is not ready.
+/// `GET /readyz`, the readiness check. An error says why the member is not ready.
 ///
 /// ```
 /// # use muster_client::question;
@@ -488,7 +493,7 @@ pub fn ready() -> Question<'static, ()> {
     Question::new("GET", "/readyz".to_owned(), nothing)
 }
 
-/// `GET /healthz`: a refusal says why the agent is to be started anew.
+/// `GET /healthz`, the liveness check. An error says why the agent should be restarted.
 ///
 /// ```
 /// # use muster_client::question;
@@ -502,14 +507,15 @@ fn path(folder: &str, name: &str) -> String {
     folder.to_owned() + &percent_encoded(name)
 }
 
-/// How long the agent may wait for one who has so much patience.
+/// The `timeout` parameter that makes the agent give up slightly before a client with this timeout.
 fn timeout(patience: Duration) -> String {
     let moment = (patience / 10).min(Duration::from_millis(500));
     let own = (patience - moment).min(LONGEST_WAIT);
     format!("timeout={}ms", own.as_millis())
 }
 
-/// A duration as the agent reads it, and shows it where it is wrong.
+/// Formats a duration for the agent. It uses the largest exact unit, because errors quote the
+/// value.
 pub(crate) fn written(duration: Duration) -> String {
     match duration.as_millis() {
         0 => "0s".to_owned(),
@@ -530,7 +536,7 @@ fn document<T: DeserializeOwned>(answer: &Response) -> Result<T, Unread> {
     answer.json().map_err(Unread::Json)
 }
 
-/// It is done, whatever else the answer says.
+/// Ignores the body of a successful response.
 fn nothing(_: &Response) -> Result<(), Unread> {
     Ok(())
 }

@@ -1,10 +1,10 @@
-//! Server-sent events: bytes in any pieces to messages (WHATWG HTML, section 9.2.6).
+//! An incremental parser for server-sent events (WHATWG HTML, section 9.2.6).
 
 use std::collections::VecDeque;
 
 use crate::shapes::{Event, RESET, Reset};
 
-/// An event as the agent sent it, with what a newer agent may have added.
+/// An unparsed event, including any fields that a newer agent has added.
 ///
 /// ```
 /// use muster_client::{Message, StreamData};
@@ -19,25 +19,25 @@ use crate::shapes::{Event, RESET, Reset};
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
-    /// The cursor after it, where the message has one.
+    /// The cursor from which to resume after this event, if it has one.
     pub id: Option<String>,
-    /// Its type, empty where it has none.
+    /// The event's type, or the empty string if it has none.
     pub event: String,
-    /// Its data, one JSON document.
+    /// The event's JSON document.
     pub data: String,
 }
 
-/// What an event says.
+/// A parsed event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StreamData {
-    /// Something happened to a member, or to the cluster.
+    /// A change to a member or the cluster.
     Event(Box<Event>),
-    /// Events may be missing before this: all members as they are now.
+    /// Events may have been missed. This contains the full current member list.
     Reset(Reset),
 }
 
 impl Message {
-    /// What it says; an error where this version cannot read it.
+    /// Parses the event. Fails if this version of the crate does not understand it.
     pub fn read(&self) -> Result<StreamData, serde_json::Error> {
         match self.event.as_str() {
             RESET => serde_json::from_str(&self.data).map(StreamData::Reset),
@@ -46,7 +46,7 @@ impl Message {
     }
 }
 
-/// Collects bytes and gives whole messages.
+/// Assembles messages from bytes that arrive in pieces of any size.
 #[derive(Debug, Default)]
 pub(crate) struct Parser {
     line: Vec<u8>,
@@ -58,12 +58,10 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    /// A parser at the start of a stream.
     pub(crate) fn new() -> Parser {
         Parser::default()
     }
 
-    /// Takes the next bytes.
     pub(crate) fn push(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             match byte {
@@ -75,17 +73,17 @@ impl Parser {
         }
     }
 
-    /// The next whole message.
+    /// Returns the next complete message.
     pub(crate) fn take(&mut self) -> Option<Message> {
         self.ready.pop_front()
     }
 
-    /// The last id of a whole message, also of one without data: from there the stream goes on.
+    /// The ID of the last complete message, even one without data. The stream resumes from there.
     pub(crate) fn last_id(&self) -> Option<&str> {
         self.last_id.as_deref()
     }
 
-    /// Bytes of a message that is not whole yet.
+    /// The number of bytes buffered for an incomplete message.
     pub(crate) fn pending(&self) -> usize {
         self.line.len() + self.building.data.len()
     }
@@ -108,7 +106,7 @@ impl Parser {
                 self.building.data.push_str(value);
                 self.has_data = true;
             }
-            // A comment (an empty field), `retry`, or a field of later times.
+            // Ignore comments (an empty field name), `retry` and unknown fields.
             _ => {}
         }
     }

@@ -1,4 +1,5 @@
-//! A stream of events and the connection that it has now. Nothing in here waits.
+//! Drives an event stream's state machine with non-blocking connections. The blocking and the async
+//! client share it.
 
 use std::path::PathBuf;
 use std::time::Instant;
@@ -14,14 +15,15 @@ use crate::sse::{Message, StreamData};
 pub(crate) struct Stream {
     feed: Feed,
     connection: Option<Connection>,
-    /// The one before, until whoever watched it has let go.
+    /// The previous connection, kept open until its owner has deregistered it.
     gone: Option<Connection>,
     buffer: Vec<u8>,
     opened_by: Generation,
 }
 
 impl Stream {
-    /// Connects at once, or soon when the agent's queue is full; an error when nobody is there.
+    /// Connects immediately, or shortly afterwards if the agent's listen queue is full. Fails if no
+    /// agent is listening.
     pub(crate) fn open(
         socket: PathBuf,
         since: Option<&str>,
@@ -48,7 +50,7 @@ impl Stream {
         {
             self.feed.handle_failure(error, Instant::now());
         }
-        // Only when all that came was taken: who does not take events leaves them to the agent.
+        // Read only when nothing is buffered, so that a slow reader's backlog stays in the agent.
         while !self.feed.has_news()
             && let Some(connection) = &mut self.connection
         {
@@ -88,7 +90,7 @@ impl Stream {
         Ok(())
     }
 
-    /// What is there now.
+    /// Returns the next buffered item.
     pub(crate) fn poll_news(&mut self) -> Result<Option<News>, Error> {
         self.feed.poll_news()
     }
@@ -97,7 +99,7 @@ impl Stream {
         self.feed.has_news()
     }
 
-    /// When it has something to do though nothing comes.
+    /// When `turn` must be called even if no data arrives.
     pub(crate) fn deadline(&self) -> Instant {
         self.feed.deadline()
     }
@@ -106,7 +108,7 @@ impl Stream {
         self.connection.as_ref()
     }
 
-    /// The connection that the last turn was done with.
+    /// Takes the connection that the last `turn` ended.
     pub(crate) fn take_gone(&mut self) -> Option<Connection> {
         self.gone.take()
     }
@@ -124,10 +126,10 @@ impl Stream {
         self.feed.is_connected()
     }
 
-    /// What an event says.
+    /// Parses an event.
     pub(crate) fn read(&self, message: &Message) -> Result<StreamData, Error> {
         message.read().map_err(|error| {
-            let reason = format!("an event cannot be read, for {error}");
+            let reason = format!("cannot parse an event: {error}");
             Error::unreadable(&self.feed.socket, reason)
         })
     }

@@ -1,6 +1,7 @@
-//! Text in the target of a request.
+//! Builds request targets.
 
-/// `text` as it may stand in a path segment or a query (RFC 3986: all but the unreserved bytes).
+/// Percent-encodes `text` for use as a path segment or query value. All but the unreserved
+/// characters of RFC 3986 are encoded.
 ///
 /// ```
 /// use muster_client::{Request, percent_encoded};
@@ -20,7 +21,7 @@ pub fn percent_encoded(text: &str) -> String {
     encoded
 }
 
-/// Names and values as a query, without its question mark.
+/// Builds a query string, without the question mark.
 pub(crate) fn query(parameters: &[(&str, &str)]) -> String {
     let pair = |(name, value): &(&str, &str)| {
         format!("{}={}", percent_encoded(name), percent_encoded(value))
@@ -29,7 +30,7 @@ pub(crate) fn query(parameters: &[(&str, &str)]) -> String {
     pairs.join("&")
 }
 
-/// A path with a query, if there is any.
+/// Appends the query string to the path, unless it is empty.
 pub(crate) fn target(path: &str, query: &str) -> String {
     match query {
         "" => path.to_owned(),

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-/// By how many nanoseconds `CLOCK_BOOTTIME` in this process is ahead of the host's. Zero where the
+/// The offset of this process's `CLOCK_BOOTTIME` from the host's, in nanoseconds. Zero if the
 /// kernel has no time namespaces or `/proc` is not mounted.
 pub fn boot_clock_offset() -> i128 {
     let offsets = fs::read_to_string("/proc/self/timens_offsets").unwrap_or_default();

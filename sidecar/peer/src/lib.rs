@@ -1,5 +1,5 @@
-//! What the kernel knows of the process at the other end of a local socket: its groups, and whether
-//! it reads.
+//! Safe wrappers for Linux calls that no other crate offers: the groups and unread data of a UNIX
+//! socket's peer, inherited signal state, close-on-fork descriptors, and time namespaces.
 
 mod clock;
 pub mod fork;
@@ -11,20 +11,20 @@ use std::os::fd::{AsFd, AsRawFd};
 pub use clock::boot_clock_offset;
 pub use signals::{SignalState, kill_with_parent, raise_with_default_action};
 
-/// As many groups as most processes have.
+/// The initial buffer size, which is enough for most processes' groups.
 const USUAL: usize = 32;
 
-/// The supplementary groups that a process had when it connected (`SO_PEERGROUPS`, Linux 4.13). The
-/// kernel tells them also of a process in another container, whose `/proc` cannot be seen.
+/// The supplementary groups that the peer had when it connected (`SO_PEERGROUPS`, Linux 4.13).
+/// Unlike `/proc`, this also works for a process in another container.
 pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {
     let socket = socket.as_fd().as_raw_fd();
     let mut groups = vec![0_u32; USUAL];
     loop {
         let room = size_of_val(&*groups);
         let mut length = libc::socklen_t::try_from(room).map_err(io::Error::other)?;
-        #[allow(unsafe_code, reason = "no crate asks for these")]
-        // SAFETY: the kernel writes at most `length` bytes, which `groups` has, and each number is
-        // a valid `u32`.
+        #[allow(unsafe_code, reason = "no crate wraps SO_PEERGROUPS")]
+        // SAFETY: the kernel writes at most `length` bytes, which is the size of `groups`, and any
+        // bit pattern is a valid `u32`.
         let status = unsafe {
             libc::getsockopt(
                 socket,
@@ -47,13 +47,13 @@ pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {
     }
 }
 
-/// How much of what was written to a local socket its other end has not read yet (`SIOCOUTQ`), with
-/// what the kernel needs to keep that: 0 once all was read.
+/// The number of bytes written to a UNIX socket that its peer has not read yet (`SIOCOUTQ`),
+/// including the kernel's overhead for them. It is 0 when the peer has read everything.
 pub fn unread(socket: &impl AsFd) -> io::Result<usize> {
     let socket = socket.as_fd().as_raw_fd();
     let mut bytes: libc::c_int = 0;
-    #[allow(unsafe_code, reason = "no crate asks for this")]
-    // SAFETY: the kernel writes one number, for which there is room.
+    #[allow(unsafe_code, reason = "no crate wraps SIOCOUTQ")]
+    // SAFETY: the kernel writes one `c_int`, and the pointer refers to one.
     let status = unsafe { libc::ioctl(socket, libc::TIOCOUTQ, &raw mut bytes) };
     if status != 0 {
         return Err(io::Error::last_os_error());
@@ -70,14 +70,14 @@ mod tests {
 
     #[test]
     fn what_is_read_is_known() {
-        let (mut one, mut other) = UnixStream::pair().expect("there are sockets");
-        assert_eq!(unread(&one).expect("it is a socket"), 0);
-        one.write_all(b"a line\n").expect("there is room");
-        assert!(unread(&one).expect("it is a socket") >= 7);
+        let (mut one, mut other) = UnixStream::pair().expect("create a socket pair");
+        assert_eq!(unread(&one).expect("query the socket"), 0);
+        one.write_all(b"a line\n").expect("write a line");
+        assert!(unread(&one).expect("query the socket") >= 7);
         let mut half = [0; 4];
-        other.read_exact(&mut half).expect("it is there");
-        assert!(unread(&one).expect("it is a socket") > 0);
-        other.read_exact(&mut half[..3]).expect("it is there");
-        assert_eq!(unread(&one).expect("it is a socket"), 0);
+        other.read_exact(&mut half).expect("read a part");
+        assert!(unread(&one).expect("query the socket") > 0);
+        other.read_exact(&mut half[..3]).expect("read the rest");
+        assert_eq!(unread(&one).expect("query the socket"), 0);
     }
 }

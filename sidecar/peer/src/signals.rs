@@ -70,12 +70,12 @@ impl SignalState {
             blocked: 0,
         };
         let mut mask = MaybeUninit::<libc::sigset_t>::zeroed();
-        // SAFETY: without a new mask the call only writes the present one.
+        // SAFETY: without a new mask, the call only writes the current one.
         unsafe { libc::sigprocmask(libc::SIG_BLOCK, ptr::null(), mask.as_mut_ptr()) };
         for signal in 1..=LAST {
             let mut action = MaybeUninit::<libc::sigaction>::zeroed();
-            // SAFETY: without a new action the call only writes the present one. Both structures
-            // are valid when zeroed, which they remain for a number that libc rejects.
+            // SAFETY: without a new action, the call only writes the current one. Both structures
+            // are valid when zeroed, and stay zeroed for a number that libc rejects.
             let (handler, is_blocked) = unsafe {
                 libc::sigaction(signal, ptr::null(), action.as_mut_ptr());
                 let is_blocked = libc::sigismember(mask.as_ptr(), signal) == 1;
@@ -87,7 +87,8 @@ impl SignalState {
         state
     }
 
-    /// Numbers that libc or the kernel reserve are rejected by them, and stay as they are.
+    /// Applies this state to the calling process. Signals that libc or the kernel reserve are
+    /// unchanged.
     fn install(self) -> io::Result<()> {
         let mut mask = MaybeUninit::<libc::sigset_t>::zeroed();
         // SAFETY: the mask is a valid set, and the dispositions are not handlers.

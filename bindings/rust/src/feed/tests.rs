@@ -8,7 +8,7 @@ const STOPPING: &str = "HTTP/1.1 503 No\r\ncontent-type: application/problem+jso
                         {\"type\":\"urn:muster:problem:stopping\",\"title\":\"\",\"status\":503,\
                         \"detail\":\"it stops\"}";
 
-/// A stream in a world whose clock is moved by hand.
+/// A stream with a simulated clock.
 struct World {
     feed: Feed,
     now: Instant,
@@ -23,7 +23,7 @@ impl World {
         }
     }
 
-    /// Connects as soon as it is due; how long that took, and what is asked.
+    /// Advances to the next attempt and connects. Returns the delay and the request target.
     fn connect(&mut self) -> (Duration, String) {
         let before = self.now;
         self.now = self.now.max(self.feed.deadline());
@@ -41,7 +41,7 @@ impl World {
         self.feed.handle_end(self.now);
     }
 
-    /// All news in short.
+    /// Drains the stream, with a short description of each item.
     fn told(&mut self) -> Vec<String> {
         let mut told = Vec::new();
         loop {
@@ -68,7 +68,7 @@ fn it_goes_on_after_the_last_whole_event() {
     assert_eq!(world.told(), ["x", "ended"]);
     assert_eq!(world.feed.cursor(), Some("7.1"));
     assert_eq!(world.connect().1, "/v1/events?since=7.1&types=x%2Cy");
-    // Also events of other types move it on, once all that came was taken.
+    // Filtered events also advance the cursor, once all buffered items are returned.
     world.says(&format!("{HEAD}id: 7.2\nevent: y\ndata: 2\n\nid: 7.9\n\n"));
     assert_eq!(world.feed.cursor(), Some("7.1"));
     assert_eq!(world.told(), ["back", "y"]);
@@ -137,7 +137,7 @@ fn what_does_not_pass_is_an_error_each_time_and_trying_goes_on() {
     for (answer, said) in [
         (refused.as_str(), "the agent refused: no cursor"),
         (&unknown, "update the older of the two"),
-        (&page, "it sends no events"),
+        (&page, "not an event stream"),
         ("220 mail.example ESMTP\r\n", "is not HTTP"),
     ] {
         world.closes();

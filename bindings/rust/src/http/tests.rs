@@ -18,7 +18,7 @@ fn an_answer_ends_with_its_head_where_it_has_no_body() {
         let mut decoder = Decoder::new(method);
         let answer = format!("HTTP/1.1 {status}\r\n{headers}");
         let pushed = decoder.push(answer.as_bytes(), &mut Vec::new());
-        pushed.expect("it is HTTP");
+        pushed.expect("the response is valid");
         assert_eq!(decoder.is_done(), is_done, "{method}: {answer}");
     }
 }
@@ -36,10 +36,12 @@ fn an_answer_is_the_same_in_whatever_pieces_it_comes() {
             let (mut decoder, mut body) = (Decoder::new("GET"), Vec::new());
             for piece in answer.as_bytes().chunks(size) {
                 assert!(!decoder.is_done(), "in pieces of {size}: {answer}");
-                decoder.push(piece, &mut body).expect("it is HTTP");
+                decoder
+                    .push(piece, &mut body)
+                    .expect("the response is valid");
             }
             assert!(decoder.is_done(), "in pieces of {size}: {answer}");
-            let head = decoder.head().expect("it has one");
+            let head = decoder.head().expect("the head is complete");
             assert_eq!(head.media_type, "application/json");
             assert_eq!(body, br#"{"a":123}"#, "in pieces of {size}: {answer}");
         }
@@ -63,7 +65,7 @@ fn an_answer_that_is_none_is_told_from_one_that_ended_early() {
     let end = |answer: &str| {
         let mut decoder = Decoder::new("GET");
         let pushed = decoder.push(answer.as_bytes(), &mut Vec::new());
-        pushed.expect("so far it is HTTP");
+        pushed.expect("the response is valid so far");
         decoder.end()
     };
     assert!(!end(""));
@@ -76,8 +78,8 @@ fn an_answer_that_is_none_is_told_from_one_that_ended_early() {
 fn a_request_has_one_line_for_each_part_of_it() {
     let head = |request: Request<'_>| request.head().map(String::from_utf8);
     let with = |media_type: &'static str| Request::new("put", "/").with_body(media_type, b"x");
-    let sent = head(with("text/plain; charset=utf-8")).expect("it may be sent");
-    let sent = sent.expect("it is text");
+    let sent = head(with("text/plain; charset=utf-8")).expect("the request is valid");
+    let sent = sent.expect("the head is UTF-8");
     assert!(
         sent.starts_with("PUT / HTTP/1.1\r\nhost: muster\r\n"),
         "{sent}"

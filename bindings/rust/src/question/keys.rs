@@ -1,4 +1,4 @@
-//! What is asked about the keys of a cluster.
+//! The requests that manage the cluster's keys.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ pub fn keys() -> Question<'static, Keys> {
     Question::new("GET", "/v1/keys".to_owned(), document).taking(OTHERS)
 }
 
-/// `POST /v1/keys`; without a key the agent draws one.
+/// `POST /v1/keys`. With `None`, the agent generates the key.
 ///
 /// ```
 /// # use muster_client::question;
@@ -54,7 +54,7 @@ pub fn use_key(id: &str) -> Question<'static, Keys> {
     Question::new("PUT", path, document).taking(OTHERS)
 }
 
-/// `DELETE /v1/keys/{id}`; with the agent's own grace where none is given.
+/// `DELETE /v1/keys/{id}`. `grace` defaults to the agent's `key_grace` setting.
 ///
 /// ```
 /// # use muster_client::question;

@@ -1,4 +1,4 @@
-//! Questions, and answers that are none.
+//! Requests, and responses that are fragmented, malformed, late or errors.
 
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
@@ -13,10 +13,10 @@ use crate::peer::{Does, Peer, block_on, json, problem};
 
 const NOBODY: &str = r#"{"view":1,"epoch":2,"cursor":"7.1","members":[],"new":{"a":[1]}}"#;
 
-/// How long a peer that does not answer is waited for.
+/// The timeout for a mock agent that does not respond.
 const SHORT: Duration = Duration::from_millis(100);
 
-/// What both clients make of the same answers to a question for all members.
+/// Lists the members with the blocking and the async client, against the same scripted responses.
 fn members(answers: &[Does]) -> [Result<Members, Error>; 2] {
     let peer = || Peer::new(answers.iter().cloned());
     let (one, other) = (peer(), peer());
@@ -48,7 +48,7 @@ fn an_answer_may_come_torn_in_pieces_chunked_or_as_long_as_the_connection() {
     ] {
         for does in [Does::Says(answer.clone()), Does::Stutters(answer)] {
             for answered in members(&[does]) {
-                assert_eq!(answered.expect("it is an answer").cursor, "7.1");
+                assert_eq!(answered.expect("the response is valid").cursor, "7.1");
             }
         }
     }
@@ -71,11 +71,11 @@ fn what_is_no_answer_is_an_error_that_says_what_to_do() {
         ),
         (
             vec![says("220 mail.example ESMTP\r\n")],
-            "is no Muster agent (its answer is not HTTP)",
+            "is no Muster agent (its response is not HTTP)",
         ),
         (
             vec![says(page)],
-            "is no Muster agent (its answer is no JSON)",
+            "is no Muster agent (its response is not JSON)",
         ),
         (
             vec![says(&json("404 No", "<html>"))],
@@ -89,7 +89,7 @@ fn what_is_no_answer_is_an_error_that_says_what_to_do() {
             vec![says(&json("403 No", r#"{"detail":"not you"}"#))],
             "the agent refused: not you",
         ),
-        // Who is another version is asked for it.
+        // After a version mismatch, the client requests the agent's version.
         (
             vec![says(&problem("404 No", "no-such-route")), says(&other)],
             "(version 9.1.0)",
@@ -104,7 +104,7 @@ fn what_is_no_answer_is_an_error_that_says_what_to_do() {
         ),
     ] {
         for answered in members(&answers) {
-            let said = answered.expect_err("it is none").to_string();
+            let said = answered.expect_err("the request fails").to_string();
             assert!(said.contains(wanted), "{wanted}: {said}");
         }
     }
@@ -113,7 +113,7 @@ fn what_is_no_answer_is_an_error_that_says_what_to_do() {
 #[test]
 fn an_agent_that_is_silent_is_not_waited_for_for_ever() {
     for answered in members(&[Does::Holds("HTTP/1.1 200 OK\r\n".to_owned())]) {
-        let error = answered.expect_err("it is not whole");
+        let error = answered.expect_err("the response is incomplete");
         assert!(
             error.to_string().contains("did not answer within 1000 ms"),
             "{error}"
@@ -122,12 +122,12 @@ fn an_agent_that_is_silent_is_not_waited_for_for_ever() {
     }
 }
 
-/// A listener with room for no more connections, and the one that fills it.
+/// A listener whose queue is full, and the connection that fills it.
 fn crowded(folder: &Path) -> (UnixListener, UnixStream) {
     let path = folder.join("a.sock");
-    let listener = UnixListener::bind(&path).expect("it is a good path");
-    rustix::net::listen(&listener, 0).expect("it may have no queue");
-    let first = UnixStream::connect(&path).expect("there is room for one");
+    let listener = UnixListener::bind(&path).expect("bind the socket");
+    rustix::net::listen(&listener, 0).expect("shrink the queue");
+    let first = UnixStream::connect(&path).expect("fill the queue");
     (listener, first)
 }
 
@@ -139,22 +139,22 @@ fn an_agent_that_has_no_room_for_one_more_connection_is_waited_for() {
         block_on(client.status()).map(drop)
     };
     for ask in [ask, ask_in_task] {
-        let folder = TempDir::new().expect("there is room");
+        let folder = TempDir::new().expect("create a directory");
         let (listener, first) = crowded(folder.path());
-        let client = Client::find(Some(&folder.path().join("a.sock"))).expect("it runs");
+        let client = Client::find(Some(&folder.path().join("a.sock"))).expect("find the agent");
         let nothing = client.begin(&Request::new("GET", "/"));
-        assert!(nothing.expect("that is no error").is_none());
+        assert!(nothing.expect("a full queue is not an error").is_none());
         let late = ask(&client.clone().with_patience(SHORT));
         assert!(matches!(late, Err(Error::Silent { waited, .. }) if waited == SHORT));
         let serving = thread::spawn(move || {
             for _ in 0..2 {
-                // The first one says nothing.
+                // The first connection is the one that filled the queue.
                 drop(listener.accept());
             }
         });
         drop(first);
         assert!(matches!(ask(&client), Err(Error::Broken { .. })));
-        serving.join().expect("it does not panic");
+        serving.join().expect("join the thread");
     }
 }
 
@@ -164,8 +164,10 @@ fn a_request_may_be_longer_than_the_connection_has_room_for() {
     let done = || Does::Says("HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\n\r\n".to_owned());
     let peer = Peer::new([done(), done()]);
     let socket = peer.socket();
-    Client::at(&socket).recover(&names).expect("it is done");
-    block_on(AsyncClient::at(&socket).recover(&names)).expect("it is done");
+    Client::at(&socket)
+        .recover(&names)
+        .expect("the request succeeds");
+    block_on(AsyncClient::at(&socket).recover(&names)).expect("the request succeeds");
     for asked in peer.asked() {
         assert!(asked.ends_with(r#","n199999"]}"#), "{} bytes", asked.len());
     }
@@ -173,18 +175,18 @@ fn a_request_may_be_longer_than_the_connection_has_room_for() {
 
 #[test]
 fn one_who_refuses_before_all_was_sent_is_understood() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("create a directory");
     let path = folder.path().join("a.sock");
-    let listener = UnixListener::bind(&path).expect("it is a good path");
+    let listener = UnixListener::bind(&path).expect("bind the socket");
     let refusing = thread::spawn(move || {
-        let (mut stream, _) = listener.accept().expect("somebody connects");
+        let (mut stream, _) = listener.accept().expect("accept a connection");
         let refusal = problem("413 No", "body-too-large");
-        std::io::Write::write_all(&mut stream, refusal.as_bytes()).expect("there is room");
+        std::io::Write::write_all(&mut stream, refusal.as_bytes()).expect("send the response");
     });
     let names = vec!["n".repeat(1000); 1000];
     let refused = Client::at(&path).recover(&names);
-    refusing.join().expect("it does not panic");
-    let refused = refused.expect_err("it was refused");
+    refusing.join().expect("join the thread");
+    let refused = refused.expect_err("the request is rejected");
     assert!(
         matches!(&refused, Error::Refused(why) if why.word() == "body-too-large"),
         "{refused}"
@@ -198,10 +200,16 @@ fn a_change_of_a_tag_gives_the_incarnation_that_has_it() {
     let peer = Peer::new([with, Does::Says(format!("{head}\r\n"))]);
     let client = Client::at(peer.socket());
     assert_eq!(
-        client.set_tag("a b", "ü").expect("it is done").as_deref(),
+        client
+            .set_tag("a b", "ü")
+            .expect("the request succeeds")
+            .as_deref(),
         Some("17.2")
     );
-    assert_eq!(client.remove_tag("a b").expect("it is done"), None);
+    assert_eq!(
+        client.remove_tag("a b").expect("the request succeeds"),
+        None
+    );
     let asked = peer.asked();
     assert!(
         asked[0].starts_with("PUT /v1/tags/a%20b HTTP/1.1\r\n"),
@@ -241,10 +249,10 @@ fn the_agent_waits_for_a_view_a_little_less_than_its_caller() {
 
 #[test]
 fn an_agent_that_is_still_to_start_can_be_waited_for() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("create a directory");
     let path = folder.path().join("a.sock");
     let begun = Instant::now();
-    let nobody = Client::find_within(Some(&path), SHORT).expect_err("nobody starts");
+    let nobody = Client::find_within(Some(&path), SHORT).expect_err("no agent starts");
     assert!(
         nobody.to_string().contains("there is no such file"),
         "{nobody}"
@@ -252,21 +260,21 @@ fn an_agent_that_is_still_to_start_can_be_waited_for() {
     assert!(begun.elapsed() >= SHORT);
     let starting = thread::spawn({
         let path = path.clone();
-        move || UnixListener::bind(path).expect("it is a good path")
+        move || UnixListener::bind(path).expect("bind the socket")
     });
-    Client::find_within(Some(&path), Duration::from_secs(60)).expect("it starts");
+    Client::find_within(Some(&path), Duration::from_secs(60)).expect("the agent starts");
     drop(starting.join());
-    let stale = Client::find(Some(&path)).expect_err("it has stopped");
+    let stale = Client::find(Some(&path)).expect_err("the agent has stopped");
     assert!(
         stale.to_string().contains("no longer runs") && stale.is_passing(),
         "{stale}"
     );
-    // What does not pass is not waited for.
+    // A permanent error ends the wait immediately.
     let folder = Client::find_within(Some(folder.path()), Duration::MAX);
     assert!(matches!(folder, Err(Error::NoAgent(attempts)) if attempts[0].is_no_socket()));
 }
 
-/// As a runtime with several threads wants it.
+/// Multi-threaded runtimes need futures that are `Send`.
 #[test]
 fn what_waits_may_move_from_thread_to_thread() {
     fn check<T: Send>(_: T) {}

@@ -1,4 +1,4 @@
-//! Events over connections that come and go.
+//! Event streams across reconnects.
 
 use std::os::fd::AsFd;
 use std::thread;
@@ -11,7 +11,7 @@ use crate::peer::{Does, Peer, block_on, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n";
 
-/// An event that tells that all members are to be looked at anew: it has the fewest fields.
+/// A `reset` event, which is the type with the fewest fields.
 fn reset(cursor: &str) -> String {
     format!(
         "id: {cursor}\nevent: reset\ndata: {{\"cursor\":\"{cursor}\",\"time\":\"t\",\"type\":\
@@ -20,13 +20,14 @@ fn reset(cursor: &str) -> String {
 }
 
 fn cursor(told: Result<StreamData, Error>) -> String {
-    match told.expect("it can be read") {
+    match told.expect("the event is valid") {
         StreamData::Reset(reset) => reset.cursor,
         StreamData::Event(event) => event.cursor,
     }
 }
 
-/// It breaks off within an event, is away, says that it stops, and goes on.
+/// An agent that closes the connection within an event, closes the next one, responds that it is
+/// stopping, and then continues.
 fn restarting() -> Peer {
     let (first, second) = (reset("7.1"), reset("7.2"));
     Peer::new([
@@ -53,7 +54,7 @@ fn nothing_is_lost_when_the_agent_breaks_off_and_comes_back() {
     let peer = restarting();
     let events = Client::at(peer.socket())
         .watch(Some("7.0"), &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let told: Vec<String> = events.take(3).map(cursor).collect();
     assert_eq!(told, ["7.1", "7.2", "7.3"]);
     assert_resumed(peer);
@@ -61,7 +62,7 @@ fn nothing_is_lost_when_the_agent_breaks_off_and_comes_back() {
     let peer = restarting();
     let mut events = AsyncClient::at(peer.socket())
         .watch(Some("7.0"), &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     for number in 1..=3 {
         assert_eq!(cursor(block_on(events.next())), format!("7.{number}"));
     }
@@ -76,14 +77,16 @@ fn who_wants_to_is_told_of_the_connection_too() {
     let peer = restarting();
     let mut events = AsyncClient::at(peer.socket())
         .watch(Some("7.0"), &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let mut told = Vec::new();
     while told.len() < 7 {
-        told.push(match block_on(events.news()).expect("all of it passes") {
-            News::Event(message) => message.id.unwrap_or_default(),
-            News::Lost(error) => error.map_or("ended".to_owned(), |error| error.to_string()),
-            News::Back => "back".to_owned(),
-        });
+        told.push(
+            match block_on(events.news()).expect("all failures are transient") {
+                News::Event(message) => message.id.unwrap_or_default(),
+                News::Lost(error) => error.map_or("ended".to_owned(), |error| error.to_string()),
+                News::Back => "back".to_owned(),
+            },
+        );
     }
     assert_eq!(
         told,
@@ -93,27 +96,32 @@ fn who_wants_to_is_told_of_the_connection_too() {
 
 fn is_readable(events: &Events, patience: Duration) -> bool {
     let mut watched = [PollFd::new(events, PollFlags::IN)];
-    let patience = patience.try_into().expect("it is short");
-    poll(&mut watched, Some(&patience)).expect("it is a descriptor") == 1
+    let patience = patience.try_into().expect("the timeout fits");
+    poll(&mut watched, Some(&patience)).expect("poll the descriptor") == 1
 }
 
-/// For an event loop of one's own: the descriptor stays, and tells all there is to do.
+/// An external event loop needs a descriptor that never changes and signals all pending work.
 #[test]
 fn its_descriptor_is_readable_as_long_as_there_is_something_to_take() {
     let peer = restarting();
     let mut events = Client::at(peer.socket())
         .watch(Some("7.0"), &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let number = std::os::fd::AsRawFd::as_raw_fd(&events.as_fd());
     let mut told = 0;
     while told < 3 {
         assert!(is_readable(&events, Duration::from_secs(60)));
-        if let Some(News::Event(_)) = events.try_next().expect("all of it passes") {
+        if let Some(News::Event(_)) = events.try_next().expect("all failures are transient") {
             told += 1;
         }
         assert_eq!(std::os::fd::AsRawFd::as_raw_fd(&events.as_fd()), number);
     }
-    assert!(events.try_next().expect("it holds").is_none());
+    assert!(
+        events
+            .try_next()
+            .expect("the stream stays connected")
+            .is_none()
+    );
     assert!(!is_readable(&events, Duration::ZERO));
 }
 
@@ -122,17 +130,17 @@ fn another_thread_ends_a_wait_and_nothing_is_lost() {
     let peer = Peer::new([Does::Holds(HEAD.to_owned())]);
     let mut events = Client::at(peer.socket())
         .watch(None, &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let late = events
         .wait(Duration::from_millis(20))
-        .expect("that is no error");
+        .expect("a timeout is not an error");
     assert!(matches!(late, Waited::Late));
     let waker = events.waker();
     let waiting = thread::spawn(move || (events.next().is_none(), events));
     waker.wake();
-    let (is_over, mut events) = waiting.join().expect("it does not panic");
+    let (is_over, mut events) = waiting.join().expect("join the thread");
     assert!(is_over && events.is_connected());
-    // When nobody waits the next one does not.
+    // If no thread is waiting, the next wait is interrupted.
     waker.wake();
     assert!(matches!(events.wait(Duration::MAX), Ok(Waited::Woken)));
 }
@@ -142,10 +150,10 @@ fn a_future_that_is_dropped_takes_no_event_along() {
     let peer = Peer::new([Does::Stutters(format!("{HEAD}{}", reset("7.1").repeat(20)))]);
     let mut events = AsyncClient::at(peer.socket())
         .watch(None, &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let mut told = 0;
     while told < 20 {
-        // Polled once, and dropped.
+        // Poll the future once, then drop it.
         let once = block_on(async {
             let mut next = std::pin::pin!(events.next());
             std::future::poll_fn(|context| {
@@ -165,7 +173,7 @@ fn a_future_that_is_dropped_takes_no_event_along() {
 fn one_that_never_was_connected_gives_its_first_error() {
     let nobody = Client::at("/nowhere")
         .watch(None, &[])
-        .expect_err("nobody is there");
+        .expect_err("no agent is listening");
     assert!(matches!(nobody, Error::NoAgent(_)), "{nobody}");
     let answers = [
         Does::Says(problem("400 No", "invalid")),
@@ -174,14 +182,14 @@ fn one_that_never_was_connected_gives_its_first_error() {
     let peer = Peer::new(answers);
     let mut events = Client::at(peer.socket())
         .watch(Some("x"), &["reset"])
-        .expect("it is there");
+        .expect("connect to the agent");
     let refused = events
         .next()
-        .expect("it is not woken")
-        .expect_err("it refuses");
+        .expect("the stream continues")
+        .expect_err("the request is rejected");
     assert_eq!(refused.to_string(), "the agent refused: this is why");
-    // Asked on, it tries again.
-    assert_eq!(cursor(events.next().expect("it is not woken")), "1.1");
+    // The next call retries.
+    assert_eq!(cursor(events.next().expect("the stream continues")), "1.1");
 }
 
 #[test]
@@ -190,12 +198,12 @@ fn an_event_that_cannot_be_read_is_an_error_and_the_next_one_comes() {
     let peer = Peer::new([Does::Holds(odd)]);
     let mut events = Client::at(peer.socket())
         .watch(None, &[])
-        .expect("it is there");
+        .expect("connect to the agent");
     let odd = events
         .next()
-        .expect("it is not woken")
-        .expect_err("it is no event");
+        .expect("the stream continues")
+        .expect_err("the event is malformed");
     assert!(matches!(&odd, Error::OtherVersion { .. }), "{odd}");
-    assert!(odd.to_string().contains("an event cannot be read"), "{odd}");
-    assert_eq!(cursor(events.next().expect("it is not woken")), "1.2");
+    assert!(odd.to_string().contains("cannot parse an event"), "{odd}");
+    assert_eq!(cursor(events.next().expect("the stream continues")), "1.2");
 }

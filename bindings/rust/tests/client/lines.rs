@@ -1,4 +1,4 @@
-//! Answers that last and come as lines, in an event loop of one's own.
+//! Streaming responses in an external event loop.
 
 use muster_client::{Client, Error, Line, PendingLines, Request};
 use rustix::event::{PollFd, PollFlags, poll};
@@ -7,7 +7,7 @@ use crate::peer::{Does, Peer, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
 
-/// All lines up to the end.
+/// Reads all lines until the response ends.
 fn read(lines: &mut PendingLines) -> Result<Vec<String>, Error> {
     let mut read = Vec::new();
     loop {
@@ -16,7 +16,7 @@ fn read(lines: &mut PendingLines) -> Result<Vec<String>, Error> {
             Some(Line::End) => return Ok(read),
             None => {
                 let more = PollFd::new(lines, PollFlags::IN);
-                poll(&mut [more], None).expect("it can be waited for");
+                poll(&mut [more], None).expect("poll the descriptor");
             }
         }
     }
@@ -33,13 +33,13 @@ fn lines_are_given_as_they_came_without_the_empty_ones() {
     let open = || {
         client
             .begin_lines(&request)
-            .map(|lines| lines.expect("there is room"))
+            .map(|lines| lines.expect("the queue has room"))
     };
-    let mut lines = open().expect("it is there");
+    let mut lines = open().expect("connect to the agent");
     assert!(!lines.is_agreed());
-    let told = read(&mut lines).expect("they can be read");
+    let told = read(&mut lines).expect("read the lines");
     assert_eq!(told, ["{\"b\":1, \"a\":2}", "{}"]);
     assert!(lines.is_agreed());
-    let refused = read(&mut open().expect("it is there"));
+    let refused = read(&mut open().expect("connect to the agent"));
     assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");
 }

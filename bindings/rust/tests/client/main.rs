@@ -1,4 +1,4 @@
-//! Both clients against an agent that answers oddly. Beside a real one they are in
+//! Tests both clients against a scripted mock agent. The tests against a real agent are in
 //! `sidecar/tests/cli/client.rs`.
 
 mod answers;

@@ -1,4 +1,4 @@
-//! An agent that does what the test says, and a task that nothing but its thread runs.
+//! A scripted mock agent, and a minimal executor.
 
 use std::future::Future;
 use std::io::{Read, Write};
@@ -11,18 +11,18 @@ use std::thread::{self, JoinHandle, Thread};
 
 use tempfile::TempDir;
 
-/// What is done with a connection once its request was read.
+/// What the mock does with a connection after it has read the request.
 #[derive(Clone, Debug)]
 pub(crate) enum Does {
-    /// Answers so, and closes.
+    /// Sends this response, and closes the connection.
     Says(String),
-    /// The same, byte by byte.
+    /// Sends this response one byte at a time, and closes the connection.
     Stutters(String),
-    /// Answers so, and then keeps still until the client closes.
+    /// Sends this response, and stays silent until the client closes the connection.
     Holds(String),
 }
 
-/// Answers each connection by the next of what it does.
+/// A mock agent that handles each connection with the next step of its script.
 pub(crate) struct Peer {
     folder: TempDir,
     thread: JoinHandle<Vec<String>>,
@@ -30,8 +30,8 @@ pub(crate) struct Peer {
 
 impl Peer {
     pub(crate) fn new(does: impl IntoIterator<Item = Does>) -> Peer {
-        let folder = TempDir::new().expect("there is room");
-        let listener = UnixListener::bind(socket(folder.path())).expect("it is a good path");
+        let folder = TempDir::new().expect("create a directory");
+        let listener = UnixListener::bind(socket(folder.path())).expect("bind the socket");
         let does: Vec<Does> = does.into_iter().collect();
         let serve = move || {
             does.into_iter()
@@ -46,9 +46,9 @@ impl Peer {
         socket(self.folder.path())
     }
 
-    /// What it was asked, once all is done.
+    /// Waits for the script to finish, and returns the requests.
     pub(crate) fn asked(self) -> Vec<String> {
-        self.thread.join().expect("it does not panic")
+        self.thread.join().expect("join the thread")
     }
 }
 
@@ -57,9 +57,9 @@ fn socket(folder: &Path) -> PathBuf {
 }
 
 fn serve(listener: &UnixListener, does: Does) -> String {
-    let (mut stream, _) = listener.accept().expect("somebody connects");
+    let (mut stream, _) = listener.accept().expect("accept a connection");
     let asked = request(&mut stream);
-    // Who has heard enough may have closed.
+    // The client may close the connection before it has read everything.
     let _ = match &does {
         Does::Says(answer) | Does::Holds(answer) => stream.write_all(answer.as_bytes()),
         Does::Stutters(answer) => {
@@ -73,7 +73,7 @@ fn serve(listener: &UnixListener, does: Does) -> String {
     asked
 }
 
-/// The whole request.
+/// Reads a complete request.
 fn request(stream: &mut UnixStream) -> String {
     let (mut bytes, mut buffer) = (Vec::new(), [0; 4096]);
     loop {
@@ -85,14 +85,14 @@ fn request(stream: &mut UnixStream) -> String {
                 return text;
             }
         }
-        match stream.read(&mut buffer).expect("it asks") {
+        match stream.read(&mut buffer).expect("read the request") {
             0 => return text,
             count => bytes.extend_from_slice(&buffer[..count]),
         }
     }
 }
 
-/// An answer with a document.
+/// A response with a JSON body.
 pub(crate) fn json(status: &str, body: &str) -> String {
     let media_type = match status.starts_with('2') {
         true => "application/json",
@@ -104,7 +104,7 @@ pub(crate) fn json(status: &str, body: &str) -> String {
     )
 }
 
-/// A refusal.
+/// An error response with a problem document.
 pub(crate) fn problem(status: &str, word: &str) -> String {
     let code = &status[..3];
     let body = format!(
@@ -113,7 +113,7 @@ pub(crate) fn problem(status: &str, word: &str) -> String {
     json(status, &body)
 }
 
-/// Runs a task with nothing but this thread: no runtime drives what it waits for.
+/// Runs a future on this thread, which shows that the client needs no async runtime.
 pub(crate) fn block_on<T>(task: impl Future<Output = T>) -> T {
     struct Unpark(Thread);
     impl Wake for Unpark {

@@ -80,14 +80,17 @@ fn states_after(first: &[Value], act: impl FnOnce(&LockLines)) -> Vec<String> {
 fn it_is_not_resumed_without_a_secret_near_its_end_or_after_a_release() {
     let later = now() + 600.0;
     let cases = [
-        (states_after(&[held(later, None)], |_| ()), "no more"),
+        (
+            states_after(&[held(later, None)], |_| ()),
+            "lock request was closed",
+        ),
         (
             states_after(&[held(now() + 0.9, Some("s"))], |_| ()),
             "not back in time",
         ),
         (
             states_after(&[held(later, Some("s"))], LockLines::release),
-            "no more",
+            "lock request was closed",
         ),
     ];
     for (states, reason) in cases {
@@ -104,7 +107,7 @@ fn it_is_not_resumed_after_a_lost_line() {
     let peer = Peer::new([Does::Says(lines(&first))]);
     let request = muster_client::Request::new("POST", "/v1/locks/job");
     let pending = Client::at(peer.socket()).begin_lines(&request);
-    let mut pending = pending.expect("it connects").expect("there is room");
+    let mut pending = pending.expect("it connects").expect("the queue has room");
     peer.asked();
     let mut next = || pending.try_next().expect("it is well-formed");
     assert!(next().is_some() && next().is_some());
