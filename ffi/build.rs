@@ -1,6 +1,6 @@
-//! Names the shared library as the dynamic linker is to look for it, and has it stay once it is
-//! loaded. Leaves the header where maturin takes it for Python, as plain declarations: what it
-//! makes of the sources knows no macros.
+//! Sets the shared library's soname, and prevents it from being unloaded. Also writes the header's
+//! declarations to the place where maturin reads them for the Python package, because maturin's own
+//! header generator does not expand macros.
 
 use std::env;
 use std::fs;
@@ -14,27 +14,27 @@ fn main() {
     println!("cargo::rerun-if-changed={HEADER}");
     let major = env::var("CARGO_PKG_VERSION_MAJOR").unwrap_or_default();
     println!("cargo::rustc-cdylib-link-arg=-Wl,-soname,libmuster.so.{major}");
-    // Handles may be freed after whoever loaded the library has let go of it, as at the end of
-    // Python, and threads of an agent run in it until the process ends.
+    // Handles may be freed after `dlclose`, as when Python exits, and an agent's threads run the
+    // library's code until the process exits.
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let platform = env::var("TARGET").unwrap_or_default();
     match leave_declarations(Path::new(HEADER), &out, &platform) {
-        // So that it is made again when somebody removed it.
+        // Write the file again if it is deleted.
         Ok(path) => println!("cargo::rerun-if-changed={}", path.display()),
-        // Programs in C need none.
-        Err(error) => println!("cargo::warning=no Python package can be built: {error}"),
+        // Only the Python package needs the file.
+        Err(error) => println!("the Python package cannot be built: {error}"),
     }
 }
 
-/// Writes the declarations to `header.h` in Cargo's target folder. Without that file maturin builds
-/// a package that cannot be imported, and says nothing.
+/// Writes the declarations to `header.h` in Cargo's target directory. Without that file, maturin
+/// silently builds a package that cannot be imported.
 pub(crate) fn leave_declarations(header: &Path, out: &Path, platform: &str) -> io::Result<PathBuf> {
     let target = target_folder(out, platform);
-    let target = target.ok_or_else(|| io::Error::other("OUT_DIR is not in a target folder"))?;
+    let target = target.ok_or_else(|| io::Error::other("OUT_DIR is not in a target directory"))?;
     let path = target.join("header.h");
     fs::write(&path, declarations(&fs::read_to_string(header)?))?;
-    // As old as its source: Cargo would take a newer one for a change, and build again.
+    // Copy the source's timestamp: Cargo would take a newer one for a change, and rebuild.
     let modified = fs::metadata(header)?.modified()?;
     fs::File::options()
         .write(true)
@@ -43,8 +43,9 @@ pub(crate) fn leave_declarations(header: &Path, out: &Path, platform: &str) -> i
     Ok(path)
 }
 
-/// The folder in which `out` is `PROFILE/build/...`, or `PLATFORM/PROFILE/build/...` when Cargo was
-/// told for which platform to build. What else is in it depends on who made it.
+/// Finds the target directory from the path alone, because its contents depend on the tool that
+/// created it. `out` is `PROFILE/build/...` below it, or `PLATFORM/PROFILE/build/...` with
+/// `--target`.
 fn target_folder<'a>(out: &'a Path, platform: &str) -> Option<&'a Path> {
     let build = out.ancestors().find(|folder| folder.ends_with("build"))?;
     let folder = build.parent()?.parent()?;
@@ -54,7 +55,7 @@ fn target_folder<'a>(out: &'a Path, platform: &str) -> Option<&'a Path> {
     }
 }
 
-/// The header without what is for a preprocessor.
+/// The header without its preprocessor directives and C++ sections.
 fn declarations(header: &str) -> String {
     let mut plain = String::new();
     let mut is_for_cpp = false;

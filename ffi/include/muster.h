@@ -1,35 +1,38 @@
 /* Generated from ffi/src/exports by cbindgen: do not edit.
  *
- * libmuster: who is here, and who is gone? The client of a Muster agent's local socket, and a member
- * inside of this process. Link with `pkg-config --cflags --libs muster`.
+ * libmuster: the C library for Muster, which provides cluster membership, failure detection and
+ * leader election. It contains a client for the local agent, and an agent that you can embed in
+ * your own process. Link with `pkg-config --cflags --libs muster`.
  *
- * Status. What can fail gives a `muster_status`: MUSTER_STATUS_OK (0) or another stable number. Its
- * last argument `error` may be NULL; else it is set to NULL, or to an error whose message says what
- * happened, to what, and what to do. AGAIN, TIMEOUT and INTERRUPTED only say to call again: they make
- * no error. What cannot fail gives its value, and NULL, 0, -1 or false for a NULL handle. A mistake
- * inside of the library is MUSTER_STATUS_PANIC, never the end of the program. No function changes
- * what is global to the process: no signal handlers, no output, no environment.
+ * Errors. A function that can fail returns a `muster_status`: MUSTER_STATUS_OK (0) or another
+ * stable number. Its last argument, `error`, may be NULL. Otherwise `*error` is set to NULL or to
+ * an error object, whose message describes what failed and what to do next. AGAIN, TIMEOUT and
+ * INTERRUPTED only mean that you should call again, and create no error object. A function that
+ * cannot fail returns its value, or NULL, 0, -1 or false for a NULL handle. An internal error
+ * returns MUSTER_STATUS_PANIC and never terminates your program. No function installs a signal
+ * handler, prints anything or changes the environment.
  *
- * Ownership. What a function puts into its last-but-one argument is yours: free it with the function
- * of its name that ends in `_free`, once. After an error that argument is set to NULL. NULL is fine to
- * free. Texts and handles that a getter gives belong to the handle that was asked, and live as long as
- * it. What you pass in is only read during the call. A handle that was freed must not be used.
+ * Ownership. You own the object that a function returns through its second-to-last argument. Free
+ * it exactly once with the matching `_free` function, and do not use it afterwards. On failure that
+ * argument is set to NULL. Freeing NULL is allowed. Strings and handles that a getter returns are
+ * borrowed: they are valid for as long as the handle that you passed to the getter. The library
+ * reads your arguments only during the call.
  *
- * Texts are UTF-8 and end with a zero byte.
+ * Strings are UTF-8 and NUL-terminated.
  *
- * Threads. Handles may pass from thread to thread. muster_client and muster_agent are for any number
- * of threads at once, and so are all getters of what does not change (members, events, responses,
- * errors). muster_events, muster_lines, muster_call and muster_attached are for one thread at a time;
- * another one gets MUSTER_STATUS_BUSY and nothing happens. Only muster_events_wake is for any thread:
- * it ends the wait of another one. Never free what another thread uses.
+ * Threads. Handles may move between threads. muster_client, muster_agent and all immutable objects
+ * (members, events, responses and errors) are thread-safe. muster_events, muster_lines, muster_call
+ * and muster_attached may be used by only one thread at a time: a concurrent call returns
+ * MUSTER_STATUS_BUSY and has no effect. The exceptions are muster_events_wake and
+ * muster_lines_cancel, which any thread may call. Never free a handle that another thread is using.
  *
- * Fork. A child may use and free a muster_client. Other handles of the parent give it
- * MUSTER_STATUS_WRONG_PROCESS (descriptors: -1); it may free them, and make its own, but for agents:
- * see muster_agent_start. A child does not keep its parent's apps, inboxes or locks alive. All
- * descriptors close on exec.
+ * Fork. A child may use and free an inherited muster_client. Other inherited handles return
+ * MUSTER_STATUS_WRONG_PROCESS, or -1 as their descriptor. The child may free them and create its
+ * own, except for agents: see muster_agent_start. A child does not keep its parent's apps, inboxes
+ * or locks alive. All descriptors are closed on exec.
  *
- * Signals. Handlers run as ever. A wait for an event ends with MUSTER_STATUS_INTERRUPTED then; requests
- * go on until their time is over.
+ * Signals. Your handlers run normally. When one runs, a call that is waiting for an event returns
+ * MUSTER_STATUS_INTERRUPTED. Requests are not interrupted.
  */
 
 
@@ -41,234 +44,239 @@
 #include <stdint.h>
 
 /*
- What came of a call. The numbers are stable: more may be added, none changes its meaning.
+ meaning.
  */
 typedef enum {
   /*
-   It is done.
+   Success.
    */
   MUSTER_STATUS_OK = 0,
   /*
-   Nothing is there now: wait until the descriptor is readable, then call again.
+   Nothing is ready. Wait until the descriptor is readable, then call again.
    */
   MUSTER_STATUS_AGAIN = 1,
   /*
-   Nothing came in the time given: call again, nothing is lost.
+   The timeout expired. Nothing is lost: call again.
    */
   MUSTER_STATUS_TIMEOUT = 2,
   /*
-   A signal handler or another thread ended the wait: call again, nothing is lost.
+   A signal handler or another thread interrupted the wait. Nothing is lost: call again.
    */
   MUSTER_STATUS_INTERRUPTED = 3,
   /*
-   An argument that must not be NULL is NULL.
+   A required argument is NULL.
    */
   MUSTER_STATUS_NULL_ARGUMENT = 10,
   /*
-   A text is not UTF-8.
+   A string is not valid UTF-8.
    */
   MUSTER_STATUS_NOT_UTF8 = 11,
   /*
-   An argument cannot be taken: the message says which are.
+   An argument is invalid. The message says what is accepted.
    */
   MUSTER_STATUS_INVALID_ARGUMENT = 12,
   /*
-   A mistake inside of libmuster; the program goes on. Free the handle, and report it.
+   An internal error in libmuster. Your program can continue: free the handle, and report the
+   error.
    */
   MUSTER_STATUS_PANIC = 13,
   /*
-   The handle was made before a `fork`, by the other process: make one here. Of
-   `muster_agent_start`: this process was forked from one that had an agent: exec first.
+   The handle was inherited across `fork`: create a new one. From `muster_agent_start`, it
+   means that this process was forked from one that had started an agent: call exec first.
    */
   MUSTER_STATUS_WRONG_PROCESS = 14,
   /*
-   Another thread is using the handle now: a handle is for one thread at a time.
+   Another thread is using the handle. Only one thread may use it at a time.
    */
   MUSTER_STATUS_BUSY = 15,
   /*
-   No agent listens at that path, or at any of the usual ones: start one, or name another.
+   No agent is listening at the given path or the default paths. Start one, or specify another
+   socket.
    */
   MUSTER_STATUS_NO_AGENT = 20,
   /*
-   The system does not let this user connect to the socket.
+   This user is not permitted to connect to the socket.
    */
   MUSTER_STATUS_DENIED = 21,
   /*
-   Something listens there that is no Muster agent: name another socket.
+   The path is not a socket, or another program is listening on it. Specify another socket.
    */
   MUSTER_STATUS_NOT_MUSTER = 22,
   /*
-   The agent is older or newer than this library, and lacks or changed what was asked for.
+   The agent is older or newer than this library, and lacks or has changed the requested
+   feature.
    */
   MUSTER_STATUS_VERSION = 23,
   /*
-   The connection ended before the answer was complete: did the agent just stop?
+   The connection closed before the response was complete. The agent may have stopped.
    */
   MUSTER_STATUS_BROKEN = 24,
   /*
-   The agent took the connection and did not answer in time: is it stopped or overloaded?
+   The agent accepted the connection but did not respond in time. It may be suspended or
+   overloaded.
    */
   MUSTER_STATUS_SILENT = 25,
   /*
-   The agent refused what was asked: `muster_error_problem` says why, by a stable id.
+   The agent rejected the request. `muster_error_problem` returns a stable error code.
    */
   MUSTER_STATUS_REFUSED = 26,
   /*
-   The system refuses what is needed, such as one more descriptor.
+   The operating system refused a resource, such as a file descriptor.
    */
   MUSTER_STATUS_SYSTEM = 27,
   /*
-   Settings of an embedded agent are wrong: the message lists all that are.
+   The embedded agent's settings are invalid. The message lists all the errors.
    */
   MUSTER_STATUS_SETTINGS = 40,
   /*
-   A newer member has taken the name of the embedded agent: do not start it again.
+   A newer member has taken the embedded agent's name. Do not restart the agent.
    */
   MUSTER_STATUS_NAME_TAKEN = 41,
   /*
-   The embedded agent could not start, or had to end: the message says why.
+   The embedded agent could not start, or stopped because of an error. See the message.
    */
   MUSTER_STATUS_AGENT_FAILED = 42,
   /*
-   The embedded agent has ended.
+   The embedded agent has stopped.
    */
   MUSTER_STATUS_AGENT_ENDED = 43,
 } muster_status;
 
 /*
- What an event is about. The numbers are stable; more may be added.
+ The type of an event. The numbers are stable, and more may be added.
  */
 typedef enum {
   /*
-   A type that this version does not know: `muster_event_type` has its word.
+   A type that this version does not know. `muster_event_type` returns its name.
    */
   MUSTER_KIND_OTHER = 0,
   /*
-   Hint: the member does not answer, and may still.
+   Hint: some member cannot reach this member, which may still refute the suspicion.
    */
   MUSTER_KIND_MEMBER_SUSPECT = 1,
   /*
-   Hint: it is not there, as far as this sidecar can tell.
+   Hint: the suspicion was not refuted in time, or the member sent a leave message.
    */
   MUSTER_KIND_MEMBER_UNREACHABLE = 2,
   /*
-   Hint: it is there, for the first time or again.
+   Hint: the member was seen for the first time, or is reachable again.
    */
   MUSTER_KIND_MEMBER_REACHABLE = 3,
   /*
-   Agreed, not final: some reach it and some do not.
+   Agreed, but not final: only some members can reach the member.
    */
   MUSTER_KIND_MEMBER_DEGRADED = 4,
   /*
-   Verdict: it is a member.
+   Verdict: the member has joined.
    */
   MUSTER_KIND_MEMBER_UP = 5,
   /*
-   Verdict: this life of it is over.
+   Verdict: this instance of the member has failed.
    */
   MUSTER_KIND_MEMBER_DEAD = 6,
   /*
-   Verdict: it said goodbye.
+   Verdict: the member has left gracefully.
    */
   MUSTER_KIND_MEMBER_LEFT = 7,
   /*
-   Its tags or its address changed.
+   The member's tags or address changed.
    */
   MUSTER_KIND_MEMBER_UPDATED = 8,
   /*
-   An app of it is up.
+   An app on the member started.
    */
   MUSTER_KIND_APP_UP = 9,
   /*
-   An app of it has ended.
+   An app on the member ended.
    */
   MUSTER_KIND_APP_DOWN = 10,
   /*
-   An app of it says how it is.
+   An app on the member changed its health.
    */
   MUSTER_KIND_APP_HEALTH = 11,
   /*
-   Another member decides now, or the same in a new epoch. Of this member also: again.
+   There is a new coordinator or a new epoch. The coordinator's own agent also sends this when
+   it resumes making decisions in the same epoch.
    */
   MUSTER_KIND_COORDINATOR_CHANGED = 12,
   /*
-   Nothing is agreed any more, until there is a quorum again.
+   Too few voters are reachable. There are no verdicts until the quorum is regained.
    */
   MUSTER_KIND_QUORUM_LOST = 13,
   /*
-   There is a quorum again.
+   Enough voters are reachable again.
    */
   MUSTER_KIND_QUORUM_REGAINED = 14,
   /*
-   This member was removed though it lives, or its name was taken.
+   The local member was removed although it is running, or another member took its name.
    */
   MUSTER_KIND_SELF_REMOVED = 15,
   /*
-   This member is in again.
+   The local member has rejoined.
    */
   MUSTER_KIND_SELF_READMITTED = 16,
   /*
-   Events may be missing before this one: it carries all members as they are now.
+   Events may have been missed. This event contains the full current member list.
    */
   MUSTER_KIND_RESET = 17,
 } muster_kind;
 
 /*
- How a member is, as this sidecar sees it. The numbers are stable; more may be added.
+ A member's state, as the local agent sees it. The numbers are stable, and more may be added.
  */
 typedef enum {
   /*
-   A word that this version does not know.
+   A state that this version does not know.
    */
   MUSTER_STATE_OTHER = 0,
   /*
-   It answers.
+   The member is responding.
    */
   MUSTER_STATE_ALIVE = 1,
   /*
-   It does not answer, and may still.
+   The member is not responding, but may still refute the suspicion.
    */
   MUSTER_STATE_SUSPECT = 2,
   /*
-   Some reach it and some do not.
+   Only some members can reach the member.
    */
   MUSTER_STATE_DEGRADED = 3,
   /*
-   It is not there, as far as this sidecar can tell.
+   The local agent considers the member gone, but there is no verdict yet.
    */
   MUSTER_STATE_UNREACHABLE = 4,
   /*
-   It said goodbye.
+   The member has left gracefully.
    */
   MUSTER_STATE_LEFT = 5,
   /*
-   It was agreed to be dead.
+   The member was declared dead.
    */
   MUSTER_STATE_DEAD = 6,
 } muster_state;
 
 /*
- What was agreed about a life of a member. The numbers are stable; more may be added.
+ may be added.
  */
 typedef enum {
   /*
-   Nothing yet.
+   There is no verdict yet.
    */
   MUSTER_VERDICT_NONE = 0,
   /*
-   It is a member.
+   The member has joined.
    */
   MUSTER_VERDICT_UP = 1,
   /*
-   It is dead.
+   The member has failed.
    */
   MUSTER_VERDICT_DEAD = 2,
   /*
-   It said goodbye.
+   The member has left gracefully.
    */
   MUSTER_VERDICT_LEFT = 3,
   /*
-   A word that this version does not know.
+   A verdict that this version does not know.
    */
   MUSTER_VERDICT_OTHER = 4,
 } muster_verdict;
@@ -302,12 +310,12 @@ extern "C" {
 #endif // __cplusplus
 
 /*
- Finds an agent: at `socket`; or, when that is NULL, at `MUSTER_SOCKET` or the first of the
- usual places where one listens. Waits for one to come up, at most `timeout_ms` (0: not at
- all, negative: for ever).
+ Finds the agent at `socket`. If that is NULL, it uses `MUSTER_SOCKET`, or else the first
+ default path where an agent is listening. Waits up to `timeout_ms` for an agent to start (0:
+ do not wait; negative: no limit).
 
- The client holds no connection: any number of threads may use it at once, and so may a child
- after `fork`. Free it with `muster_client_free`; what was opened with it lives on.
+ The client holds no connection. It is thread-safe, and a child may use it after `fork`. Free
+ it with `muster_client_free`, which does not affect the handles that were opened with it.
  */
 muster_status muster_client_open(const char *socket,
                                  int64_t timeout_ms,
@@ -315,22 +323,23 @@ muster_status muster_client_open(const char *socket,
                                  muster_error **error);
 
 /*
- The path of the socket. It belongs to the client.
+ Returns the path of the agent's socket, borrowed from the client.
  */
 const char *muster_client_socket(const muster_client *client);
 
 /*
- Frees a client. NULL is fine.
+ Frees a client. Accepts NULL.
  */
 void muster_client_free(muster_client *client);
 
 /*
- Asks for anything that the local socket can do (`GET /v1/openapi.json` describes it) and
- waits for the answer, at most `timeout_ms` (negative: as long as it takes). Signal handlers
- run meanwhile and do not end it. `path` is percent-encoded; `body` may be NULL, and is of
- `content_type`, or JSON when that is NULL. An answer other than 2xx is
- `MUSTER_STATUS_REFUSED`. For what never ends there are `muster_client_watch` and
- `muster_client_attach`. Free the response with `muster_response_free`.
+ Sends any request of the HTTP API (see `GET /v1/openapi.json`), and waits up to `timeout_ms`
+ (negative: no limit) for the response. Signal handlers run during the wait, and do not
+ interrupt it. Free the response with `muster_response_free`.
+
+ `path` must be percent-encoded. `body` may be NULL. `content_type` is its media type, or
+ NULL for JSON. An HTTP status other than 2xx returns `MUSTER_STATUS_REFUSED`. For long-lived
+ requests, use `muster_client_watch`, `muster_client_attach` or `muster_client_lines`.
  */
 muster_status muster_client_request(const muster_client *client,
                                     const char *method,
@@ -342,9 +351,13 @@ muster_status muster_client_request(const muster_client *client,
                                     muster_error **error);
 
 /*
- The same without waiting: wait until `muster_call_fd` is readable, and then take the answer.
- `MUSTER_STATUS_AGAIN`: the agent has no room for one more connection now; try again in a
- moment. Free the call with `muster_call_free`, also before the answer has come.
+ Like `muster_client_request`, but never blocks. Wait until `muster_call_fd` is readable,
+ then get the response with `muster_call_take`. Returns `MUSTER_STATUS_AGAIN` if the agent
+ cannot accept another connection now: retry shortly.
+
+ Free the call with `muster_call_free`, which is also allowed before the response arrives. A
+ `muster_call` is a pending HTTP request. For calls between members, see
+ `muster_client_lines`.
  */
 muster_status muster_client_call(const muster_client *client,
                                  const char *method,
@@ -355,8 +368,8 @@ muster_status muster_client_call(const muster_client *client,
                                  muster_error **error);
 
 /*
- As `muster_client_call`, with a body of `length` bytes of any kind. It is of `content_type`,
- or `application/octet-stream` when that is NULL.
+ Like `muster_client_call`, with a binary body of `length` bytes. `content_type` is its media
+ type, or NULL for `application/octet-stream`.
  */
 muster_status muster_client_call_bytes(const muster_client *client,
                                        const char *method,
@@ -368,58 +381,59 @@ muster_status muster_client_call_bytes(const muster_client *client,
                                        muster_error **error);
 
 /*
- A descriptor that is readable when there is something to take. It belongs to the call: never
- read or close it. -1 once the answer was taken, and in a child after `fork`.
+ Returns a descriptor that is readable when `muster_call_take` can make progress. The call
+ owns it: do not read from it or close it. Returns -1 after the response was taken, and in a
+ child after `fork`.
  */
 int32_t muster_call_fd(const muster_call *call);
 
 /*
- The answer, once. Never waits: `MUSTER_STATUS_AGAIN` when it is not whole yet.
- A call is for one thread at a time; another one gets `MUSTER_STATUS_BUSY`.
+ Returns the response, once. Never blocks: returns `MUSTER_STATUS_AGAIN` until the response
+ is complete. Returns `MUSTER_STATUS_BUSY` if another thread is using the call.
  */
 muster_status muster_call_take(const muster_call *call,
                                muster_response **response,
                                muster_error **error);
 
 /*
- Frees a call. NULL is fine.
+ Frees a call. Accepts NULL.
  */
 void muster_call_free(muster_call *call);
 
 /*
- The HTTP status: 2xx.
+ Returns the HTTP status, which is always 2xx in a response from the agent.
  */
 uint16_t muster_response_http_status(const muster_response *response);
 
 /*
- The media type of the body, such as `application/json`. It belongs to the response.
+ Returns the body's media type, such as `application/json`, borrowed from the response.
  */
 const char *muster_response_media_type(const muster_response *response);
 
 /*
- A header of the answer by its name, such as `muster-version`, or NULL. It belongs to the
- response.
+ Returns the value of a header such as `muster-version`, borrowed from the response, or NULL
+ if it is absent.
  */
 const char *muster_response_header(const muster_response *response, const char *name);
 
 /*
- The body, with a zero byte after its end. It belongs to the response.
+ Returns the body followed by a NUL byte, borrowed from the response.
  */
 const char *muster_response_body(const muster_response *response);
 
 /*
- The length of the body, without that zero byte.
+ Returns the length of the body in bytes, excluding the terminating NUL.
  */
 size_t muster_response_length(const muster_response *response);
 
 /*
- Frees a response. NULL is fine.
+ Frees a response. Accepts NULL.
  */
 void muster_response_free(muster_response *response);
 
 /*
- Lists the members. `query` filters, as in `state=alive&tag.role=worker` or
- `consistent=true` (percent-encoded, see `GET /v1/members`), or is NULL. Free the list with
+ Lists the members. `query` is NULL or a percent-encoded query string for `GET /v1/members`,
+ such as `state=alive&tag.role=worker` or `consistent=true`. Free the list with
  `muster_members_free`.
  */
 muster_status muster_client_members(const muster_client *client,
@@ -429,7 +443,7 @@ muster_status muster_client_members(const muster_client *client,
                                     muster_error **error);
 
 /*
- One member, by its name. Free it with `muster_member_free`.
+ Looks up a member by name. Free it with `muster_member_free`.
  */
 muster_status muster_client_member(const muster_client *client,
                                    const char *name,
@@ -438,9 +452,9 @@ muster_status muster_client_member(const muster_client *client,
                                    muster_error **error);
 
 /*
- Who decides now. Waits for a coordinator, when there is none, at most `timeout_ms`; without
- one in time it is `MUSTER_STATUS_REFUSED` (`urn:muster:problem:no-coordinator`) or
- `MUSTER_STATUS_SILENT`. Free it with `muster_coordinator_free`.
+ Returns the current coordinator, and waits up to `timeout_ms` if there is none. After that
+ it returns `MUSTER_STATUS_REFUSED` (`urn:muster:problem:no-coordinator`) or
+ `MUSTER_STATUS_SILENT`. Free the result with `muster_coordinator_free`.
  */
 muster_status muster_client_coordinator(const muster_client *client,
                                         int64_t timeout_ms,
@@ -448,7 +462,7 @@ muster_status muster_client_coordinator(const muster_client *client,
                                         muster_error **error);
 
 /*
- Publishes a tag of this agent's member, or changes it.
+ Sets a tag on the local member.
  */
 muster_status muster_client_set_tag(const muster_client *client,
                                     const char *key,
@@ -457,7 +471,7 @@ muster_status muster_client_set_tag(const muster_client *client,
                                     muster_error **error);
 
 /*
- Publishes a tag no longer.
+ Removes a tag from the local member.
  */
 muster_status muster_client_remove_tag(const muster_client *client,
                                        const char *key,
@@ -465,8 +479,8 @@ muster_status muster_client_remove_tag(const muster_client *client,
                                        muster_error **error);
 
 /*
- Joins a cluster through one of its members, `host:port`. Returns at once; the members show
- when it has come about.
+ Joins a cluster through the member at `seed` (`host:port`). Returns immediately: check the
+ member list to see when the join has completed.
  */
 muster_status muster_client_join(const muster_client *client,
                                  const char *seed,
@@ -474,58 +488,62 @@ muster_status muster_client_join(const muster_client *client,
                                  muster_error **error);
 
 /*
- Has the agent say goodbye and stop. Returns once the others know.
+ Makes the agent leave the cluster gracefully and stop. Returns when the other members have
+ been notified.
  */
 muster_status muster_client_leave(const muster_client *client,
                                   int64_t timeout_ms,
                                   muster_error **error);
 
 /*
- The coordinator's name. It belongs to the handle.
+ Returns the coordinator's name, borrowed from the handle.
  */
 const char *muster_coordinator_name(const muster_coordinator *coordinator);
 
 /*
- Where it listens; NULL while that is not known here. It belongs to the handle.
+ Returns the coordinator's address, borrowed from the handle, or NULL if the local agent does
+ not know it yet.
  */
 const char *muster_coordinator_addr(const muster_coordinator *coordinator);
 
 /*
- Its epoch: the fencing token. Take it once, from an answer whose
- `muster_coordinator_is_self` is true, and keep it for the whole term.
+ Returns the coordinator's epoch. To use it as a fencing token, read it once from a result
+ for which `muster_coordinator_is_self` is true, and keep it for the whole term.
  */
 uint64_t muster_coordinator_epoch(const muster_coordinator *coordinator);
 
 /*
- Whether it is the member that was asked.
+ Returns whether the local member is the coordinator.
  */
 bool muster_coordinator_is_self(const muster_coordinator *coordinator);
 
 /*
- All of it as JSON. It belongs to the handle.
+ Returns the full JSON document, borrowed from the handle.
  */
 const char *muster_coordinator_json(const muster_coordinator *coordinator);
 
 /*
- Frees a coordinator. NULL is fine.
+ Frees a coordinator. Accepts NULL.
  */
 void muster_coordinator_free(muster_coordinator *coordinator);
 
 /*
- `text` as it may stand in a path or in the value of a query, for `muster_client_request`:
- the body of a response that is to be freed with `muster_response_free`.
+ Percent-encodes `text` for use as a path segment or query value. The result is the body of
+ `encoded`. Free it with `muster_response_free`.
  */
 muster_status muster_encode(const char *text, muster_response **encoded, muster_error **error);
 
 /*
- Asks for what answers with lines of JSON as long as it lasts: `POST /v1/calls/...` calls
- members, and `POST /v1/inbox/...` takes calls. Never waits: `MUSTER_STATUS_AGAIN` when the
- agent has no room for one more connection now; try again in a moment. `path` is
- percent-encoded. `body` has `length` bytes of any kind, or is NULL. Free the lines with
- `muster_lines_free`, which gives up what was asked for.
+ Sends a request whose response is a stream of JSON lines: `POST /v1/calls/...` calls
+ members, `POST /v1/inbox/...` receives calls, and `POST /v1/locks/...` acquires a lock.
+ `path` must be percent-encoded. `body` is NULL or points to `length` bytes of binary data.
+ Free the handle with `muster_lines_free`, which cancels the request.
 
- Lines are for one thread at a time: another one gets `MUSTER_STATUS_BUSY`. A child after
- `fork` gets `MUSTER_STATUS_WRONG_PROCESS`, and does not keep the connection open.
+ Never blocks. Returns `MUSTER_STATUS_AGAIN` if the agent cannot accept another connection
+ now: retry shortly.
+
+ A concurrent call on the handle returns `MUSTER_STATUS_BUSY`. A child after `fork` gets
+ `MUSTER_STATUS_WRONG_PROCESS`, and does not keep the connection open.
  */
 muster_status muster_client_lines(const muster_client *client,
                                   const char *method,
@@ -536,58 +554,59 @@ muster_status muster_client_lines(const muster_client *client,
                                   muster_error **error);
 
 /*
- A descriptor that is readable when `muster_lines_next` is worth calling. It belongs to the
- lines: never read or close it. -1 in a child after `fork`.
+ Returns a descriptor that is readable when `muster_lines_next` can make progress. The handle
+ owns it: do not read from it or close it. Returns -1 in a child after `fork`.
  */
 int32_t muster_lines_fd(const muster_lines *lines);
 
 /*
- The next line: the body of a response that is to be freed with `muster_response_free`. Never
- waits: `MUSTER_STATUS_AGAIN` when none is here. After the last one the status is
- `MUSTER_STATUS_OK`, and `line` is set to NULL. Wait for the descriptor only after
- `MUSTER_STATUS_AGAIN`: several lines may have come at once. What the agent refuses is told
- here.
+ Returns the next line as the body of `line`. Free it with `muster_response_free`. After the
+ last line, it returns `MUSTER_STATUS_OK` and sets `*line` to NULL. If the agent rejects the
+ request, this function returns the error.
+
+ Never blocks: returns `MUSTER_STATUS_AGAIN` if no line is ready. Wait for the descriptor
+ only after that status, because several lines may arrive together.
  */
 muster_status muster_lines_next(const muster_lines *lines,
                                 muster_response **line,
                                 muster_error **error);
 
 /*
- Whether the agent has agreed to what was asked, as far as `muster_lines_next` has seen: from
- then on an inbox gets calls.
+ Returns whether the agent has accepted the request, as of the last `muster_lines_next`. From
+ then on, an inbox receives calls.
  */
 bool muster_lines_is_agreed(const muster_lines *lines);
 
 /*
- Whether the request holds a lock whose agent is gone, as of the last `muster_lines_next`.
- That function resumes the lock when the agent is back, or fails when a third of the lease is
- left.
+ Returns whether the request holds a lock and has lost its connection to the agent, as of the
+ last `muster_lines_next`. That function resumes the lock when the agent is back, or fails
+ when a third of the lease is left.
  */
 bool muster_lines_is_resuming(const muster_lines *lines);
 
 /*
- Ends the request, which releases a lock, and makes the descriptor readable. Any thread may
- call this until the lines are freed.
+ Cancels the request, which releases a lock, and makes the descriptor readable. Any thread
+ may call this until the handle is freed.
  */
 void muster_lines_cancel(const muster_lines *lines);
 
 /*
- Ends the request and frees the lines. NULL is fine.
+ Cancels the request and frees the handle. Accepts NULL.
  */
 void muster_lines_free(muster_lines *lines);
 
 /*
- Opens the stream of events after the cursor `since`, or of what comes next when that is NULL
- or empty; of the types in the comma list `types`, or of all when that is NULL. Never waits:
- an agent that has no room for one more connection now is tried again in a moment.
+ Opens an event stream. It starts after the cursor `since`, or with the next event if that is
+ NULL or empty. Pass the cursor of a member list to get exactly the changes since that list.
+ `types` is a comma-separated list of event types, or NULL for the default types. Free the
+ stream with `muster_events_free`.
 
- From then on it connects again by itself, whenever it must, and goes on where it was: an
- agent that restarts is told as `MUSTER_KIND_RESET`, and so is every gap. Give it the
- cursor of a list of members, and the two fit without one. Free it with `muster_events_free`.
+ Never blocks: if the agent cannot accept another connection now, the stream retries shortly.
+ It also reconnects automatically, and resumes after the last event. If the agent restarted
+ or events were lost, it returns an event of kind `MUSTER_KIND_RESET`.
 
- A stream is for one thread at a time: another one gets `MUSTER_STATUS_BUSY`. It may pass
- from thread to thread. A child after `fork` gets `MUSTER_STATUS_WRONG_PROCESS` and opens its
- own.
+ A stream may move between threads, but a concurrent call returns `MUSTER_STATUS_BUSY`. A
+ child after `fork` gets `MUSTER_STATUS_WRONG_PROCESS`, and must open its own stream.
  */
 muster_status muster_client_watch(const muster_client *client,
                                   const char *since,
@@ -596,25 +615,26 @@ muster_status muster_client_watch(const muster_client *client,
                                   muster_error **error);
 
 /*
- A descriptor that stays the same as long as the stream, for poll, epoll, select or any loop:
- readable when `muster_events_next` has something to do. It belongs to the stream: never read
- or close it. -1 in a child after `fork`.
+ Returns a descriptor for poll, epoll, select or any event loop. It is readable when
+ `muster_events_next` can make progress, and stays the same across reconnects. The stream
+ owns it: do not read from it or close it. Returns -1 in a child after `fork`.
  */
 int32_t muster_events_fd(const muster_events *events);
 
 /*
- The next event, without waiting. `MUSTER_STATUS_AGAIN`: there is none now; wait for the
- descriptor. An error does not end the stream: as long as this is called it goes on trying.
- What passes (an agent that restarts) is not told as one, once an agent has answered.
+ Returns the next event without blocking. If there is none, it returns `MUSTER_STATUS_AGAIN`:
+ wait for the descriptor. An error does not end the stream: call again to retry. Once the
+ stream has connected, transient failures such as an agent restart are not reported as
+ errors.
  */
 muster_status muster_events_next(const muster_events *events,
                                  muster_event **event,
                                  muster_error **error);
 
 /*
- The next event; waits for it, at most `timeout_ms` (negative: for ever).
- `MUSTER_STATUS_TIMEOUT` or, when a signal handler ran or another thread called
- `muster_events_wake`, `MUSTER_STATUS_INTERRUPTED`: call again, nothing is lost.
+ Waits up to `timeout_ms` (negative: no limit) for the next event, and then returns
+ `MUSTER_STATUS_TIMEOUT`. Returns `MUSTER_STATUS_INTERRUPTED` if a signal handler ran or
+ another thread called `muster_events_wake`. In both cases no event is lost: call again.
  */
 muster_status muster_events_wait(const muster_events *events,
                                  int64_t timeout_ms,
@@ -622,223 +642,235 @@ muster_status muster_events_wait(const muster_events *events,
                                  muster_error **error);
 
 /*
- Has the `muster_events_wait` of another thread end with `MUSTER_STATUS_INTERRUPTED`; when
- none waits, the next one does. Any thread may call it at any time. Only after the other one
- is done with the stream may it be freed.
+ Makes a `muster_events_wait` in another thread return `MUSTER_STATUS_INTERRUPTED`. If no
+ thread is waiting, it interrupts the next wait. Any thread may call it at any time. Do not
+ free the stream until the other thread has finished using it.
  */
 muster_status muster_events_wake(const muster_events *events, muster_error **error);
 
 /*
- The cursor of the last event that was given, to go on from in another stream: the body of a
- response that is to be freed with `muster_response_free`, empty before there is one. It is
- that of the agent's last word once all events were taken.
+ Returns the cursor from which another stream can resume. That is the cursor of the last
+ event returned or, once all events have been returned, the latest cursor that the agent
+ sent. The result is the body of `cursor`, and is empty if there is no cursor yet. Free it
+ with `muster_response_free`.
  */
 muster_status muster_events_cursor(const muster_events *events,
                                    muster_response **cursor,
                                    muster_error **error);
 
 /*
- Whether the agent is connected now; false as well while another thread uses the stream.
+ Returns whether the stream is connected to the agent. Also returns false while another
+ thread is using the stream.
  */
 bool muster_events_is_connected(const muster_events *events);
 
 /*
- Closes a stream and frees it. NULL is fine.
+ Closes and frees a stream. Accepts NULL.
  */
 void muster_events_free(muster_events *events);
 
 /*
- What it is about.
+ Returns the event's type as an enum value.
  */
 muster_kind muster_event_kind(const muster_event *event);
 
 /*
- The word for that, such as `member-dead`. It belongs to the event, as all its texts do.
+ Returns the event's type as a string, such as `member-dead`. All strings of an event are
+ borrowed from it.
  */
 const char *muster_event_type(const muster_event *event);
 
 /*
- Its cursor: the stream goes on after it.
+ Returns the cursor from which a stream resumes after this event.
  */
 const char *muster_event_cursor(const muster_event *event);
 
 /*
- When this sidecar learnt of it: RFC 3339, UTC, milliseconds.
+ Returns the time at which the local agent learned of the event: RFC 3339, in UTC, with
+ milliseconds.
  */
 const char *muster_event_time(const muster_event *event);
 
 /*
- The agreed membership; 0 before there is one.
+ Returns the number of the current view (the agreed member list), or 0 before the first one.
  */
 uint64_t muster_event_view(const muster_event *event);
 
 /*
- The coordinator's term; 0 before there is one.
+ Returns the epoch (the number of the coordinator's term), or 0 before the first one.
  */
 uint64_t muster_event_epoch(const muster_event *event);
 
 /*
- The member it is about, as it was right after; NULL for a reset. It belongs to the event.
+ Returns the affected member as it was immediately after the event, borrowed from the event.
+ Returns NULL for a reset.
  */
 const muster_member *muster_event_member(const muster_event *event);
 
 /*
- Of a reset: all members as they are now; else NULL. It belongs to the event.
+ For a reset, returns the full current member list, borrowed from the event. Otherwise
+ returns NULL.
  */
 const muster_members *muster_event_members(const muster_event *event);
 
 /*
- A field of the event by its name in JSON, such as `cause`, `app`, `status` or `reason`, as
- text; NULL when this event has no such field, or has a list or an object there.
+ Returns a field of the event's JSON document as a string, for example `cause`, `app`,
+ `status` or `reason`. Returns NULL if the field is absent, null, an array or an object.
  */
 const char *muster_event_detail(const muster_event *event, const char *name);
 
 /*
- All of it as JSON, as the agent sent it.
+ Returns the full JSON document, as the agent sent it.
  */
 const char *muster_event_json(const muster_event *event);
 
 /*
- Frees an event. NULL is fine.
+ Frees an event. Accepts NULL.
  */
 void muster_event_free(muster_event *event);
 
 /*
- How many members are in the list.
+ Returns the number of members in the list.
  */
 size_t muster_members_count(const muster_members *members);
 
 /*
- A member of the list, by its place from 0 in the order of the names; NULL beyond the end. It
- belongs to the list.
+ Returns the member at `index`, borrowed from the list, or NULL if the index is out of range.
+ The list is sorted by name and starts at index 0.
  */
 const muster_member *muster_members_at(const muster_members *members, size_t index);
 
 /*
- A member of the list, by its name; NULL when it is not in it. It belongs to the list.
+ Returns the member with this name, borrowed from the list, or NULL if there is none.
  */
 const muster_member *muster_members_find(const muster_members *members, const char *name);
 
 /*
- The agreed membership; 0 before there is one.
+ Returns the number of the list's view (the agreed member list), or 0 before the first one.
  */
 uint64_t muster_members_view(const muster_members *members);
 
 /*
- The coordinator's term; 0 before there is one.
+ Returns the epoch (the number of the coordinator's term), or 0 before the first one.
  */
 uint64_t muster_members_epoch(const muster_members *members);
 
 /*
- The events after this cursor continue exactly from this list: give it to
- `muster_client_watch`. It belongs to the list.
+ Returns the list's cursor, borrowed from the list. Pass it to `muster_client_watch` to get
+ exactly the changes since this list.
  */
 const char *muster_members_cursor(const muster_members *members);
 
 /*
- The agent's document; empty for the list of a `reset`, whose event has it. It belongs to the
- list.
+ Returns the full JSON document, borrowed from the list. It is empty for the list of a
+ `reset` event: use `muster_event_json` instead.
  */
 const char *muster_members_json(const muster_members *members);
 
 /*
- Frees a list that `muster_client_members` gave, never that of an event. NULL is fine.
+ Frees a list from `muster_client_members`. Do not free an event's list. Accepts NULL.
  */
 void muster_members_free(muster_members *members);
 
 /*
- Its name, unique in the cluster. It belongs to the member, as all its texts do.
+ Returns the member's name, which is unique in the cluster. All strings of a member are
+ borrowed from it.
  */
 const char *muster_member_name(const muster_member *member);
 
 /*
- Where it listens: `address:port`.
+ Returns the member's address, as `address:port`.
  */
 const char *muster_member_addr(const muster_member *member);
 
 /*
- Its present life; a restart is a larger number.
+ Returns the number of the member's instance (one run of its agent). It is larger after each
+ restart.
  */
 uint64_t muster_member_instance(const muster_member *member);
 
 /*
- Its version within that life.
+ Returns the incarnation, which the member increments within an instance to refute a
+ suspicion or to publish new tags.
  */
 uint64_t muster_member_incarnation(const muster_member *member);
 
 /*
- How it is, as this sidecar sees it.
+ Returns the member's state, as the local agent sees it.
  */
 muster_state muster_member_state(const muster_member *member);
 
 /*
- The word for that.
+ Returns the member's state as a string, such as `alive`.
  */
 const char *muster_member_state_text(const muster_member *member);
 
 /*
- What was agreed about this life of it.
+ Returns the cluster's verdict on this instance of the member.
  */
 muster_verdict muster_member_verdict(const muster_member *member);
 
 /*
- The view in which that was agreed; 0 without a verdict.
+ Returns the number of the view that contains the verdict, or 0 if there is no verdict.
  */
 uint64_t muster_member_view(const muster_member *member);
 
 /*
- Since when it has its state here: RFC 3339, UTC, milliseconds.
+ Returns the time at which the member entered its state on the local agent: RFC 3339, in UTC,
+ with milliseconds.
  */
 const char *muster_member_since(const muster_member *member);
 
 /*
- Its tag `zone`; NULL without one.
+ Returns the member's `zone` tag, or NULL if it has none.
  */
 const char *muster_member_zone(const muster_member *member);
 
 /*
- The value of a tag, by its key; NULL without it.
+ Returns the value of the tag `key`, or NULL if the member has no such tag.
  */
 const char *muster_member_tag(const muster_member *member, const char *key);
 
 /*
- How many tags it has.
+ Returns the number of the member's tags.
  */
 size_t muster_member_tag_count(const muster_member *member);
 
 /*
- The key of a tag, by its place from 0 in the order of the keys; NULL beyond the end.
+ Returns the key of the tag at `index`, or NULL if the index is out of range. Tags are sorted
+ by key and start at index 0.
  */
 const char *muster_member_tag_key(const muster_member *member, size_t index);
 
 /*
- The value of a tag, by its place; NULL beyond the end.
+ Returns the value of the tag at `index`, or NULL if the index is out of range.
  */
 const char *muster_member_tag_value(const muster_member *member, size_t index);
 
 /*
- Whether it votes.
+ Returns whether the member is a voter.
  */
 bool muster_member_is_voter(const muster_member *member);
 
 /*
- Whether it is the member that was asked.
+ Returns whether this is the local member.
  */
 bool muster_member_is_self(const muster_member *member);
 
 /*
- Round-trip time in microseconds; -1 while it was not measured.
+ Returns the round-trip time to the member in microseconds, or -1 if it has not been
+ measured.
  */
 int64_t muster_member_rtt_us(const muster_member *member);
 
 /*
- All of it as JSON, with what has no function of its own, such as its apps.
+ Returns the full JSON document, including the fields that have no getter, such as `apps`.
  */
 const char *muster_member_json(const muster_member *member);
 
 /*
- Frees a member that `muster_client_member` gave, never one of a list or an event. NULL is
- fine.
+ Frees a member from `muster_client_member`. Do not free a member that is borrowed from a
+ list or an event. Accepts NULL.
  */
 void muster_member_free(muster_member *member);
 
@@ -880,19 +912,21 @@ muster_status muster_attached_check(const muster_attached *attached, muster_erro
 void muster_attached_free(muster_attached *attached);
 
 /*
- Starts a member inside of this process, on threads of its own: it takes no signals and
- writes no log. `settings` is TOML with the names of the agent's settings (see
- `muster agent --help`), or NULL; variables and files do not count. Returns once its local
- socket can be connected to. When that takes longer than `timeout_ms` (negative: as long as
- it takes) the member is ended, and it is `MUSTER_STATUS_AGENT_FAILED`.
+ Starts an embedded agent, which runs on its own threads, handles no signals and writes no
+ log. `settings` is the TOML text of a settings file (see `muster agent --help` for the
+ names), or NULL. Environment variables and settings files are ignored.
 
- It serves the local socket as a sidecar does: use it by a client, and so can `muster
- members`. Any thread may use the handle, any number at once. One thread and three
- descriptors, which all agents of a process share, stay when the last was freed.
+ Returns when the agent's local socket accepts connections. If that takes longer than
+ `timeout_ms` (negative: no limit), it stops the agent and returns
+ `MUSTER_STATUS_AGENT_FAILED`. Use the socket as you would that of a separate agent, with a
+ `muster_client` or with commands such as `muster members`.
 
- After `fork` only the parent has the member. A process that was forked from one that ever
- started an agent can have none: it gets `MUSTER_STATUS_WRONG_PROCESS`. Exec first, as
- `posix_spawn` does. A child does not keep the member's sockets or data directory in use.
+ The handle is thread-safe. All agents of a process share one thread and three descriptors,
+ which remain after the last agent is freed.
+
+ After `fork`, the agent runs only in the parent, and the child does not keep its sockets or
+ data directory in use. In a process that was forked from one that has ever started an agent,
+ this function returns `MUSTER_STATUS_WRONG_PROCESS`. Call exec first, as `posix_spawn` does.
  */
 muster_status muster_agent_start(const char *settings,
                                  int64_t timeout_ms,
@@ -900,64 +934,65 @@ muster_status muster_agent_start(const char *settings,
                                  muster_error **error);
 
 /*
- The path of its local socket. It belongs to the agent.
+ Returns the path of the agent's local socket, borrowed from the agent.
  */
 const char *muster_agent_socket(const muster_agent *agent);
 
 /*
- Whether it runs. Else it is an error that says how it ended: `MUSTER_STATUS_AGENT_ENDED`
- after a leave, `MUSTER_STATUS_NAME_TAKEN`, ...
+ Returns `MUSTER_STATUS_OK` while the agent is running. Otherwise it returns the reason why
+ it stopped, such as `MUSTER_STATUS_AGENT_ENDED` after a leave, or
+ `MUSTER_STATUS_NAME_TAKEN`.
  */
 muster_status muster_agent_check(const muster_agent *agent, muster_error **error);
 
 /*
- Has it say goodbye and end, and waits for that, at most `timeout_ms` (negative: as long as
- it takes). After `MUSTER_STATUS_TIMEOUT` the goodbye goes on: call it again to wait on, or
- `muster_agent_free` to end it at once.
+ Leaves the cluster gracefully, and waits up to `timeout_ms` (negative: no limit) for the
+ agent to stop. After `MUSTER_STATUS_TIMEOUT` the agent is still leaving: call this again to
+ keep waiting, or call `muster_agent_free` to terminate it.
  */
 muster_status muster_agent_stop(const muster_agent *agent,
                                 int64_t timeout_ms,
                                 muster_error **error);
 
 /*
- Frees an agent. One that was not stopped ends at once, without a goodbye, and the others
- find it dead. NULL is fine.
+ Frees an agent. If it is still running, it is terminated without a leave message, and the
+ other members declare it dead. Accepts NULL.
  */
 void muster_agent_free(muster_agent *agent);
 
 /*
- The number of what went wrong; `MUSTER_STATUS_NULL_ARGUMENT` for NULL.
+ Returns the error's status, or `MUSTER_STATUS_NULL_ARGUMENT` for NULL.
  */
 muster_status muster_error_status(const muster_error *error);
 
 /*
- What happened, to what, and what to do next: a sentence for people. It belongs to the error.
+ Returns a human-readable message with the cause and the next step, borrowed from the error.
  */
 const char *muster_error_message(const muster_error *error);
 
 /*
- Of `MUSTER_STATUS_REFUSED`: the stable id of the problem, such as
- `urn:muster:problem:no-such-member`; else NULL. It belongs to the error.
+ For `MUSTER_STATUS_REFUSED`, returns a stable error code such as
+ `urn:muster:problem:no-such-member`, borrowed from the error. Otherwise returns NULL.
  */
 const char *muster_error_problem(const muster_error *error);
 
 /*
- Of `MUSTER_STATUS_REFUSED`: the HTTP status of the answer; else 0.
+ For `MUSTER_STATUS_REFUSED`, returns the HTTP status of the response. Otherwise returns 0.
  */
 uint16_t muster_error_http_status(const muster_error *error);
 
 /*
- Frees an error. NULL is fine.
+ Frees an error. Accepts NULL.
  */
 void muster_error_free(muster_error *error);
 
 /*
- A status in a few words; the text is constant. `status` is one of the constants.
+ Returns a short description of a `MUSTER_STATUS_` constant, as a static string.
  */
 const char *muster_status_text(int32_t status);
 
 /*
- The version of this library; the text is constant.
+ Returns the version of this library, as a static string.
  */
 const char *muster_version(void);
 

@@ -1,5 +1,5 @@
-// Muster for C++17: muster.h with owners. What fails throws muster::error; what is freed in C is freed
-// by its owner. Handles are what they are in C: ask them with the functions of muster.h, by get().
+// Muster for C++17: RAII wrappers for muster.h. Failures throw muster::error. To read a handle,
+// pass its get() to the functions of muster.h.
 
 #ifndef MUSTER_HPP
 #define MUSTER_HPP
@@ -18,10 +18,10 @@ namespace muster {
 
 using milliseconds = std::chrono::milliseconds;
 
-// As long as it takes.
+// A timeout that never expires.
 inline constexpr milliseconds forever{-1};
 
-// What went wrong: status() is stable, what() says what to do.
+// A failure. status() is a stable code, and what() gives the cause and the next step.
 class error : public std::runtime_error {
 public:
   explicit error(muster_status status, muster_error *owned = nullptr)
@@ -33,7 +33,8 @@ public:
 
   muster_status status() const noexcept { return status_; }
 
-  // Of MUSTER_STATUS_REFUSED: such as urn:muster:problem:no-such-member; else empty.
+  // For MUSTER_STATUS_REFUSED, a stable error code such as urn:muster:problem:no-such-member.
+  // Otherwise empty.
   const std::string &problem() const noexcept { return problem_; }
 
 private:
@@ -51,7 +52,7 @@ private:
   std::string problem_;
 };
 
-// A handle that is freed with its owner.
+// The deleter of `owner`.
 template <typename Handle, void (*Free)(Handle *)> struct freeing {
   void operator()(Handle *handle) const noexcept { Free(handle); }
 };
@@ -67,7 +68,7 @@ using attached = owner<muster_attached, muster_attached_free>;
 using lines = owner<muster_lines, muster_lines_free>;
 
 namespace detail {
-// Calls a function with a status, whose last two arguments are where a handle and an error go.
+// Calls a function whose last two arguments return a handle and an error. Throws on failure.
 template <typename Owner, typename Function, typename... Arguments>
 Owner made(Function function, Arguments... arguments) {
   typename Owner::pointer handle = nullptr;
@@ -88,43 +89,43 @@ void done(Function function, Arguments... arguments) {
   }
 }
 
-// For C a text ends with its first zero byte: one that goes on after it is not cut in silence.
+// Rejects a string that contains NUL, which the C API would silently truncate.
 inline const char *whole(const std::string &text) {
   if (text.find('\0') != std::string::npos) {
     throw error(MUSTER_STATUS_INVALID_ARGUMENT,
-                "a text has a zero byte in it, and would end there: give one without");
+                "a string contains a NUL byte, which Muster does not accept: remove it");
   }
   return text.c_str();
 }
 
-// A text that may be missing.
+// An optional string: NULL if it is empty.
 inline const char *text(const std::string &text) {
   return text.empty() ? nullptr : whole(text);
 }
 } // namespace detail
 
-// A stream of events. One thread at a time.
+// An event stream. Only one thread may use it at a time.
 class events {
 public:
   explicit events(muster_events *owned) : handle_(owned) {}
 
   int fd() const noexcept { return muster_events_fd(handle_.get()); }
 
-  // The next event, if one is here.
+  // Returns the next event if one is ready. Never blocks.
   std::optional<event> next() {
     return taken([&](muster_event **place, muster_error **failed) {
       return muster_events_next(handle_.get(), place, failed);
     });
   }
 
-  // The next event; nothing after that time, or when a signal or `wake` came.
+  // Waits for the next event. Returns nothing after the timeout, a signal or wake().
   std::optional<event> wait(milliseconds timeout = forever) {
     return taken([&](muster_event **place, muster_error **failed) {
       return muster_events_wait(handle_.get(), timeout.count(), place, failed);
     });
   }
 
-  // Ends the wait of another thread, or the next one. For any thread.
+  // Interrupts the current wait(), or else the next one. Any thread may call it.
   void wake() noexcept { muster_events_wake(handle_.get(), nullptr); }
 
   muster_events *get() const noexcept { return handle_.get(); }
@@ -149,10 +150,10 @@ private:
   owner<muster_events, muster_events_free> handle_;
 };
 
-// A way to one agent. Any number of threads at once.
+// A client of one agent. Thread-safe.
 class client {
 public:
-  // An empty path: the usual places.
+  // If `socket` is empty, uses MUSTER_SOCKET or the default paths.
   explicit client(const std::string &socket = {}, milliseconds timeout = milliseconds{0})
       : handle_(detail::made<decltype(handle_)>(muster_client_open, detail::text(socket),
                                                 std::int64_t{timeout.count()})) {}
@@ -163,7 +164,7 @@ public:
                                          std::int64_t{timeout.count()});
   }
 
-  // An empty cursor: from what comes next. Empty types: all.
+  // If `since` is empty, starts with the next event. If `types` is empty, includes all types.
   events watch(const std::string &since = {}, const std::string &types = {}) const {
     using handle = owner<muster_events, muster_events_free>;
     return events(detail::made<handle>(muster_client_watch, get(), detail::text(since),
@@ -207,7 +208,8 @@ private:
   owner<muster_client, muster_client_free> handle_;
 };
 
-// A member inside of this process. Destroyed without stop(), it ends without a goodbye.
+// An embedded agent. Call stop() to leave gracefully: the destructor terminates the agent as if its
+// process had been killed.
 class agent {
 public:
   explicit agent(const std::string &settings = {}, milliseconds timeout = milliseconds{30000})
@@ -217,7 +219,8 @@ public:
   std::string socket() const {
     const char *path = muster_agent_socket(handle_.get());
     if (path == nullptr) {
-      throw error(MUSTER_STATUS_NULL_ARGUMENT, "this agent has moved to another owner: ask that");
+      throw error(MUSTER_STATUS_NULL_ARGUMENT,
+                  "this agent was moved from: use the object that it was moved to");
     }
     return path;
   }

@@ -1,4 +1,4 @@
-//! A member inside of the calling program, on threads of its own.
+//! The embedded agent, which runs on its own threads in the calling process.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -20,13 +20,13 @@ use crate::text::Text;
 #[cfg(test)]
 mod tests;
 
-/// What settings are called in messages: `settings:3:1`.
+/// The file name that error messages give for the settings text, as in `settings:3:1`.
 const SETTINGS: &str = "settings";
 
-/// What to do where the agent is another process's.
-const ASK_IT: &str = "it runs there; a client of its socket can ask it from here";
+/// The advice for using an agent's handle in a forked child.
+const ASK_IT: &str = "the agent runs only in the parent, so use a client to connect to its socket";
 
-/// A member that runs until it is told to leave.
+/// An embedded agent. It runs until it leaves, fails or is dropped.
 #[derive(Debug)]
 pub struct Agent {
     origin: Origin,
@@ -36,10 +36,10 @@ pub struct Agent {
     pub(crate) socket: Text,
 }
 
-/// How the member ended, once it has.
+/// The agent's result, or `None` while it is running.
 type End = Option<Result<(), Failure>>;
 
-/// Its end, and the way to wait for it.
+/// Lets other threads wait for the agent's result.
 #[derive(Debug, Default)]
 struct Life {
     end: Mutex<End>,
@@ -47,8 +47,7 @@ struct Life {
 }
 
 impl Agent {
-    /// Starts a member with the settings of a TOML text; returns once its local socket can be
-    /// connected to.
+    /// Starts an agent with settings in TOML. Returns when its local socket accepts connections.
     pub(crate) fn start(settings: &str, timeout_ms: i64) -> Result<Agent, Failure> {
         let settings = Settings::of_text(Path::new(SETTINGS), settings);
         let settings = settings
@@ -77,41 +76,41 @@ impl Agent {
             }
             Err(RecvTimeoutError::Timeout) => {
                 let text = format!(
-                    "the agent did not come up within {} ms, and was ended: give it longer; if it \
-                     waits for an address that others can reach, give it `advertise`, or a `join` \
-                     whose name resolves",
+                    "the agent did not start within {} ms and was stopped: increase the timeout; \
+                     if it cannot determine its own address, set `advertise`, or set `join` to a \
+                     name that resolves",
                     deadline.waited().as_millis()
                 );
                 Err(Failure::new(Status::AgentFailed, text))
             }
-            // It ended, and says how in a moment.
+            // The agent has stopped, and its thread is about to store the result.
             Err(RecvTimeoutError::Disconnected) => {
-                let ended = || Failure::new(Status::AgentEnded, "the agent ended at its start");
+                let ended = || Failure::new(Status::AgentEnded, "the agent stopped during startup");
                 let end = agent.life.await_end(agent.life.lock(), Deadline::after(-1));
                 end.and(Err(ended()))
             }
         }
     }
 
-    /// Whether it runs; else how it ended.
+    /// Succeeds while the agent is running. Otherwise the error is the reason why it stopped.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.origin.check("agent", ASK_IT)?;
         match &*self.life.lock() {
             None => Ok(()),
             Some(Ok(())) => Err(Failure::new(
                 Status::AgentEnded,
-                "the agent has left and ended",
+                "the agent has left the cluster and stopped",
             )),
             Some(Err(failure)) => Err(failure.clone()),
         }
     }
 
-    /// Says goodbye and ends; returns once it has. Said again, it waits on. What it ended with
-    /// otherwise is an error.
+    /// Leaves gracefully and waits for the agent to stop. A repeated call only continues to wait.
+    /// If the agent failed instead, that failure is returned.
     pub(crate) fn stop(&self, timeout_ms: i64) -> Result<(), Failure> {
         self.origin.check("agent", ASK_IT)?;
-        // One lock from the order to the first look: what a wait of no time says must not depend
-        // on which thread runs next.
+        // Hold the mutex from the leave request until the first check, so that the result with a
+        // timeout of zero does not depend on thread scheduling.
         let end = self.life.lock();
         if end.is_none() {
             self.orders.leave();
@@ -121,10 +120,10 @@ impl Agent {
 }
 
 impl Drop for Agent {
-    /// Ends at once, without a goodbye, what was not stopped before.
+    /// Terminates an agent that is still running, without a leave message.
     fn drop(&mut self) {
         if !self.origin.is_here() {
-            // After a fork its threads are the other process's.
+            // A forked child does not have the agent's threads.
             return;
         }
         self.orders.end();
@@ -133,7 +132,7 @@ impl Drop for Agent {
             .get_mut()
             .unwrap_or_else(PoisonError::into_inner);
         if let Some(thread) = thread.take() {
-            // What it ended with was for whoever asked.
+            // Only `check` and `stop` report how the agent ended.
             let _ = thread.join();
         }
     }
@@ -163,13 +162,14 @@ impl Life {
     }
 }
 
-/// The member's life. Signals are the program's: they are blocked here, and in all threads that are
-/// started from here, as is the one that a peer's end causes.
+/// Runs the agent on this thread. Signals belong to the host program, so all of them are blocked
+/// here and in the threads that inherit this mask. That includes `SIGPIPE` from a closed
+/// connection.
 fn live(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<(), Failure> {
     let blocked = SigSet::all().thread_block();
     blocked.map_err(|error| Failure::system("block signals", error))?;
     let told = move |path: std::path::PathBuf| {
-        // Nobody waits any more: then it is about to be told to leave.
+        // If the receiver is gone, `start` has timed out and is about to terminate the agent.
         let _ = serving.send(Text::new(path.to_string_lossy().as_bytes()));
     };
     let run = AssertUnwindSafe(|| run_embedded(settings, orders, told));
@@ -178,7 +178,7 @@ fn live(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<()
         Ok(Err(error)) => Err(failed(&error)),
         Err(_) => Err(Failure::new(
             Status::Panic,
-            "the agent ended by a mistake of its own: please report it",
+            "the agent stopped because of an internal error: please report it",
         )),
     }
 }
@@ -192,7 +192,7 @@ fn failed(error: &DaemonError) -> Failure {
     Failure::new(status, by_names(&error.to_string()))
 }
 
-/// A message that names settings as flags, with their names in TOML.
+/// Rewrites the flags in a message (`--data-dir`) as TOML keys (`data_dir`).
 fn by_names(message: &str) -> String {
     let mut words: Vec<String> = message.split(' ').map(str::to_owned).collect();
     for word in &mut words {

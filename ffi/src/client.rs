@@ -1,4 +1,4 @@
-//! The client: finds an agent, asks it, and reads its answers.
+//! The client, its pending requests and their responses.
 
 use std::os::fd::{AsFd, AsRawFd};
 use std::path::Path;
@@ -14,24 +14,24 @@ use crate::failure::Failure;
 use crate::origin::{MAKE_ONE, Origin};
 use crate::text::{Content, Text};
 
-/// Largest request: it fits the buffer of a fresh connection, so that sending never waits, and a
-/// descriptor that tells of something to read tells all. Agents take less.
+/// The maximum size of a request. It fits into the socket buffer of a new connection, so sending
+/// never blocks and C only has to poll for readability. The agent's own limit is lower.
 const REQUEST_BYTES: usize = 128 * 1024;
 
-/// How long an agent is asked for its version, to tell that it is another.
+/// The timeout for reading the agent's version for a version mismatch error.
 const VERSION_PATIENCE: Duration = Duration::from_secs(2);
 
-/// What a newer agent calls a path that it does not have.
+/// The problem type for a path that the agent does not have.
 const NO_SUCH_ROUTE: &str = "urn:muster:problem:no-such-route";
 
-/// A way to one agent. It holds no connection: any thread may use it, and a process after a fork.
+/// A client of one agent. It holds no connection, so it is thread-safe and usable after a fork.
 #[derive(Debug)]
 pub struct Client {
     pub(crate) agent: muster_client::Client,
     pub(crate) shown: Text,
 }
 
-/// A whole answer that is no refusal.
+/// A complete, successful response.
 #[derive(Debug)]
 pub struct Response {
     pub(crate) http_status: u16,
@@ -40,19 +40,19 @@ pub struct Response {
     pub(crate) body: Content,
 }
 
-/// A request under way.
+/// A pending request.
 #[derive(Debug)]
 pub struct Call {
     origin: Origin,
-    /// Empty once the answer was taken.
+    /// `None` after the response was taken.
     call: Mutex<Option<muster_client::Pending>>,
-    /// -1 once the answer was taken: its number may be another file's then.
+    /// -1 after the response was taken, because the number may then be reused for another file.
     descriptor: AtomicI32,
 }
 
 impl Client {
-    /// The agent at `socket`, or at `MUSTER_SOCKET`, or at the first of the usual places where one
-    /// listens.
+    /// Finds the agent at `socket`, at `MUSTER_SOCKET`, or at the first default path where one is
+    /// listening.
     pub(crate) fn find(socket: Option<&str>, timeout_ms: i64) -> Result<Client, Failure> {
         let socket = socket.map(Path::new);
         let agent = muster_client::Client::find_within(socket, patience(timeout_ms))?;
@@ -60,12 +60,12 @@ impl Client {
         Ok(Client { agent, shown })
     }
 
-    /// The same agent, asked with so much patience.
+    /// A client of the same agent with a different timeout.
     pub(crate) fn within(&self, patience: Duration) -> muster_client::Client {
         self.agent.clone().with_patience(patience)
     }
 
-    /// Asks, and waits for the answer. Signals do not end it.
+    /// Sends a request and waits for the response. Signals do not interrupt the wait.
     pub(crate) fn request(
         &self,
         request: &Request<'_>,
@@ -75,8 +75,8 @@ impl Client {
         Ok(Response::new(self.within(patience).request(request)?))
     }
 
-    /// Asks, and goes on. [`Status::Again`](crate::failure::Status::Again): the agent's queue is
-    /// full, try in a moment.
+    /// Sends a request without blocking. Fails with
+    /// [`Status::Again`](crate::failure::Status::Again) if the agent's listen queue is full.
     pub(crate) fn call(&self, request: &Request<'_>) -> Result<Call, Failure> {
         check(request)?;
         let call = self.agent.begin(request)?.ok_or_else(Failure::again)?;
@@ -87,8 +87,8 @@ impl Client {
         })
     }
 
-    /// The answer to a question that this library chose, so that every agent of its version has the
-    /// path.
+    /// Like [`Client::request`], for a path that this library chose. If the agent does not have
+    /// that path, the error is a version mismatch.
     pub(crate) fn ask(
         &self,
         request: &Request<'_>,
@@ -101,20 +101,20 @@ impl Client {
         })
     }
 
-    /// A document that this library reads.
+    /// Parses a response that must be JSON.
     pub(crate) fn read(&self, response: &Response) -> Result<Value, Failure> {
         let json = response.media_type.as_str() == "application/json";
         let parsed = serde_json::from_str(response.body.as_str());
         parsed.map_err(|error| match json {
-            true => self.unreadable(format!("its answer is not whole JSON ({error})")),
+            true => self.unreadable(format!("its response is not valid JSON ({error})")),
             false => Failure::from(Error::NotMuster {
                 socket: self.agent.socket().to_owned(),
-                reason: "its answer is no JSON".to_owned(),
+                reason: "its response is not JSON".to_owned(),
             }),
         })
     }
 
-    /// The answer is not what this version expects.
+    /// The error for a response that this version of the library does not understand.
     pub(crate) fn unreadable(&self, reason: impl std::fmt::Display) -> Failure {
         let version = self.within(VERSION_PATIENCE).version().ok();
         Failure::other_version(self.agent.socket(), version.as_deref(), reason)
@@ -134,14 +134,14 @@ impl Response {
         }
     }
 
-    /// A header by its name, however that is written.
+    /// Looks up a header, ignoring case.
     pub(crate) fn header(&self, name: &str) -> Option<&Text> {
         let mut headers = self.headers.iter();
         let found = headers.find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value)
     }
 
-    /// A line of a longer answer.
+    /// Wraps one line of a streaming response.
     pub(crate) fn of_line(line: Vec<u8>) -> Response {
         Response {
             http_status: 200,
@@ -151,7 +151,7 @@ impl Response {
         }
     }
 
-    /// A text that is none of an agent's.
+    /// Wraps a string that the library produced itself, so that C can free it like a response.
     pub(crate) fn of_text(text: impl Into<Vec<u8>>) -> Response {
         Response {
             http_status: 0,
@@ -171,14 +171,14 @@ impl Call {
         }
     }
 
-    /// The answer, once it is whole.
+    /// Returns the response if it is complete.
     pub(crate) fn take(&self) -> Result<Response, Failure> {
         self.origin.check("call", MAKE_ONE)?;
         let lock = self.call.try_lock();
         let mut call = lock.map_err(|_| Failure::busy("call"))?;
         let Some(under_way) = call.as_mut() else {
             return Err(Failure::invalid(
-                "the answer of this call was taken already: free it, and make another",
+                "the response to this call was already taken: free the call, and send a new one",
             ));
         };
         let answer = match under_way.take() {
@@ -196,7 +196,7 @@ pub(crate) fn check(request: &Request<'_>) -> Result<(), Failure> {
     let length = request.target().len() + request.body().len();
     if length > REQUEST_BYTES {
         return Err(Failure::invalid(format!(
-            "the request has {length} bytes, at most {REQUEST_BYTES} can be sent"
+            "the request is {length} bytes long, but the limit is {REQUEST_BYTES}"
         )));
     }
     Ok(())

@@ -1,13 +1,13 @@
-//! How long C waits.
+//! The `timeout_ms` arguments of the C API.
 
 use std::time::{Duration, Instant};
 
-/// So many milliseconds; for ever when negative.
+/// Converts milliseconds to a duration. A negative value means no limit.
 pub(crate) fn patience(timeout_ms: i64) -> Duration {
     u64::try_from(timeout_ms).map_or(Duration::MAX, Duration::from_millis)
 }
 
-/// A point in time until which is waited, or never.
+/// The time at which a wait ends, which may be never.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     start: Instant,
@@ -15,7 +15,7 @@ pub(crate) struct Deadline {
 }
 
 impl Deadline {
-    /// So many milliseconds from now; never when negative.
+    /// Expires after `timeout_ms`, or never if that is negative.
     pub(crate) fn after(timeout_ms: i64) -> Deadline {
         Deadline {
             start: Instant::now(),

@@ -1,4 +1,4 @@
-//! What the agent's JSON documents say, ready for C to look at.
+//! The agent's JSON documents, parsed into values that the getters can lend to C.
 
 use std::collections::BTreeMap;
 
@@ -7,85 +7,87 @@ use serde_json::Value;
 
 use crate::text::Text;
 
-/// What an event is about. The numbers are stable; more may be added.
+/// The type of an event. The numbers are stable, and more may be added.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EventKind {
-    /// A type that this version does not know: `muster_event_type` has its word.
+    /// A type that this version does not know. `muster_event_type` returns its name.
     Other = 0,
-    /// Hint: the member does not answer, and may still.
+    /// Hint: some member cannot reach this member, which may still refute the suspicion.
     MemberSuspect = 1,
-    /// Hint: it is not there, as far as this sidecar can tell.
+    /// Hint: the suspicion was not refuted in time, or the member sent a leave message.
     MemberUnreachable = 2,
-    /// Hint: it is there, for the first time or again.
+    /// Hint: the member was seen for the first time, or is reachable again.
     MemberReachable = 3,
-    /// Agreed, not final: some reach it and some do not.
+    /// Agreed, but not final: only some members can reach the member.
     MemberDegraded = 4,
-    /// Verdict: it is a member.
+    /// Verdict: the member has joined.
     MemberUp = 5,
-    /// Verdict: this life of it is over.
+    /// Verdict: this instance of the member has failed.
     MemberDead = 6,
-    /// Verdict: it said goodbye.
+    /// Verdict: the member has left gracefully.
     MemberLeft = 7,
-    /// Its tags or its address changed.
+    /// The member's tags or address changed.
     MemberUpdated = 8,
-    /// An app of it is up.
+    /// An app on the member started.
     AppUp = 9,
-    /// An app of it has ended.
+    /// An app on the member ended.
     AppDown = 10,
-    /// An app of it says how it is.
+    /// An app on the member changed its health.
     AppHealth = 11,
-    /// Another member decides now, or the same in a new epoch. Of this member also: again.
+    /// There is a new coordinator or a new epoch. The coordinator's own agent also sends this when
+    /// it resumes making decisions in the same epoch.
     CoordinatorChanged = 12,
-    /// Nothing is agreed any more, until there is a quorum again.
+    /// Too few voters are reachable. There are no verdicts until the quorum is regained.
     QuorumLost = 13,
-    /// There is a quorum again.
+    /// Enough voters are reachable again.
     QuorumRegained = 14,
-    /// This member was removed though it lives, or its name was taken.
+    /// The local member was removed although it is running, or another member took its name.
     SelfRemoved = 15,
-    /// This member is in again.
+    /// The local member has rejoined.
     SelfReadmitted = 16,
-    /// Events may be missing before this one: it carries all members as they are now.
+    /// Events may have been missed. This event contains the full current member list.
     Reset = 17,
 }
 
-/// How a member is, as this sidecar sees it. The numbers are stable; more may be added.
+/// A member's state, as the local agent sees it. The numbers are stable, and more may be added.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// A word that this version does not know.
+    /// A state that this version does not know.
     Other = 0,
-    /// It answers.
+    /// The member is responding.
     Alive = 1,
-    /// It does not answer, and may still.
+    /// The member is not responding, but may still refute the suspicion.
     Suspect = 2,
-    /// Some reach it and some do not.
+    /// Only some members can reach the member.
     Degraded = 3,
-    /// It is not there, as far as this sidecar can tell.
+    /// The local agent considers the member gone, but there is no verdict yet.
     Unreachable = 4,
-    /// It said goodbye.
+    /// The member has left gracefully.
     Left = 5,
-    /// It was agreed to be dead.
+    /// The member was declared dead.
     Dead = 6,
 }
 
-/// What was agreed about a life of a member. The numbers are stable; more may be added.
+/// The cluster's agreed decision about an instance of a member. The numbers are stable, and more
+/// may be added.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing yet.
+    /// There is no verdict yet.
     None = 0,
-    /// It is a member.
+    /// The member has joined.
     Up = 1,
-    /// It is dead.
+    /// The member has failed.
     Dead = 2,
-    /// It said goodbye.
+    /// The member has left gracefully.
     Left = 3,
-    /// A word that this version does not know.
+    /// A verdict that this version does not know.
     Other = 4,
 }
 
-/// Something that happened.
+/// An event from the agent's stream.
 #[derive(Debug)]
 pub struct Event {
     pub(crate) kind: EventKind,
@@ -100,7 +102,7 @@ pub struct Event {
     pub(crate) json: Text,
 }
 
-/// A member as this sidecar sees it.
+/// A member, as the local agent sees it.
 #[derive(Debug)]
 pub struct Member {
     pub(crate) name: Text,
@@ -120,7 +122,7 @@ pub struct Member {
     pub(crate) json: Text,
 }
 
-/// All members that were asked for, in the order of their names.
+/// The members that matched a query, sorted by name.
 #[derive(Debug)]
 pub struct Members {
     pub(crate) view: u64,
@@ -130,7 +132,7 @@ pub struct Members {
     pub(crate) json: Text,
 }
 
-/// Who decides.
+/// The current coordinator.
 #[derive(Debug)]
 pub struct Coordinator {
     pub(crate) name: Text,
@@ -200,7 +202,7 @@ impl Members {
     pub(crate) fn parse(document: &Value, json: Text) -> Result<Members, String> {
         let list = document["members"]
             .as_array()
-            .ok_or_else(|| lacking("members", "list"))?;
+            .ok_or_else(|| lacking("members", "an array"))?;
         let members: Result<Vec<Member>, String> = list.iter().map(Member::parse).collect();
         Ok(Members {
             view: number(document, "view")?,
@@ -220,7 +222,7 @@ impl Coordinator {
             epoch: number(document, "epoch")?,
             is_self: document["self"]
                 .as_bool()
-                .ok_or_else(|| lacking("self", "truth value"))?,
+                .ok_or_else(|| lacking("self", "a boolean"))?,
             json: Text::new(document.to_string()),
         })
     }
@@ -228,19 +230,21 @@ impl Coordinator {
 
 fn text(document: &Value, field: &str) -> Result<Text, String> {
     let found = document[field].as_str();
-    found.map(Text::new).ok_or_else(|| lacking(field, "text"))
+    found
+        .map(Text::new)
+        .ok_or_else(|| lacking(field, "a string"))
 }
 
 fn number(document: &Value, field: &str) -> Result<u64, String> {
     let found = document[field].as_u64();
-    found.ok_or_else(|| lacking(field, "number"))
+    found.ok_or_else(|| lacking(field, "a number"))
 }
 
 fn lacking(field: &str, kind: &str) -> String {
-    format!("its field {field:?} is missing or no {kind}")
+    format!("the field {field:?} is missing or is not {kind}")
 }
 
-/// What belongs to the type of an event: texts, numbers and truth values, as text.
+/// The event's scalar fields, as strings.
 fn details(document: &Value) -> BTreeMap<String, Text> {
     let fields = document.as_object().into_iter().flatten();
     let shown = fields.filter_map(|(name, value)| {

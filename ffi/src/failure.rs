@@ -1,4 +1,4 @@
-//! What can go wrong, as stable numbers and texts that say what to do.
+//! Status codes and error messages.
 
 use std::fmt;
 use std::io;
@@ -7,67 +7,72 @@ use std::time::Duration;
 
 use muster_client::{Attempt, Error};
 
-/// What came of a call. The numbers are stable: more may be added, none changes its meaning.
+/// The result of a function. The numbers are stable: more may be added, but none changes its
+/// meaning.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Status {
-    /// It is done.
+    /// Success.
     Ok = 0,
-    /// Nothing is there now: wait until the descriptor is readable, then call again.
+    /// Nothing is ready. Wait until the descriptor is readable, then call again.
     Again = 1,
-    /// Nothing came in the time given: call again, nothing is lost.
+    /// The timeout expired. Nothing is lost: call again.
     Timeout = 2,
-    /// A signal handler or another thread ended the wait: call again, nothing is lost.
+    /// A signal handler or another thread interrupted the wait. Nothing is lost: call again.
     Interrupted = 3,
-    /// An argument that must not be NULL is NULL.
+    /// A required argument is NULL.
     NullArgument = 10,
-    /// A text is not UTF-8.
+    /// A string is not valid UTF-8.
     NotUtf8 = 11,
-    /// An argument cannot be taken: the message says which are.
+    /// An argument is invalid. The message says what is accepted.
     InvalidArgument = 12,
-    /// A mistake inside of libmuster; the program goes on. Free the handle, and report it.
+    /// An internal error in libmuster. Your program can continue: free the handle, and report the
+    /// error.
     Panic = 13,
-    /// The handle was made before a `fork`, by the other process: make one here. Of
-    /// `muster_agent_start`: this process was forked from one that had an agent: exec first.
+    /// The handle was inherited across `fork`: create a new one. From `muster_agent_start`, it
+    /// means that this process was forked from one that had started an agent: call exec first.
     WrongProcess = 14,
-    /// Another thread is using the handle now: a handle is for one thread at a time.
+    /// Another thread is using the handle. Only one thread may use it at a time.
     Busy = 15,
-    /// No agent listens at that path, or at any of the usual ones: start one, or name another.
+    /// No agent is listening at the given path or the default paths. Start one, or specify another
+    /// socket.
     NoAgent = 20,
-    /// The system does not let this user connect to the socket.
+    /// This user is not permitted to connect to the socket.
     Denied = 21,
-    /// Something listens there that is no Muster agent: name another socket.
+    /// The path is not a socket, or another program is listening on it. Specify another socket.
     NotMuster = 22,
-    /// The agent is older or newer than this library, and lacks or changed what was asked for.
+    /// The agent is older or newer than this library, and lacks or has changed the requested
+    /// feature.
     Version = 23,
-    /// The connection ended before the answer was complete: did the agent just stop?
+    /// The connection closed before the response was complete. The agent may have stopped.
     Broken = 24,
-    /// The agent took the connection and did not answer in time: is it stopped or overloaded?
+    /// The agent accepted the connection but did not respond in time. It may be suspended or
+    /// overloaded.
     Silent = 25,
-    /// The agent refused what was asked: `muster_error_problem` says why, by a stable id.
+    /// The agent rejected the request. `muster_error_problem` returns a stable error code.
     Refused = 26,
-    /// The system refuses what is needed, such as one more descriptor.
+    /// The operating system refused a resource, such as a file descriptor.
     System = 27,
-    /// Settings of an embedded agent are wrong: the message lists all that are.
+    /// The embedded agent's settings are invalid. The message lists all the errors.
     Settings = 40,
-    /// A newer member has taken the name of the embedded agent: do not start it again.
+    /// A newer member has taken the embedded agent's name. Do not restart the agent.
     NameTaken = 41,
-    /// The embedded agent could not start, or had to end: the message says why.
+    /// The embedded agent could not start, or stopped because of an error. See the message.
     AgentFailed = 42,
-    /// The embedded agent has ended.
+    /// The embedded agent has stopped.
     AgentEnded = 43,
 }
 
-/// What went wrong in one call.
+/// An error, before it is converted for C.
 #[derive(Clone, Debug)]
 pub(crate) struct Failure {
     pub(crate) status: Status,
     pub(crate) message: String,
-    /// What the agent said, when it refused.
+    /// Set if the agent rejected the request.
     pub(crate) problem: Option<Problem>,
 }
 
-/// A problem document.
+/// The parts of the agent's problem document that C can read.
 #[derive(Clone, Debug)]
 pub(crate) struct Problem {
     pub(crate) kind: String,
@@ -84,17 +89,17 @@ impl Failure {
     }
 
     pub(crate) fn null(name: &str) -> Failure {
-        let text = format!("the argument {name:?} is NULL and must not be");
+        let text = format!("the argument {name:?} must not be NULL");
         Failure::new(Status::NullArgument, text)
     }
 
     pub(crate) fn not_utf8(name: &str) -> Failure {
-        let text = format!("the argument {name:?} is not UTF-8: convert it first");
+        let text = format!("the argument {name:?} is not valid UTF-8: convert it first");
         Failure::new(Status::NotUtf8, text)
     }
 
     pub(crate) fn empty(name: &str) -> Failure {
-        Failure::invalid(format!("the argument {name:?} is empty and must not be"))
+        Failure::invalid(format!("the argument {name:?} must not be empty"))
     }
 
     pub(crate) fn invalid(text: impl fmt::Display) -> Failure {
@@ -102,23 +107,24 @@ impl Failure {
     }
 
     pub(crate) fn again() -> Failure {
-        let text = "nothing is there now; wait until the descriptor is readable and call again";
+        let text = "nothing is ready: wait until the descriptor is readable, then call again";
         Failure::new(Status::Again, text)
     }
 
     pub(crate) fn timeout(waited: Duration) -> Failure {
-        let text = format!("nothing came within {} ms", waited.as_millis());
+        let text = format!("timed out after {} ms", waited.as_millis());
         Failure::new(Status::Timeout, text)
     }
 
     pub(crate) fn interrupted() -> Failure {
-        let text = "the wait was interrupted; call again to go on waiting, nothing is lost";
+        let text = "the wait was interrupted: call again to keep waiting";
         Failure::new(Status::Interrupted, text)
     }
 
     pub(crate) fn busy(what: &str) -> Failure {
         let text = format!(
-            "another thread uses this {what} now: give each thread one of its own, or take turns"
+            "another thread is using this {what}: give each thread its own, or protect it with a \
+             mutex"
         );
         Failure::new(Status::Busy, text)
     }
@@ -127,7 +133,8 @@ impl Failure {
         Failure::new(Status::System, format!("cannot {what}: {error}"))
     }
 
-    /// Without the agent's version it could not be asked for, or not without waiting.
+    /// A version mismatch. `agent` is `None` if the agent's version could not be read, or not
+    /// without blocking.
     pub(crate) fn other_version(
         socket: &Path,
         agent: Option<&str>,
@@ -139,14 +146,14 @@ impl Failure {
             None => "`muster status` shows its version".to_owned(),
         };
         let text = format!(
-            "the agent at {socket} ({agent}) and this libmuster (version {own}) do not understand \
-             each other: {reason}; update the older of the two"
+            "the agent at {socket} ({agent}) is incompatible with this libmuster (version {own}): \
+             {reason}; upgrade the older of the two"
         );
         Failure::new(Status::Version, text)
     }
 }
 
-/// What went wrong in the client, with the words that it has for that.
+/// Keeps the client's message, except for a version mismatch, which must name libmuster.
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
         let status = match &error {
@@ -176,7 +183,7 @@ impl From<Error> for Failure {
     }
 }
 
-/// Where nobody could be asked: of one place that is told exactly.
+/// The status for a failure to find an agent. It is more specific if only one path was tried.
 fn status_of(attempts: &[Attempt]) -> Status {
     let is = |attempt: &Attempt, kind| attempt.error.kind() == kind;
     let denied = |attempt: &Attempt| is(attempt, io::ErrorKind::PermissionDenied);
@@ -199,7 +206,6 @@ fn status_of(attempts: &[Attempt]) -> Status {
 }
 
 impl Status {
-    /// Every number that there is.
     pub(crate) const ALL: [Status; 22] = [
         Status::Ok,
         Status::Again,
@@ -225,31 +231,31 @@ impl Status {
         Status::AgentEnded,
     ];
 
-    /// The number's name in a few words.
+    /// The result of `muster_status_text`.
     pub(crate) fn words(self) -> &'static std::ffi::CStr {
         match self {
             Status::Ok => c"ok",
-            Status::Again => c"nothing is there now",
-            Status::Timeout => c"the time is over",
-            Status::Interrupted => c"interrupted by a signal",
+            Status::Again => c"nothing is ready",
+            Status::Timeout => c"timed out",
+            Status::Interrupted => c"interrupted",
             Status::NullArgument => c"an argument is NULL",
-            Status::NotUtf8 => c"a text is not UTF-8",
-            Status::InvalidArgument => c"an argument cannot be taken",
-            Status::Panic => c"a mistake inside of libmuster",
-            Status::WrongProcess => c"it belongs to the process before a fork",
-            Status::Busy => c"another thread uses the handle",
-            Status::NoAgent => c"no agent listens there",
+            Status::NotUtf8 => c"a string is not valid UTF-8",
+            Status::InvalidArgument => c"invalid argument",
+            Status::Panic => c"internal error in libmuster",
+            Status::WrongProcess => c"not usable after a fork",
+            Status::Busy => c"another thread is using the handle",
+            Status::NoAgent => c"no agent is listening",
             Status::Denied => c"permission denied",
-            Status::NotMuster => c"what listens there is no agent",
-            Status::Version => c"the agent is of another version",
-            Status::Broken => c"the connection ended",
-            Status::Silent => c"the agent does not answer",
-            Status::Refused => c"the agent refused",
-            Status::System => c"the system refused",
-            Status::Settings => c"the settings are wrong",
+            Status::NotMuster => c"not a Muster agent",
+            Status::Version => c"incompatible agent version",
+            Status::Broken => c"the connection closed",
+            Status::Silent => c"the agent did not respond",
+            Status::Refused => c"the agent rejected the request",
+            Status::System => c"operating system error",
+            Status::Settings => c"invalid settings",
             Status::NameTaken => c"the member's name is taken",
             Status::AgentFailed => c"the embedded agent failed",
-            Status::AgentEnded => c"the embedded agent has ended",
+            Status::AgentEnded => c"the embedded agent has stopped",
         }
     }
 }

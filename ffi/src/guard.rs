@@ -1,9 +1,10 @@
-//! What every exported function passes: NULL, texts that are not UTF-8, and panics become statuses.
+//! The guard around every exported function. It turns NULL pointers, invalid UTF-8 and panics into
+//! statuses.
 //!
-//! [`export!`] is the only way to export a function: it takes each argument through [`Argument`],
-//! so that none can be used unchecked, and runs the body where a panic ends.
+//! [`export!`] is the only way to export a function. It passes each argument through [`Argument`],
+//! so that none can be used unchecked, and catches panics in the body.
 
-#![allow(unsafe_code, reason = "what C calls is unsafe by nature")]
+#![allow(unsafe_code, reason = "exported functions take raw pointers from C")]
 
 use std::ffi::{CStr, c_char, c_void};
 use std::mem::MaybeUninit;
@@ -14,7 +15,7 @@ use std::slice;
 use crate::failure::{Failure, Status};
 use crate::text::{Text, borrowed};
 
-/// What went wrong, for C to look at.
+/// The `muster_error` of the C API.
 #[derive(Debug)]
 pub struct Error {
     pub(crate) status: Status,
@@ -23,43 +24,44 @@ pub struct Error {
     pub(crate) http_status: u16,
 }
 
-/// Where C wants a pointer to be put.
+/// An out-parameter through which a handle is returned.
 pub(crate) type Out<'a, T> = Option<&'a mut MaybeUninit<*mut T>>;
 
-/// A place for a pointer that is there.
+/// An out-parameter that is known not to be NULL.
 pub(crate) struct Place<'a, T>(&'a mut MaybeUninit<*mut T>);
 
-/// A text, or NULL.
+/// A string argument, which may be NULL.
 pub(crate) struct Given<'a> {
     name: &'static str,
     text: Option<&'a CStr>,
 }
 
-/// Where bytes of any kind begin, or NULL. How many there are is another argument.
+/// A pointer to binary data, which may be NULL. The length is a separate argument.
 pub(crate) struct Start {
     name: &'static str,
     first: *const c_void,
 }
 
-/// How an argument comes in.
+/// A type that an exported function may take as an argument.
 pub(crate) trait Argument {
     type Checked;
 
-    /// The argument as a function may use it.
+    /// Validates the argument, and converts it to the type that the function's body sees.
     ///
     /// # Safety
-    /// As the header says of the function: a pointer that is not NULL points to what it should, and
-    /// that stays as it is during the call.
+    /// The caller must follow the rules in the header: a pointer that is not NULL must point to a
+    /// valid object, which is not modified during the call.
     unsafe fn check(self, name: &'static str) -> Result<Self::Checked, Failure>;
 }
 
-/// What a function gives that has no status, when there is nothing.
+/// The value that a getter returns if an argument is invalid or it panics.
 pub(crate) trait Nothing {
     const NOTHING: Self;
 }
 
-/// Defines exported functions. Those with a status get one more argument, where the error goes, and
-/// a body that gives a `Result`; the others give a value and [`Nothing`] when an argument is NULL.
+/// Defines exported functions. A function that returns `Status` gets an additional `error`
+/// argument, and its body returns a `Result`. Any other function returns its body's value, or
+/// [`Nothing`] if an argument is NULL.
 macro_rules! export {
     () => {};
     (
@@ -69,18 +71,18 @@ macro_rules! export {
     ) => {
         $(#[$doc])*
         ///
-        /// `error` may be NULL; else it is set to NULL, or to an error that is to be freed with
-        /// `muster_error_free`.
+        /// `error` may be NULL. Otherwise `*error` is set to NULL or to an error object, which the
+        /// caller frees with `muster_error_free`.
         ///
         /// # Safety
-        /// As the file's head says of pointers.
+        /// Pointers must follow the rules at the top of `muster.h`.
         #[unsafe(no_mangle)]
         pub unsafe extern "C" fn $name(
             $($arg: $type,)*
             error: $crate::guard::Out<'_, $crate::guard::Error>,
         ) -> $crate::failure::Status {
             $crate::guard::with_status(error, || {
-                // SAFETY: the caller's promise.
+                // SAFETY: the caller of the exported function guarantees it.
                 $(let $arg = unsafe {
                     $crate::guard::Argument::check($arg, stringify!($arg))
                 }?;)*
@@ -97,11 +99,11 @@ macro_rules! export {
         $(#[$doc])*
         ///
         /// # Safety
-        /// As the file's head says of pointers.
+        /// Pointers must follow the rules at the top of `muster.h`.
         #[unsafe(no_mangle)]
         pub unsafe extern "C" fn $name($($arg: $type),*) -> $out {
             $crate::guard::with_value(|| {
-                // SAFETY: the caller's promise.
+                // SAFETY: the caller of the exported function guarantees it.
                 $(let $arg = unsafe {
                     $crate::guard::Argument::check($arg, stringify!($arg))
                 }?;)*
@@ -113,7 +115,7 @@ macro_rules! export {
 }
 pub(crate) use export;
 
-/// Runs a body that can fail, and tells how it went.
+/// Runs a body that can fail, and converts its result or panic to a status and an error object.
 pub(crate) fn with_status(
     error: Out<'_, Error>,
     body: impl FnOnce() -> Result<(), Failure>,
@@ -122,7 +124,8 @@ pub(crate) fn with_status(
         Ok(result) => result,
         Err(_) => Err(Failure::new(
             Status::Panic,
-            "a mistake inside of libmuster: free the handle, go on, and please report it",
+            "internal error in libmuster: free the handle and continue, and please report the \
+             error",
         )),
     };
     let status = result
@@ -137,7 +140,8 @@ pub(crate) fn with_status(
     status
 }
 
-/// Whether it only says to call again: those who poll would free an error each time.
+/// Whether the status has no error object. A polling loop would otherwise have to free one on every
+/// call.
 fn is_no_error(status: Status) -> bool {
     matches!(
         status,
@@ -145,7 +149,7 @@ fn is_no_error(status: Status) -> bool {
     )
 }
 
-/// Runs a body that cannot fail but for its arguments.
+/// Runs a getter's body, which can fail only because of an invalid argument.
 pub(crate) fn with_value<T: Nothing>(body: impl FnOnce() -> Result<T, Failure>) -> T {
     match catch_unwind(AssertUnwindSafe(body)) {
         Ok(Ok(value)) => value,
@@ -166,7 +170,7 @@ impl Error {
 }
 
 impl<T> Place<'_, T> {
-    /// Gives what was made to C, which frees it.
+    /// Transfers ownership of the value to C.
     pub(crate) fn put(self, made: T) {
         self.0.write(Box::into_raw(Box::new(made)));
     }
@@ -178,7 +182,8 @@ impl<'a> Given<'a> {
         self.optional()?.ok_or_else(|| Failure::null(name))
     }
 
-    /// What has a place in a path: an empty text would make it another path.
+    /// A string that becomes a path segment. It must not be empty, which would select another
+    /// route.
     pub(crate) fn filled(self) -> Result<&'a str, Failure> {
         let name = self.name;
         match self.required()? {
@@ -194,7 +199,7 @@ impl<'a> Given<'a> {
 }
 
 impl Start {
-    /// So many bytes; none where it is NULL.
+    /// Borrows `length` bytes, or returns `None` if the pointer is NULL and `length` is 0.
     pub(crate) fn bytes(self, length: usize) -> Result<Option<&'static [u8]>, Failure> {
         if self.first.is_null() {
             return match length {
@@ -205,22 +210,23 @@ impl Start {
         if isize::try_from(length).is_err() {
             let name = self.name;
             return Err(Failure::invalid(format!(
-                "the argument {name:?} cannot have {length} bytes: give its length"
+                "{length} is not a valid length for the argument {name:?}: pass its size in bytes"
             )));
         }
-        // SAFETY: the caller's promise; no function keeps it beyond its call.
+        // SAFETY: the C caller guarantees the length, and no function keeps the slice after it
+        // returns.
         Ok(Some(unsafe {
             slice::from_raw_parts(self.first.cast(), length)
         }))
     }
 }
 
-/// What belongs to a handle, for C to look at.
+/// Lends C a pointer to a part of a handle, or NULL.
 pub(crate) fn lent<T>(part: Option<&T>) -> *const T {
     part.map_or(ptr::null(), ptr::from_ref)
 }
 
-/// What C knows only by its name.
+/// A type that C sees only as an opaque handle.
 pub(crate) trait Opaque {}
 
 impl<'a, T: Opaque> Argument for Option<&'a T> {
@@ -236,13 +242,13 @@ impl<'a, T> Argument for Option<&'a mut MaybeUninit<*mut T>> {
 
     unsafe fn check(self, name: &'static str) -> Result<Place<'a, T>, Failure> {
         let place = self.ok_or_else(|| Failure::null(name))?;
-        // So that what is freed after an error is nothing.
+        // After a failure, the caller can then safely free the result.
         place.write(ptr::null_mut());
         Ok(Place(place))
     }
 }
 
-/// To be freed: NULL is nothing to free.
+/// The argument of a `_free` function, which may be NULL.
 impl<T: Opaque> Argument for Option<Box<T>> {
     type Checked = Option<Box<T>>;
 
@@ -255,7 +261,7 @@ impl Argument for *const c_char {
     type Checked = Given<'static>;
 
     unsafe fn check(self, name: &'static str) -> Result<Given<'static>, Failure> {
-        // SAFETY: the caller's promise; no function keeps it beyond its call.
+        // SAFETY: the caller guarantees it, and no function keeps the string after it returns.
         let text = unsafe { borrowed(self) };
         Ok(Given { name, text })
     }

@@ -1,9 +1,8 @@
-//! libmuster: the client of an agent's local socket, and a member inside of the calling program,
-//! for C. What C sees is in `exports`; the header `include/muster.h` is generated from it.
+//! libmuster: the C library, with a client for the local agent and an embedded agent. The C API is
+//! in `exports`, from which the header `include/muster.h` is generated.
 //!
-//! The only crate with unsafe code. It is in three places: the guard that every exported function
-//! passes (`guard`), the functions themselves (a pointer that C gave), and the strings that they
-//! give out (`text`).
+//! Unsafe code is confined to three modules: `guard`, which checks the arguments of every exported
+//! function; `exports`, where its macro expands; and `text`, which reads C strings.
 
 mod agent;
 mod attached;

@@ -1,4 +1,4 @@
-//! Answers that last and come as lines, for one thread at a time of one process.
+//! Streaming responses of JSON lines. Only one thread of the creating process may read at a time.
 
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, MutexGuard};
@@ -9,7 +9,7 @@ use crate::client::{Client, Response, check};
 use crate::failure::Failure;
 use crate::origin::{MAKE_ONE, Origin};
 
-/// What a request under way answers, line by line.
+/// A pending request whose response is read line by line.
 #[derive(Debug)]
 pub struct Lines {
     origin: Origin,
@@ -19,8 +19,8 @@ pub struct Lines {
 }
 
 impl Lines {
-    /// Asks, and goes on. [`Status::Again`](crate::failure::Status::Again): the agent's queue is
-    /// full, try in a moment.
+    /// Sends a request without blocking. Fails with
+    /// [`Status::Again`](crate::failure::Status::Again) if the agent's listen queue is full.
     pub(crate) fn begin(client: &Client, request: &Request<'_>) -> Result<Lines, Failure> {
         check(request)?;
         let lines = client.agent.begin_lines(request)?;
@@ -41,7 +41,7 @@ impl Lines {
         }
     }
 
-    /// The next line, if one is here; nothing after the last one.
+    /// Returns the next line without blocking, or `None` after the last one.
     pub(crate) fn next(&self) -> Result<Option<Response>, Failure> {
         match self.lock()?.try_next()? {
             Some(Line::Is(line)) => Ok(Some(Response::of_line(line))),
@@ -50,7 +50,7 @@ impl Lines {
         }
     }
 
-    /// Whether the agent has agreed, as far as was looked.
+    /// Whether the agent has accepted the request, as of the last `next`.
     pub(crate) fn is_agreed(&self) -> Result<bool, Failure> {
         Ok(self.lock()?.is_agreed())
     }
@@ -64,8 +64,8 @@ impl Lines {
     }
 
     fn lock(&self) -> Result<MutexGuard<'_, PendingLines>, Failure> {
-        self.origin.check("answer of lines", MAKE_ONE)?;
+        self.origin.check("streaming response", MAKE_ONE)?;
         let lock = self.lines.try_lock();
-        lock.map_err(|_| Failure::busy("answer of lines"))
+        lock.map_err(|_| Failure::busy("streaming response"))
     }
 }

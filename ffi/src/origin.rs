@@ -1,17 +1,18 @@
-//! Which process a handle is of: after a `fork` both have it, and what it holds is shared.
+//! Detects handles that were inherited across `fork`, whose resources are shared with the parent.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::failure::{Failure, Status};
 
-/// The first process that started an agent, 0 before. Its runtime has one thread that waits for all
-/// agents and stays; a process that is forked from it has what that thread served, and no thread.
+/// The ID of the first process that started an agent, or 0. The async runtime has one reactor
+/// thread that serves all agents and never exits. A forked child inherits its state, but not the
+/// thread.
 static AGENTS: AtomicU32 = AtomicU32::new(0);
 
-/// What to do where a handle is another process's, and one can be made.
-pub(crate) const MAKE_ONE: &str = "make one here, and use that";
+/// The advice for an inherited handle that the child can replace.
+pub(crate) const MAKE_ONE: &str = "create a new one in this process";
 
-/// The process that made a handle.
+/// The process that created a handle.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Origin(u32);
 
@@ -24,7 +25,7 @@ impl Origin {
         self.0 == std::process::id()
     }
 
-    /// Of the agents of this process: an error where they cannot live.
+    /// The origin of a new agent. Fails if this process inherited the runtime across a fork.
     pub(crate) fn of_agents() -> Result<Origin, Failure> {
         let here = Origin::here();
         match AGENTS.compare_exchange(0, here.0, Ordering::Relaxed, Ordering::Relaxed) {
@@ -32,23 +33,24 @@ impl Origin {
             Err(first) if first == here.0 => Ok(here),
             Err(first) => {
                 let text = format!(
-                    "this process was forked from one that had an agent (process {first}), and can \
-                     have none: exec first, as posix_spawn and Python's multiprocessing \"spawn\" do"
+                    "cannot start an agent, because this process was forked from process {first}, \
+                     which had started one: call exec first, as posix_spawn and the \"spawn\" \
+                     method of Python's multiprocessing do"
                 );
                 Err(Failure::new(Status::WrongProcess, text))
             }
         }
     }
 
-    /// An error in another process, which says what to do there next.
+    /// Fails in any other process. `what` names the handle, and `next` is the advice in the error.
     pub(crate) fn check(self, what: &str, next: &str) -> Result<(), Failure> {
         if self.is_here() {
             return Ok(());
         }
         let (made, here) = (self.0, std::process::id());
         let text = format!(
-            "this {what} was made by process {made} and is used in process {here}, after a fork: \
-             {next}"
+            "this {what} was created by process {made} and cannot be used in process {here} after \
+             a fork: {next}"
         );
         Err(Failure::new(Status::WrongProcess, text))
     }

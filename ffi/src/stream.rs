@@ -1,4 +1,4 @@
-//! The events of an agent as they come, for one thread at a time of one process.
+//! Event streams. Only one thread of the creating process may read at a time.
 
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::path::PathBuf;
@@ -12,7 +12,7 @@ use crate::document::Event;
 use crate::failure::Failure;
 use crate::origin::{MAKE_ONE, Origin};
 
-/// A stream of events.
+/// An event stream.
 #[derive(Debug)]
 pub struct Events {
     origin: Origin,
@@ -23,7 +23,8 @@ pub struct Events {
 }
 
 impl Events {
-    /// Connects at once, or soon when the agent's queue is full; an error when nobody is there.
+    /// Connects immediately, or shortly afterwards if the agent's listen queue is full. Fails if no
+    /// agent is listening.
     pub(crate) fn open(
         client: &Client,
         since: Option<&str>,
@@ -48,7 +49,7 @@ impl Events {
         }
     }
 
-    /// The next event, if one is here.
+    /// Returns the next event without blocking.
     pub(crate) fn next(&self) -> Result<Event, Failure> {
         let mut events = self.lock()?;
         loop {
@@ -60,7 +61,7 @@ impl Events {
         }
     }
 
-    /// The next event; waits for it.
+    /// Waits for the next event.
     pub(crate) fn wait(&self, timeout_ms: i64) -> Result<Event, Failure> {
         let mut events = self.lock()?;
         let deadline = Deadline::after(timeout_ms);
@@ -74,34 +75,34 @@ impl Events {
         }
     }
 
-    /// Ends the wait of another thread, or the next one.
+    /// Interrupts the current wait, or else the next one.
     pub(crate) fn wake(&self) -> Result<(), Failure> {
-        self.origin.check("stream of events", MAKE_ONE)?;
+        self.origin.check("event stream", MAKE_ONE)?;
         self.waker.wake();
         Ok(())
     }
 
-    /// The cursor of the last event given, if there is any yet.
+    /// The cursor from which to resume, if there is one yet.
     pub(crate) fn cursor(&self) -> Result<Option<String>, Failure> {
         Ok(self.lock()?.cursor().map(str::to_owned))
     }
 
-    /// Whether a connection stands on which the agent has answered.
+    /// Whether the agent has responded on the current connection.
     pub(crate) fn is_connected(&self) -> Result<bool, Failure> {
         Ok(self.lock()?.is_connected())
     }
 
     fn read(&self, message: &Message) -> Result<Event, Failure> {
         Event::parse(message).map_err(|reason| {
-            let reason = format!("an event cannot be read, for {reason}");
+            let reason = format!("cannot parse an event: {reason}");
             Failure::other_version(&self.socket, None, reason)
         })
     }
 
     fn lock(&self) -> Result<MutexGuard<'_, muster_client::Events>, Failure> {
-        self.origin.check("stream of events", MAKE_ONE)?;
+        self.origin.check("event stream", MAKE_ONE)?;
         self.events
             .try_lock()
-            .map_err(|_| Failure::busy("stream of events"))
+            .map_err(|_| Failure::busy("event stream"))
     }
 }

@@ -1,11 +1,11 @@
-//! Strings that C may look at: they belong to a handle and live as long as it.
+//! Strings that are lent to C. A handle owns them, and they are valid for as long as it is.
 
-#![allow(unsafe_code, reason = "C's texts are pointers")]
+#![allow(unsafe_code, reason = "C strings are raw pointers")]
 
 use std::ffi::{CStr, CString, c_char};
 use std::ptr;
 
-/// A text for C; what cannot be one (it has a zero byte) is cut there.
+/// A C string. Input that contains a NUL byte is truncated there.
 #[derive(Debug, Default)]
 pub(crate) struct Text(CString);
 
@@ -27,7 +27,7 @@ impl Text {
     }
 }
 
-/// Bytes of any kind that C may look at, with a zero byte after the last.
+/// Binary data followed by a NUL byte, so that C can also read it as a string.
 #[derive(Debug)]
 pub(crate) struct Content(Vec<u8>);
 
@@ -42,7 +42,7 @@ impl Content {
         self.0.as_ptr().cast()
     }
 
-    /// As text; nothing where it is none.
+    /// The data as a string, or the empty string if it is not UTF-8.
     pub(crate) fn as_str(&self) -> &str {
         std::str::from_utf8(&self.0[..self.len()]).unwrap_or_default()
     }
@@ -59,16 +59,16 @@ impl From<Content> for Text {
     }
 }
 
-/// The pointer to a text that may be missing.
+/// A pointer to the string, or NULL.
 pub(crate) fn pointer(text: Option<&Text>) -> *const c_char {
     text.map_or(ptr::null(), Text::as_ptr)
 }
 
-/// A text that C gave.
+/// Borrows a string argument from C.
 ///
 /// # Safety
-/// NULL, or the start of a text that ends with a zero byte and stays as it is for `'a`.
+/// `text` must be NULL, or point to a NUL-terminated string that is not modified during `'a`.
 pub(crate) unsafe fn borrowed<'a>(text: *const c_char) -> Option<&'a CStr> {
-    // SAFETY: it is not NULL; the rest is the caller's promise.
+    // SAFETY: the pointer is not NULL, and the caller guarantees the rest.
     (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) })
 }

@@ -1,4 +1,4 @@
-/* Has members do something now, and prints what became of it, in JSON: call TARGET TOPIC BODY [SOCKET] */
+/* Calls members and prints the outcomes as JSON: call TARGET TOPIC BODY [SOCKET] */
 
 #include <poll.h>
 #include <stdio.h>
@@ -12,14 +12,14 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: call TARGET TOPIC BODY [SOCKET]\n");
         return 2;
     }
-    char path[512]; /* names with spaces and the like go through muster_encode first */
+    char path[512]; /* encode names with special characters with muster_encode first */
     snprintf(path, sizeof path, "/v1/calls/%s/%s?deadline=5s", argv[1], argv[2]);
     muster_error *error = NULL;
     muster_client *client = NULL;
     muster_lines *lines = NULL;
     muster_status status = muster_client_open(argc > 4 ? argv[4] : NULL, 0, &client, &error);
     if (status == MUSTER_STATUS_OK) {
-        do { /* again in a moment, while the agent has no room for one more connection */
+        do { /* retry while the agent cannot accept another connection */
             status =
                 muster_client_lines(client, "POST", path, argv[3], strlen(argv[3]), &lines, &error);
         } while (status == MUSTER_STATUS_AGAIN && poll(NULL, 0, 20) == 0);
@@ -35,7 +35,7 @@ int main(int argc, char **argv) {
             puts(muster_response_body(line));
             muster_response_free(line);
         } else {
-            break; /* that was the last one, or an error */
+            break; /* the end of the response, or an error */
         }
     }
     if (status != MUSTER_STATUS_OK) {

@@ -1,4 +1,4 @@
-/* Has the agent join a cluster: ./join HOST:PORT [SOCKET] */
+/* Makes the agent join a cluster: join HOST:PORT [SOCKET] */
 
 #include <stdio.h>
 #include <stdlib.h>

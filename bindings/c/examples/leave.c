@@ -1,4 +1,4 @@
-/* Has the agent say goodbye and stop: ./leave [SOCKET] */
+/* Makes the agent leave the cluster and stop: leave [SOCKET] */
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,7 +10,7 @@ int main(int argc, char **argv) {
     muster_client *client = NULL;
     muster_status status = muster_client_open(argc > 1 ? argv[1] : NULL, 0, &client, &error);
     if (status == MUSTER_STATUS_OK) {
-        status = muster_client_leave(client, 65000, &error); /* until the others know */
+        status = muster_client_leave(client, 65000, &error); /* waits until it has left */
     }
     if (status != MUSTER_STATUS_OK) {
         fprintf(stderr, "leave: %s\n", muster_error_message(error));

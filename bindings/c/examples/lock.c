@@ -1,4 +1,4 @@
-/* Has a lock until it is lost, and says its token: lock NAME [SOCKET] */
+/* Acquires a lock, prints its fencing token, and holds it until it is lost: lock NAME [SOCKET] */
 
 #define _GNU_SOURCE /* for CLOCK_BOOTTIME */
 #include <poll.h>
@@ -9,13 +9,13 @@
 
 #include <muster.h>
 
-/* What a line of JSON says after a name; 0 when it does not have it. */
+/* Returns the number that follows `name` in a line of JSON, or 0 if there is none. */
 static double number(const char *line, const char *name) {
     const char *found = strstr(line, name);
     return found != NULL ? strtod(found + strlen(name), NULL) : 0;
 }
 
-/* Milliseconds until then; 0 when it is over. */
+/* Returns the milliseconds until a CLOCK_BOOTTIME time, or 0 if it has passed. */
 static int left(double until) {
     struct timespec now;
     clock_gettime(CLOCK_BOOTTIME, &now);
@@ -28,18 +28,18 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: lock NAME [SOCKET]\n");
         return 2;
     }
-    char path[512]; /* names with spaces and the like go through muster_encode first */
+    char path[512]; /* encode names with special characters with muster_encode first */
     snprintf(path, sizeof path, "/v1/locks/%s", argv[1]);
     muster_error *error = NULL;
     muster_client *client = NULL;
     muster_lines *lines = NULL;
     muster_status status = muster_client_open(argc > 2 ? argv[2] : NULL, 0, &client, &error);
     if (status == MUSTER_STATUS_OK) {
-        do { /* again in a moment, while the agent has no room for one more connection */
+        do { /* retry while the agent cannot accept another connection */
             status = muster_client_lines(client, "POST", path, NULL, 0, &lines, &error);
         } while (status == MUSTER_STATUS_AGAIN && poll(NULL, 0, 20) == 0);
     }
-    double end = 0; /* when a third of the lease is left: time enough to stop */
+    double end = 0; /* when to stop: a third of the lease before it expires */
     while (status == MUSTER_STATUS_OK && (end == 0 || left(end) > 0)) {
         muster_response *line = NULL;
         status = muster_lines_next(lines, &line, &error);
@@ -55,7 +55,7 @@ int main(int argc, char **argv) {
             }
             end = number(held, "\"until\":") - number(held, "\"lease_ms\":") / 3000;
         } else if (line == NULL || strstr(muster_response_body(line), "\"state\":\"lost\"")) {
-            end = -1; /* taken away, or the agent is gone */
+            end = -1; /* the lock was revoked, or the agent is gone */
         }
         muster_response_free(line);
     }
@@ -66,7 +66,7 @@ int main(int argc, char **argv) {
         fprintf(stderr, "lock: %s\n", muster_error_message(error));
     }
     muster_error_free(error);
-    muster_lines_free(lines); /* the next one has it */
+    muster_lines_free(lines); /* releases the lock */
     muster_client_free(client);
     return status == MUSTER_STATUS_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -1,4 +1,4 @@
-/* Prints what a dead member had in hand, and is done with it: takeover MEMBER LEDGER [SOCKET] */
+/* Prints a dead member's ledger, then deletes it: takeover MEMBER LEDGER [SOCKET] */
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: takeover MEMBER LEDGER [SOCKET]\n");
         return 2;
     }
-    char path[512]; /* names with spaces and the like go through muster_encode first */
+    char path[512]; /* encode names with special characters with muster_encode first */
     snprintf(path, sizeof path, "/v1/members/%s/ledgers/%s", argv[1], argv[2]);
     muster_error *error = NULL;
     muster_client *client = NULL;
@@ -22,7 +22,7 @@ int main(int argc, char **argv) {
     }
     if (status == MUSTER_STATUS_OK) {
         fwrite(muster_response_body(ledger), 1, muster_response_length(ledger), stdout);
-        /* The one that was read, and no other. */
+        /* Delete exactly the ledger that was read. */
         size_t end = strlen(path);
         snprintf(path + end, sizeof path - end, "?instance=%s&attachment=%s",
                  muster_response_header(ledger, "muster-instance"),

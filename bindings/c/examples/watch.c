@@ -1,4 +1,5 @@
-/* Prints who is there, and then what happens to whom: cc watch.c $(pkg-config --cflags --libs muster) */
+/* Prints the members, and then each event: watch [SOCKET]
+ * Build it with: cc watch.c $(pkg-config --cflags --libs muster) */
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +13,7 @@ static int failed(muster_error *error) {
 }
 
 int main(int argc, char **argv) {
-    const char *socket = argc > 1 ? argv[1] : NULL; /* NULL: the usual places */
+    const char *socket = argc > 1 ? argv[1] : NULL; /* NULL: search the default paths */
     muster_error *error = NULL;
     muster_client *client = NULL;
     if (muster_client_open(socket, 0, &client, &error) != MUSTER_STATUS_OK) {
@@ -28,7 +29,7 @@ int main(int argc, char **argv) {
         printf("%s is %s\n", muster_member_name(member), muster_member_state_text(member));
     }
     fflush(stdout);
-    muster_events *events = NULL; /* they go on exactly where the list ends */
+    muster_events *events = NULL; /* starts with the first event after the list */
     muster_status status =
         muster_client_watch(client, muster_members_cursor(members), NULL, &events, &error);
     muster_members_free(members);
@@ -38,7 +39,7 @@ int main(int argc, char **argv) {
         if (status == MUSTER_STATUS_OK) {
             const muster_member *member = muster_event_member(event); /* NULL for a reset */
             printf("%s %s\n", muster_event_type(event),
-                   member != NULL ? muster_member_name(member) : "(all members anew)");
+                   member != NULL ? muster_member_name(member) : "(full member list)");
             fflush(stdout);
         }
         muster_event_free(event);

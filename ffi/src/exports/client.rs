@@ -10,19 +10,19 @@ use crate::failure::Failure;
 use crate::guard::{Out, export};
 use crate::text::pointer;
 
-/// The media type where C names none.
+/// The default media type of a string body.
 const JSON: &str = "application/json";
 
-/// The same for bytes of any kind.
+/// The default media type of a binary body.
 pub(super) const BYTES: &str = "application/octet-stream";
 
 export! {
-    /// Finds an agent: at `socket`; or, when that is NULL, at `MUSTER_SOCKET` or the first of the
-    /// usual places where one listens. Waits for one to come up, at most `timeout_ms` (0: not at
-    /// all, negative: for ever).
+    /// Finds the agent at `socket`. If that is NULL, it uses `MUSTER_SOCKET`, or else the first
+    /// default path where an agent is listening. Waits up to `timeout_ms` for an agent to start (0:
+    /// do not wait; negative: no limit).
     ///
-    /// The client holds no connection: any number of threads may use it at once, and so may a child
-    /// after `fork`. Free it with `muster_client_free`; what was opened with it lives on.
+    /// The client holds no connection. It is thread-safe, and a child may use it after `fork`. Free
+    /// it with `muster_client_free`, which does not affect the handles that were opened with it.
     fn muster_client_open(
         socket: *const c_char,
         timeout_ms: i64,
@@ -32,22 +32,23 @@ export! {
         Ok(())
     }
 
-    /// The path of the socket. It belongs to the client.
+    /// Returns the path of the agent's socket, borrowed from the client.
     fn muster_client_socket(client: Option<&Client>) -> *const c_char {
         client.shown.as_ptr()
     }
 
-    /// Frees a client. NULL is fine.
+    /// Frees a client. Accepts NULL.
     fn muster_client_free(client: Option<Box<Client>>) -> () {
         drop(client);
     }
 
-    /// Asks for anything that the local socket can do (`GET /v1/openapi.json` describes it) and
-    /// waits for the answer, at most `timeout_ms` (negative: as long as it takes). Signal handlers
-    /// run meanwhile and do not end it. `path` is percent-encoded; `body` may be NULL, and is of
-    /// `content_type`, or JSON when that is NULL. An answer other than 2xx is
-    /// `MUSTER_STATUS_REFUSED`. For what never ends there are `muster_client_watch` and
-    /// `muster_client_attach`. Free the response with `muster_response_free`.
+    /// Sends any request of the HTTP API (see `GET /v1/openapi.json`), and waits up to `timeout_ms`
+    /// (negative: no limit) for the response. Signal handlers run during the wait, and do not
+    /// interrupt it. Free the response with `muster_response_free`.
+    ///
+    /// `path` must be percent-encoded. `body` may be NULL. `content_type` is its media type, or
+    /// NULL for JSON. An HTTP status other than 2xx returns `MUSTER_STATUS_REFUSED`. For long-lived
+    /// requests, use `muster_client_watch`, `muster_client_attach` or `muster_client_lines`.
     fn muster_client_request(
         client: Option<&Client>,
         method: *const c_char,
@@ -64,9 +65,13 @@ export! {
         Ok(())
     }
 
-    /// The same without waiting: wait until `muster_call_fd` is readable, and then take the answer.
-    /// `MUSTER_STATUS_AGAIN`: the agent has no room for one more connection now; try again in a
-    /// moment. Free the call with `muster_call_free`, also before the answer has come.
+    /// Like `muster_client_request`, but never blocks. Wait until `muster_call_fd` is readable,
+    /// then get the response with `muster_call_take`. Returns `MUSTER_STATUS_AGAIN` if the agent
+    /// cannot accept another connection now: retry shortly.
+    ///
+    /// Free the call with `muster_call_free`, which is also allowed before the response arrives. A
+    /// `muster_call` is a pending HTTP request. For calls between members, see
+    /// `muster_client_lines`.
     fn muster_client_call(
         client: Option<&Client>,
         method: *const c_char,
@@ -82,8 +87,8 @@ export! {
         Ok(())
     }
 
-    /// As `muster_client_call`, with a body of `length` bytes of any kind. It is of `content_type`,
-    /// or `application/octet-stream` when that is NULL.
+    /// Like `muster_client_call`, with a binary body of `length` bytes. `content_type` is its media
+    /// type, or NULL for `application/octet-stream`.
     fn muster_client_call_bytes(
         client: Option<&Client>,
         method: *const c_char,
@@ -102,36 +107,37 @@ export! {
         Ok(())
     }
 
-    /// A descriptor that is readable when there is something to take. It belongs to the call: never
-    /// read or close it. -1 once the answer was taken, and in a child after `fork`.
+    /// Returns a descriptor that is readable when `muster_call_take` can make progress. The call
+    /// owns it: do not read from it or close it. Returns -1 after the response was taken, and in a
+    /// child after `fork`.
     fn muster_call_fd(call: Option<&Call>) -> i32 {
         call.descriptor()
     }
 
-    /// The answer, once. Never waits: `MUSTER_STATUS_AGAIN` when it is not whole yet.
-    /// A call is for one thread at a time; another one gets `MUSTER_STATUS_BUSY`.
+    /// Returns the response, once. Never blocks: returns `MUSTER_STATUS_AGAIN` until the response
+    /// is complete. Returns `MUSTER_STATUS_BUSY` if another thread is using the call.
     fn muster_call_take(call: Option<&Call>, response: Out<'_, Response>) -> Status {
         response.put(call.take()?);
         Ok(())
     }
 
-    /// Frees a call. NULL is fine.
+    /// Frees a call. Accepts NULL.
     fn muster_call_free(call: Option<Box<Call>>) -> () {
         drop(call);
     }
 
-    /// The HTTP status: 2xx.
+    /// Returns the HTTP status, which is always 2xx in a response from the agent.
     fn muster_response_http_status(response: Option<&Response>) -> u16 {
         response.http_status
     }
 
-    /// The media type of the body, such as `application/json`. It belongs to the response.
+    /// Returns the body's media type, such as `application/json`, borrowed from the response.
     fn muster_response_media_type(response: Option<&Response>) -> *const c_char {
         response.media_type.as_ptr()
     }
 
-    /// A header of the answer by its name, such as `muster-version`, or NULL. It belongs to the
-    /// response.
+    /// Returns the value of a header such as `muster-version`, borrowed from the response, or NULL
+    /// if it is absent.
     fn muster_response_header(
         response: Option<&Response>,
         name: *const c_char,
@@ -139,23 +145,23 @@ export! {
         pointer(response.header(name.required()?))
     }
 
-    /// The body, with a zero byte after its end. It belongs to the response.
+    /// Returns the body followed by a NUL byte, borrowed from the response.
     fn muster_response_body(response: Option<&Response>) -> *const c_char {
         response.body.as_ptr()
     }
 
-    /// The length of the body, without that zero byte.
+    /// Returns the length of the body in bytes, excluding the terminating NUL.
     fn muster_response_length(response: Option<&Response>) -> usize {
         response.body.len()
     }
 
-    /// Frees a response. NULL is fine.
+    /// Frees a response. Accepts NULL.
     fn muster_response_free(response: Option<Box<Response>>) -> () {
         drop(response);
     }
 
-    /// Lists the members. `query` filters, as in `state=alive&tag.role=worker` or
-    /// `consistent=true` (percent-encoded, see `GET /v1/members`), or is NULL. Free the list with
+    /// Lists the members. `query` is NULL or a percent-encoded query string for `GET /v1/members`,
+    /// such as `state=alive&tag.role=worker` or `consistent=true`. Free the list with
     /// `muster_members_free`.
     fn muster_client_members(
         client: Option<&Client>,
@@ -172,7 +178,7 @@ export! {
         Ok(())
     }
 
-    /// One member, by its name. Free it with `muster_member_free`.
+    /// Looks up a member by name. Free it with `muster_member_free`.
     fn muster_client_member(
         client: Option<&Client>,
         name: *const c_char,
@@ -185,9 +191,9 @@ export! {
         Ok(())
     }
 
-    /// Who decides now. Waits for a coordinator, when there is none, at most `timeout_ms`; without
-    /// one in time it is `MUSTER_STATUS_REFUSED` (`urn:muster:problem:no-coordinator`) or
-    /// `MUSTER_STATUS_SILENT`. Free it with `muster_coordinator_free`.
+    /// Returns the current coordinator, and waits up to `timeout_ms` if there is none. After that
+    /// it returns `MUSTER_STATUS_REFUSED` (`urn:muster:problem:no-coordinator`) or
+    /// `MUSTER_STATUS_SILENT`. Free the result with `muster_coordinator_free`.
     fn muster_client_coordinator(
         client: Option<&Client>,
         timeout_ms: i64,
@@ -195,7 +201,7 @@ export! {
     ) -> Status {
         let patience = patience(timeout_ms);
         let question = question::coordinator(Some(patience.min(question::LONGEST_WAIT)));
-        // The agent answers by itself at the end of the time, and needs a moment for that.
+        // The agent responds when the timeout expires, so allow time for that response.
         let moment = Duration::from_secs(u64::from(timeout_ms > 0));
         let response = client.ask(question.request(), patience.saturating_add(moment))?;
         let document = client.read(&response)?;
@@ -203,7 +209,7 @@ export! {
         Ok(())
     }
 
-    /// Publishes a tag of this agent's member, or changes it.
+    /// Sets a tag on the local member.
     fn muster_client_set_tag(
         client: Option<&Client>,
         key: *const c_char,
@@ -214,7 +220,7 @@ export! {
         told(client, question.request(), timeout_ms)
     }
 
-    /// Publishes a tag no longer.
+    /// Removes a tag from the local member.
     fn muster_client_remove_tag(
         client: Option<&Client>,
         key: *const c_char,
@@ -223,57 +229,59 @@ export! {
         told(client, question::remove_tag(key.filled()?).request(), timeout_ms)
     }
 
-    /// Joins a cluster through one of its members, `host:port`. Returns at once; the members show
-    /// when it has come about.
+    /// Joins a cluster through the member at `seed` (`host:port`). Returns immediately: check the
+    /// member list to see when the join has completed.
     fn muster_client_join(client: Option<&Client>, seed: *const c_char, timeout_ms: i64) -> Status {
         told(client, question::join(&[seed.required()?]).request(), timeout_ms)
     }
 
-    /// Has the agent say goodbye and stop. Returns once the others know.
+    /// Makes the agent leave the cluster gracefully and stop. Returns when the other members have
+    /// been notified.
     fn muster_client_leave(client: Option<&Client>, timeout_ms: i64) -> Status {
         told(client, question::leave().request(), timeout_ms)
     }
 
-    /// The coordinator's name. It belongs to the handle.
+    /// Returns the coordinator's name, borrowed from the handle.
     fn muster_coordinator_name(coordinator: Option<&Coordinator>) -> *const c_char {
         coordinator.name.as_ptr()
     }
 
-    /// Where it listens; NULL while that is not known here. It belongs to the handle.
+    /// Returns the coordinator's address, borrowed from the handle, or NULL if the local agent does
+    /// not know it yet.
     fn muster_coordinator_addr(coordinator: Option<&Coordinator>) -> *const c_char {
         crate::text::pointer(coordinator.addr.as_ref())
     }
 
-    /// Its epoch: the fencing token. Take it once, from an answer whose
-    /// `muster_coordinator_is_self` is true, and keep it for the whole term.
+    /// Returns the coordinator's epoch. To use it as a fencing token, read it once from a result
+    /// for which `muster_coordinator_is_self` is true, and keep it for the whole term.
     fn muster_coordinator_epoch(coordinator: Option<&Coordinator>) -> u64 {
         coordinator.epoch
     }
 
-    /// Whether it is the member that was asked.
+    /// Returns whether the local member is the coordinator.
     fn muster_coordinator_is_self(coordinator: Option<&Coordinator>) -> bool {
         coordinator.is_self
     }
 
-    /// All of it as JSON. It belongs to the handle.
+    /// Returns the full JSON document, borrowed from the handle.
     fn muster_coordinator_json(coordinator: Option<&Coordinator>) -> *const c_char {
         coordinator.json.as_ptr()
     }
 
-    /// Frees a coordinator. NULL is fine.
+    /// Frees a coordinator. Accepts NULL.
     fn muster_coordinator_free(coordinator: Option<Box<Coordinator>>) -> () {
         drop(coordinator);
     }
 
-    /// `text` as it may stand in a path or in the value of a query, for `muster_client_request`:
-    /// the body of a response that is to be freed with `muster_response_free`.
+    /// Percent-encodes `text` for use as a path segment or query value. The result is the body of
+    /// `encoded`. Free it with `muster_response_free`.
     fn muster_encode(text: *const c_char, encoded: Out<'_, Response>) -> Status {
         encoded.put(Response::of_text(percent_encoded(text.required()?)));
         Ok(())
     }
 }
 
-/// What C asks; its body is JSON where it names no other type.
+/// Builds a request whose body is JSON unless `content_type` is given.
 fn request<'a>(
     method: &'a str,
     path: &'a str,
@@ -287,7 +295,7 @@ fn request<'a>(
     }
 }
 
-/// Asks for a change; its answer says nothing more.
+/// Sends a request and discards the response.
 fn told(client: &Client, request: &Request<'_>, timeout_ms: i64) -> Result<(), Failure> {
     client.ask(request, patience(timeout_ms)).map(drop)
 }

@@ -7,17 +7,17 @@ use crate::stream::Events;
 use crate::text::pointer;
 
 export! {
-    /// Opens the stream of events after the cursor `since`, or of what comes next when that is NULL
-    /// or empty; of the types in the comma list `types`, or of all when that is NULL. Never waits:
-    /// an agent that has no room for one more connection now is tried again in a moment.
+    /// Opens an event stream. It starts after the cursor `since`, or with the next event if that is
+    /// NULL or empty. Pass the cursor of a member list to get exactly the changes since that list.
+    /// `types` is a comma-separated list of event types, or NULL for the default types. Free the
+    /// stream with `muster_events_free`.
     ///
-    /// From then on it connects again by itself, whenever it must, and goes on where it was: an
-    /// agent that restarts is told as `MUSTER_KIND_RESET`, and so is every gap. Give it the
-    /// cursor of a list of members, and the two fit without one. Free it with `muster_events_free`.
+    /// Never blocks: if the agent cannot accept another connection now, the stream retries shortly.
+    /// It also reconnects automatically, and resumes after the last event. If the agent restarted
+    /// or events were lost, it returns an event of kind `MUSTER_KIND_RESET`.
     ///
-    /// A stream is for one thread at a time: another one gets `MUSTER_STATUS_BUSY`. It may pass
-    /// from thread to thread. A child after `fork` gets `MUSTER_STATUS_WRONG_PROCESS` and opens its
-    /// own.
+    /// A stream may move between threads, but a concurrent call returns `MUSTER_STATUS_BUSY`. A
+    /// child after `fork` gets `MUSTER_STATUS_WRONG_PROCESS`, and must open its own stream.
     fn muster_client_watch(
         client: Option<&Client>,
         since: *const c_char,
@@ -29,24 +29,25 @@ export! {
         Ok(())
     }
 
-    /// A descriptor that stays the same as long as the stream, for poll, epoll, select or any loop:
-    /// readable when `muster_events_next` has something to do. It belongs to the stream: never read
-    /// or close it. -1 in a child after `fork`.
+    /// Returns a descriptor for poll, epoll, select or any event loop. It is readable when
+    /// `muster_events_next` can make progress, and stays the same across reconnects. The stream
+    /// owns it: do not read from it or close it. Returns -1 in a child after `fork`.
     fn muster_events_fd(events: Option<&Events>) -> i32 {
         events.descriptor()
     }
 
-    /// The next event, without waiting. `MUSTER_STATUS_AGAIN`: there is none now; wait for the
-    /// descriptor. An error does not end the stream: as long as this is called it goes on trying.
-    /// What passes (an agent that restarts) is not told as one, once an agent has answered.
+    /// Returns the next event without blocking. If there is none, it returns `MUSTER_STATUS_AGAIN`:
+    /// wait for the descriptor. An error does not end the stream: call again to retry. Once the
+    /// stream has connected, transient failures such as an agent restart are not reported as
+    /// errors.
     fn muster_events_next(events: Option<&Events>, event: Out<'_, Event>) -> Status {
         event.put(events.next()?);
         Ok(())
     }
 
-    /// The next event; waits for it, at most `timeout_ms` (negative: for ever).
-    /// `MUSTER_STATUS_TIMEOUT` or, when a signal handler ran or another thread called
-    /// `muster_events_wake`, `MUSTER_STATUS_INTERRUPTED`: call again, nothing is lost.
+    /// Waits up to `timeout_ms` (negative: no limit) for the next event, and then returns
+    /// `MUSTER_STATUS_TIMEOUT`. Returns `MUSTER_STATUS_INTERRUPTED` if a signal handler ran or
+    /// another thread called `muster_events_wake`. In both cases no event is lost: call again.
     fn muster_events_wait(
         events: Option<&Events>,
         timeout_ms: i64,
@@ -56,16 +57,17 @@ export! {
         Ok(())
     }
 
-    /// Has the `muster_events_wait` of another thread end with `MUSTER_STATUS_INTERRUPTED`; when
-    /// none waits, the next one does. Any thread may call it at any time. Only after the other one
-    /// is done with the stream may it be freed.
+    /// Makes a `muster_events_wait` in another thread return `MUSTER_STATUS_INTERRUPTED`. If no
+    /// thread is waiting, it interrupts the next wait. Any thread may call it at any time. Do not
+    /// free the stream until the other thread has finished using it.
     fn muster_events_wake(events: Option<&Events>) -> Status {
         events.wake()
     }
 
-    /// The cursor of the last event that was given, to go on from in another stream: the body of a
-    /// response that is to be freed with `muster_response_free`, empty before there is one. It is
-    /// that of the agent's last word once all events were taken.
+    /// Returns the cursor from which another stream can resume. That is the cursor of the last
+    /// event returned or, once all events have been returned, the latest cursor that the agent
+    /// sent. The result is the body of `cursor`, and is empty if there is no cursor yet. Free it
+    /// with `muster_response_free`.
     fn muster_events_cursor(
         events: Option<&Events>,
         cursor: Out<'_, Response>,
@@ -74,68 +76,73 @@ export! {
         Ok(())
     }
 
-    /// Whether the agent is connected now; false as well while another thread uses the stream.
+    /// Returns whether the stream is connected to the agent. Also returns false while another
+    /// thread is using the stream.
     fn muster_events_is_connected(events: Option<&Events>) -> bool {
         events.is_connected()?
     }
 
-    /// Closes a stream and frees it. NULL is fine.
+    /// Closes and frees a stream. Accepts NULL.
     fn muster_events_free(events: Option<Box<Events>>) -> () {
         drop(events);
     }
 
-    /// What it is about.
+    /// Returns the event's type as an enum value.
     fn muster_event_kind(event: Option<&Event>) -> EventKind {
         event.kind
     }
 
-    /// The word for that, such as `member-dead`. It belongs to the event, as all its texts do.
+    /// Returns the event's type as a string, such as `member-dead`. All strings of an event are
+    /// borrowed from it.
     fn muster_event_type(event: Option<&Event>) -> *const c_char {
         event.word.as_ptr()
     }
 
-    /// Its cursor: the stream goes on after it.
+    /// Returns the cursor from which a stream resumes after this event.
     fn muster_event_cursor(event: Option<&Event>) -> *const c_char {
         event.cursor.as_ptr()
     }
 
-    /// When this sidecar learnt of it: RFC 3339, UTC, milliseconds.
+    /// Returns the time at which the local agent learned of the event: RFC 3339, in UTC, with
+    /// milliseconds.
     fn muster_event_time(event: Option<&Event>) -> *const c_char {
         event.time.as_ptr()
     }
 
-    /// The agreed membership; 0 before there is one.
+    /// Returns the number of the current view (the agreed member list), or 0 before the first one.
     fn muster_event_view(event: Option<&Event>) -> u64 {
         event.view
     }
 
-    /// The coordinator's term; 0 before there is one.
+    /// Returns the epoch (the number of the coordinator's term), or 0 before the first one.
     fn muster_event_epoch(event: Option<&Event>) -> u64 {
         event.epoch
     }
 
-    /// The member it is about, as it was right after; NULL for a reset. It belongs to the event.
+    /// Returns the affected member as it was immediately after the event, borrowed from the event.
+    /// Returns NULL for a reset.
     fn muster_event_member(event: Option<&Event>) -> *const Member {
         lent(event.member.as_ref())
     }
 
-    /// Of a reset: all members as they are now; else NULL. It belongs to the event.
+    /// For a reset, returns the full current member list, borrowed from the event. Otherwise
+    /// returns NULL.
     fn muster_event_members(event: Option<&Event>) -> *const Members {
         lent(event.members.as_ref())
     }
 
-    /// A field of the event by its name in JSON, such as `cause`, `app`, `status` or `reason`, as
-    /// text; NULL when this event has no such field, or has a list or an object there.
+    /// Returns a field of the event's JSON document as a string, for example `cause`, `app`,
+    /// `status` or `reason`. Returns NULL if the field is absent, null, an array or an object.
     fn muster_event_detail(event: Option<&Event>, name: *const c_char) -> *const c_char {
         pointer(event.details.get(name.required()?))
     }
 
-    /// All of it as JSON, as the agent sent it.
+    /// Returns the full JSON document, as the agent sent it.
     fn muster_event_json(event: Option<&Event>) -> *const c_char {
         event.json.as_ptr()
     }
 
-    /// Frees an event. NULL is fine.
+    /// Frees an event. Accepts NULL.
     fn muster_event_free(event: Option<Box<Event>>) -> () {
         drop(event);
     }

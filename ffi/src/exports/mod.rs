@@ -1,6 +1,7 @@
-//! The functions of `muster.h`, and nothing but what leads to the modules that do the work.
+//! The functions of `muster.h`. They only forward to the other modules, and their rustdoc becomes
+//! the header's comments.
 
-#![allow(unsafe_code, reason = "what C calls is unsafe by nature")]
+#![allow(unsafe_code, reason = "exported functions take raw pointers from C")]
 
 mod agent;
 mod attached;

@@ -1,7 +1,7 @@
-//! C and C++ programs against an installed libmuster: both compilers, warnings as errors, under
-//! AddressSanitizer and under valgrind, beside real sidecars.
+//! Tests C and C++ programs against an installed libmuster and real agents. They are built with gcc
+//! and clang, with warnings as errors, and run under AddressSanitizer and valgrind.
 //!
-//! `tests/run ffi` prepares what they need: `MUSTER_PREFIX` is where `ffi/install` put the library.
+//! Run them with `tests/run ffi`, which installs the library and sets `MUSTER_PREFIX`.
 
 mod sidecar;
 
@@ -20,9 +20,9 @@ use sidecar::Sidecar;
 enum Way {
     GccSanitized,
     ClangSanitized,
-    /// By clang, in valgrind.
+    /// Built with clang, and run under valgrind.
     Valgrind,
-    /// By gcc, with libmuster.a.
+    /// Built with gcc, and linked with libmuster.a.
     Static,
 }
 
@@ -37,22 +37,22 @@ const WARNINGS: [&str; 4] = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"];
 
 fn prefix() -> PathBuf {
     let prefix = env::var_os("MUSTER_PREFIX");
-    let prefix = prefix.expect("MUSTER_PREFIX is where `ffi/install` put libmuster");
+    let prefix = prefix.expect("MUSTER_PREFIX must be the prefix given to `ffi/install`");
     PathBuf::from(prefix)
 }
 
 fn sources() -> PathBuf {
-    fs::canonicalize("tests/programs/c").expect("tests run in the folder of their crate")
+    fs::canonicalize("tests/programs/c").expect("tests run in their crate's directory")
 }
 
-/// Runs a command to its end; its output when that is good.
+/// Runs a command that must succeed, and returns its standard output.
 fn run(command: &mut Command) -> String {
     let output = command.output();
     let output = output.unwrap_or_else(|error| panic!("{command:?}: {error}"));
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     assert!(
         output.status.success(),
-        "{command:?} ended with {}:\n{}{}",
+        "{command:?} failed with {}:\n{}{}",
         output.status,
         text(&output.stdout),
         text(&output.stderr)
@@ -67,7 +67,7 @@ fn pkg_config(arguments: &[&str]) -> Vec<String> {
     words.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Builds a source, of the tests or an example.
+/// Compiles a test program or an example.
 fn build(source: &Path, way: Way, folder: &Path) -> PathBuf {
     let name = source.file_stem().expect("a source has a name");
     let program = folder.join(name);
@@ -103,7 +103,7 @@ fn command(program: &Path, way: Way) -> Command {
         Way::Valgrind => {
             let mut command = Command::new("valgrind");
             command.args(["-q", "--error-exitcode=9", "--leak-check=full"]);
-            // What is still reachable is what the runtime keeps for the life of the process.
+            // Ignore reachable memory, which the runtime keeps until the process exits.
             command.args([
                 "--show-leak-kinds=definite",
                 "--errors-for-leak-kinds=definite",
@@ -119,10 +119,10 @@ fn command(program: &Path, way: Way) -> Command {
     command
 }
 
-/// Runs a program of the tests in every way, each time beside a fresh sidecar.
+/// Builds and runs a test program in each configuration, each time against a new agent.
 fn beside_a_sidecar(source: &str, settings: &[&str]) {
     for way in WAYS {
-        let folder = TempDir::new().expect("there is room");
+        let folder = TempDir::new().expect("write temporary files");
         let sidecar = Sidecar::start(folder.path(), settings);
         let program = build(&sources().join(source), way, folder.path());
         run(command(&program, way).arg(&sidecar.socket));
@@ -131,7 +131,7 @@ fn beside_a_sidecar(source: &str, settings: &[&str]) {
 
 fn alone(source: &str) {
     for way in WAYS {
-        let folder = TempDir::new().expect("there is room");
+        let folder = TempDir::new().expect("write temporary files");
         let program = build(&sources().join(source), way, folder.path());
         run(command(&program, way).arg(folder.path()));
     }
@@ -185,61 +185,64 @@ fn what_is_no_agent_breaks_off_or_says_no_is_one_clear_error() {
 #[test]
 fn a_watch_goes_on_when_its_agent_is_killed_and_starts_again() {
     for way in WAYS {
-        let folder = TempDir::new().expect("there is room");
+        let folder = TempDir::new().expect("write temporary files");
         let mut sidecar = Sidecar::start(folder.path(), &[]);
         let program = build(&sources().join("restart.c"), way, folder.path());
         let mut command = command(&program, way);
         let command = command.arg(&sidecar.socket).stdout(Stdio::piped());
-        let mut child = command.spawn().expect("it can be run");
-        let output = child.stdout.take().expect("it is piped");
+        let mut child = command.spawn().expect("run the program");
+        let output = child.stdout.take().expect("stdout is piped");
         for line in BufReader::new(output).lines() {
-            if line.expect("it writes text") == "watching" {
+            if line.expect("read a line") == "watching" {
                 sidecar.kill();
                 sidecar = Sidecar::start(folder.path(), &[]);
             }
         }
-        assert!(child.wait().expect("it ends").success(), "{way:?}");
+        assert!(
+            child.wait().expect("wait for the process").success(),
+            "{way:?}"
+        );
     }
 }
 
 #[test]
 fn the_samples_of_c_join_watch_and_leave() {
     let examples = Path::new("../bindings/c/examples");
-    let folder = TempDir::new().expect("there is room");
-    let other = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
+    let other = TempDir::new().expect("write temporary files");
     let (way, first) = (Way::GccSanitized, Sidecar::start(folder.path(), &[]));
     let second = Sidecar::start(other.path(), &["--name=n2", "--expect=2"]);
     let program = |name: &str| build(&examples.join(name), way, folder.path());
     let (join, watch, leave) = (program("join.c"), program("watch.c"), program("leave.c"));
     let mut command_of_watch = command(&watch, way);
     let watching = command_of_watch.arg(&first.socket).stdout(Stdio::piped());
-    let mut watching = watching.spawn().expect("it can be run");
-    let mut lines = BufReader::new(watching.stdout.take().expect("it is piped")).lines();
+    let mut watching = watching.spawn().expect("run the program");
+    let mut lines = BufReader::new(watching.stdout.take().expect("stdout is piped")).lines();
     let mut await_line = |wanted: &str| {
         let found = lines
             .by_ref()
             .map(|line| line.expect("text"))
             .any(|line| line == wanted);
-        assert!(found, "watch never said {wanted:?}");
+        assert!(found, "watch never printed {wanted:?}");
     };
     await_line("n1 is alive");
     run(command(&join, way).arg(first.address()).arg(&second.socket));
     await_line("member-up n2");
     run(command(&leave, way).arg(&second.socket));
     await_line("member-left n2");
-    watching.kill().expect("it runs");
-    watching.wait().expect("it ends");
+    watching.kill().expect("kill the process");
+    watching.wait().expect("wait for the process");
     let refused = command(&leave, way)
         .arg("/nowhere")
         .output()
-        .expect("it can be run");
+        .expect("run the program");
     assert!(!refused.status.success());
     assert!(String::from_utf8_lossy(&refused.stderr).contains("there is no such file"));
 }
 
 #[test]
 fn the_sample_of_c_calls_all_members() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
     let (way, sidecar) = (
         Way::GccSanitized,
         Sidecar::start(folder.path(), &["--name=n1"]),
@@ -256,7 +259,7 @@ fn the_sample_of_c_calls_all_members() {
 
 #[test]
 fn the_sample_of_c_takes_over_what_was_in_hand() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
     let (way, sidecar) = (
         Way::GccSanitized,
         Sidecar::start(folder.path(), &["--name=n1"]),
@@ -264,52 +267,55 @@ fn the_sample_of_c_takes_over_what_was_in_hand() {
     let client = muster_client::Client::at(&sidecar.socket);
     client
         .coordinator(Some(Duration::from_secs(20)))
-        .expect("it decides alone");
+        .expect("the agent elects itself");
     client
         .write_ledger("web", b"jobs 4711\0", 2, None)
-        .expect("nobody else is there");
+        .expect("a single member needs no copies");
     let source = Path::new("../bindings/c/examples/takeover.c");
     let program = build(source, way, folder.path());
     let mut command = command(&program, way);
     let said = run(command.args(["n1", "web"]).arg(&sidecar.socket));
     assert_eq!(said, "jobs 4711\0");
-    let again = command.output().expect("it can be run");
+    let again = command.output().expect("run the program");
     assert!(String::from_utf8_lossy(&again.stderr).contains("no ledger"));
 }
 
 #[test]
 fn the_sample_of_c_has_a_lock_until_it_is_taken_away() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
     let (way, sidecar) = (Way::GccSanitized, Sidecar::start(folder.path(), &[]));
     let source = Path::new("../bindings/c/examples/lock.c");
     let program = build(source, way, folder.path());
     let mut command = command(&program, way);
     let holder = command.arg("a").arg(&sidecar.socket).stdout(Stdio::piped());
-    let mut holder = holder.spawn().expect("it can be run");
-    let output = holder.stdout.take().expect("it is piped");
+    let mut holder = holder.spawn().expect("run the program");
+    let output = holder.stdout.take().expect("stdout is piped");
     let mut lines = BufReader::new(output).lines().map_while(Result::ok);
-    let held = lines.next().expect("it has the lock");
+    let held = lines.next().expect("the example acquires the lock");
     let client = muster_client::Client::at(&sidecar.socket);
-    let token = client.held_lock("a").expect("it is known").token;
-    let token = token.expect("somebody has it");
+    let token = client.held_lock("a").expect("look up the lock").token;
+    let token = token.expect("the lock has a holder");
     assert_eq!(held, format!("held with token {token}"));
-    client.take_lock("a", Some(token)).expect("it is that one");
+    client.take_lock("a", Some(token)).expect("revoke the lock");
     assert_eq!(lines.next().as_deref(), Some("lost"));
-    assert!(holder.wait().expect("it ends").success());
+    assert!(holder.wait().expect("wait for the process").success());
 }
 
 #[test]
 fn the_example_of_the_readme_is_a_program() {
     let readme = include_str!("../../README.md");
-    let example = readme.split("```c\n").nth(1).expect("there is one");
-    let example = example.split("```").next().expect("it ends");
-    let folder = TempDir::new().expect("there is room");
+    let example = readme
+        .split("```c\n")
+        .nth(1)
+        .expect("the README has a C example");
+    let example = example.split("```").next().expect("the code block ends");
+    let folder = TempDir::new().expect("write temporary files");
     let source = folder.path().join("readme.c");
-    fs::write(&source, example).expect("there is room");
+    fs::write(&source, example).expect("write temporary files");
     let program = build(&source, Way::GccSanitized, folder.path());
     let mut command = command(&program, Way::GccSanitized);
     let output = command.env("MUSTER_SOCKET", "/nowhere").output();
-    let said = String::from_utf8_lossy(&output.expect("it can be run").stderr).into_owned();
+    let said = String::from_utf8_lossy(&output.expect("run the program").stderr).into_owned();
     assert!(said.contains("/nowhere: there is no such file"), "{said}");
 }
 
@@ -339,13 +345,13 @@ fn the_shared_library_shows_its_own_names_under_its_version_and_no_other() {
     assert_eq!(shown, wanted);
     let head = run(Command::new("readelf").arg("-d").arg(&library));
     assert!(head.contains("Library soname: [libmuster.so.0]"), "{head}");
-    // Its threads and whoever frees a handle late need it after `dlclose`.
+    // The agent's threads, and handles that are freed late, need the library after `dlclose`.
     assert!(head.contains("NODELETE"), "{head}");
 }
 
 #[test]
 fn the_header_is_clean_in_both_languages_of_both_compilers() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
     for (compiler, language, standard, header) in [
         ("gcc", "c", "c11", "muster.h"),
         ("clang", "c", "c11", "muster.h"),
@@ -354,7 +360,7 @@ fn the_header_is_clean_in_both_languages_of_both_compilers() {
         ("clang++", "c++", "c++17", "muster.hpp"),
     ] {
         let file = folder.path().join("only");
-        fs::write(&file, format!("#include <{header}>\n")).expect("there is room");
+        fs::write(&file, format!("#include <{header}>\n")).expect("write temporary files");
         let mut command = Command::new(compiler);
         command
             .args(WARNINGS)
@@ -371,14 +377,14 @@ fn the_header_is_clean_in_both_languages_of_both_compilers() {
 
 #[test]
 fn cmake_finds_it() {
-    let folder = TempDir::new().expect("there is room");
+    let folder = TempDir::new().expect("write temporary files");
     let list = "cmake_minimum_required(VERSION 3.16)\nproject(sample C)\n\
                 find_package(muster 0.1 REQUIRED)\nadd_executable(shared watch.c)\n\
                 target_link_libraries(shared muster::muster)\nadd_executable(static watch.c)\n\
                 target_link_libraries(static muster::muster_static)\n";
-    fs::write(folder.path().join("CMakeLists.txt"), list).expect("there is room");
+    fs::write(folder.path().join("CMakeLists.txt"), list).expect("write temporary files");
     let watch = Path::new("../bindings/c/examples/watch.c");
-    fs::copy(watch, folder.path().join("watch.c")).expect("there is room");
+    fs::copy(watch, folder.path().join("watch.c")).expect("write temporary files");
     let out = folder.path().join("out");
     let found = format!("-DCMAKE_PREFIX_PATH={}", prefix().display());
     run(Command::new("cmake")
@@ -390,7 +396,7 @@ fn cmake_finds_it() {
     run(Command::new("cmake").arg("--build").arg(&out));
     for program in ["shared", "static"] {
         let refused = Command::new(out.join(program)).arg("/nowhere").output();
-        let refused = refused.expect("it can be run");
+        let refused = refused.expect("run the program");
         assert!(String::from_utf8_lossy(&refused.stderr).contains("no such file"));
     }
 }

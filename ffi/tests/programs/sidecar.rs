@@ -1,4 +1,4 @@
-//! A real sidecar on loopback.
+//! A real agent process on loopback.
 
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use muster_tests::{muster_binary, wait};
 
-/// One that runs; killed when dropped.
+/// A running agent, which is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Sidecar {
     pub(crate) socket: PathBuf,
@@ -15,7 +15,7 @@ pub(crate) struct Sidecar {
 }
 
 impl Sidecar {
-    /// Starts one, `n1` unless told otherwise, and waits until it can be asked.
+    /// Starts an agent and waits until its socket accepts connections. Its default name is `n1`.
     pub(crate) fn start(folder: &Path, settings: &[&str]) -> Sidecar {
         let socket = folder.join("agent.sock");
         let mut command = Command::new(muster_binary());
@@ -36,28 +36,28 @@ impl Sidecar {
         let child = command
             .stdout(Stdio::null())
             .spawn()
-            .expect("the sidecar can be run");
+            .expect("start the agent");
         let sidecar = Sidecar { socket, child };
         let answers = || {
             let connected = UnixStream::connect(&sidecar.socket);
             connected
                 .map(drop)
-                .map_err(|error| format!("the sidecar: {error}"))
+                .map_err(|error| format!("the agent: {error}"))
         };
-        wait::until(Duration::from_secs(20), answers).expect("it comes up");
+        wait::until(Duration::from_secs(20), answers).expect("the agent starts");
         sidecar
     }
 
-    /// Where others reach it.
+    /// The address at which other members reach this agent.
     pub(crate) fn address(&self) -> String {
         let mut curl = Command::new("curl");
         curl.args(["-sS", "--unix-socket"]).arg(&self.socket);
         let output = curl
             .arg("http://muster/v1/status")
             .output()
-            .expect("curl can be run");
+            .expect("run curl");
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
-        let start = text.find("\"addr\":\"").expect("it says where it listens") + 8;
+        let start = text.find("\"addr\":\"").expect("the status has an address") + 8;
         text[start..]
             .split('"')
             .next()
@@ -66,14 +66,14 @@ impl Sidecar {
     }
 
     pub(crate) fn kill(&mut self) {
-        self.child.kill().expect("it runs");
-        self.child.wait().expect("it ends");
+        self.child.kill().expect("kill the process");
+        self.child.wait().expect("wait for the process");
     }
 }
 
 impl Drop for Sidecar {
     fn drop(&mut self) {
-        // Killed already: fine.
+        // It may have been killed already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

@@ -1,4 +1,4 @@
-/* agent FOLDER: members inside of this process. */
+/* agent DIRECTORY: tests embedded agents. */
 
 #define _XOPEN_SOURCE 700
 
@@ -29,7 +29,7 @@ static muster_client *client_of(const muster_agent *agent) {
     return client;
 }
 
-/* Takes events until one of that kind about that member comes. */
+/* Waits for an event of this kind about this member, skipping all others. */
 static muster_event *await_member(muster_events *events, muster_kind kind, const char *name) {
     muster_event *event = await_kind(events, kind);
     while (strcmp(muster_member_name(muster_event_member(event)), name) != 0) {
@@ -51,7 +51,8 @@ static void settings(void) {
     EXPECT(MUSTER_STATUS_AGENT_FAILED,
            muster_agent_start("name = \"x\"\nbind = \"127.0.0.1:0\"\nsocket = \"/nowhere/x.sock\"\n",
                               5000, &agent, &error));
-    /* A seed tells where others reach it, and a broadcast does not: it waits, and is ended. */
+    /* The agent derives its address from the route to a seed. A broadcast address has no usable
+     * route, so the start times out. */
     char text[256];
     snprintf(text, sizeof text,
              "name = \"x\"\nbind = \"0.0.0.0:0\"\nplaintext = \"send\"\nsocket = \"%s/x.sock\"\n"
@@ -63,7 +64,7 @@ static void settings(void) {
     muster_error_free(error);
 }
 
-/* A child of a process that had an agent: a client is good there, an agent cannot be. */
+/* After a fork, the child can use a client but not an agent. */
 static void forked(muster_agent *agent, muster_client *client) {
     pid_t child = fork();
     CHECK(child >= 0);
@@ -79,13 +80,13 @@ static void forked(muster_agent *agent, muster_client *client) {
         muster_error_free(error);
         status = muster_agent_check(agent, &error);
         CHECK(status == MUSTER_STATUS_WRONG_PROCESS);
-        CHECK(strstr(muster_error_message(error), "make one here") == NULL);
+        CHECK(strstr(muster_error_message(error), "create a new one") == NULL);
         muster_error_free(error);
         EXPECT(MUSTER_STATUS_WRONG_PROCESS, muster_agent_stop(agent, 1000, &error));
         OK(muster_client_set_tag(client, "child", "yes", 5000, &error));
         muster_agent_free(agent);
         muster_client_free(client);
-        /* What the parent's threads had is nobody's here: exec, before valgrind counts it. */
+        /* Exec, or valgrind would report the memory of the parent's threads as leaked. */
         execl("/bin/true", "true", (char *)NULL);
         _exit(9);
     }
@@ -95,7 +96,7 @@ static void forked(muster_agent *agent, muster_client *client) {
     OK(muster_agent_check(agent, &error));
 }
 
-/* Stops without waiting, until it has: asking often hurries nothing. */
+/* Polls muster_agent_stop with a timeout of zero. Repeated calls must not cut the leave short. */
 static void stop_often(muster_agent *agent) {
     muster_status status = MUSTER_STATUS_TIMEOUT;
     int asked = 0;
@@ -122,7 +123,7 @@ static void on_signal(int number) {
     signals++;
 }
 
-/* Asks for events and goes away: whoever writes to such a peer gets SIGPIPE by default. */
+/* Requests events and disconnects. By default, writing to such a connection raises SIGPIPE. */
 static void hang_up(const char *path) {
     struct sockaddr_un address;
     memset(&address, 0, sizeof address);
@@ -150,7 +151,7 @@ int main(int argc, char **argv) {
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
     OK(muster_agent_check(first, &error));
 
-    /* Signals stay this program's. */
+    /* Signals go to this program, and do not affect the agent. */
     struct sigaction action;
     memset(&action, 0, sizeof action);
     action.sa_handler = on_signal;
@@ -164,7 +165,7 @@ int main(int argc, char **argv) {
 
     forked(first, client);
 
-    /* One that is stopped has left. */
+    /* A stopped agent has left. */
     muster_agent *second = start("b", seed);
     muster_event_free(await_member(events, MUSTER_KIND_MEMBER_UP, "b"));
     stop_often(second);
@@ -173,7 +174,7 @@ int main(int argc, char **argv) {
     muster_agent_free(second);
     muster_event_free(await_member(events, MUSTER_KIND_MEMBER_LEFT, "b"));
 
-    /* One that is freed is found dead. */
+    /* A freed agent is declared dead. */
     muster_agent *third = start("c", seed);
     muster_event_free(await_member(events, MUSTER_KIND_MEMBER_UP, "c"));
     muster_agent_free(third);
@@ -181,13 +182,13 @@ int main(int argc, char **argv) {
     CHECK(strcmp(muster_event_detail(event, "cause"), "convicted") == 0);
     muster_event_free(event);
 
-    /* The socket of one that lives is not taken. */
+    /* A new agent cannot take the socket of a running one. */
     char settings[256];
     snprintf(settings, sizeof settings,
              "name = \"d\"\nbind = \"127.0.0.1:0\"\nsocket = \"%s/a.sock\"\n", folder);
     EXPECT(MUSTER_STATUS_AGENT_FAILED, muster_agent_start(settings, 5000, &third, &error));
 
-    /* A leave over the socket ends it as well. */
+    /* A leave request on the socket also stops the agent. */
     OK(muster_client_leave(client, 20000, &error));
     OK(muster_agent_stop(first, 20000, &error));
     muster_events_free(events);

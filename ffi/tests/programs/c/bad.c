@@ -1,4 +1,5 @@
-/* bad FOLDER: what is not there, is not ours, is of another version, breaks off, or says no. */
+/* bad DIRECTORY: tests the errors for a missing, foreign, incompatible, failing or rejecting
+ * agent. */
 
 #define _XOPEN_SOURCE 700
 
@@ -11,10 +12,11 @@
 
 #include "check.h"
 
-/* A peer that answers each connection by the next of its lines, and then hangs up or keeps still. */
+/* A mock agent. It sends the next of its answers on each connection, then closes it or stays
+ * silent. */
 struct peer {
     char path[100];
-    const char *answers[8]; /* NULL: close at once; "": say nothing and stay */
+    const char *answers[8]; /* NULL: close immediately; "": stay open and send nothing */
     atomic_int count;
     char requests[8][512];
     int listener;
@@ -54,7 +56,7 @@ static void address_of(const char *path, struct sockaddr_un *address) {
     memcpy(address->sun_path, path, strlen(path) + 1);
 }
 
-/* Listens, and takes no connection yet. */
+/* Listens without accepting connections yet. */
 static void listen_at(struct peer *peer, const char *name, int queue) {
     struct sockaddr_un address;
     snprintf(peer->path, sizeof peer->path, "%s/%s", folder, name);
@@ -88,12 +90,12 @@ static void end(struct peer *peer) {
     "{\"name\":\"n1\",\"addr\":\"1.2.3.4:5\",\"instance\":1,\"incarnation\":1,"                    \
     "\"state\":\"frozen\",\"verdict\":null,\"view\":0,\"since\":\"2026-01-01T00:00:00.000Z\"}"
 
-/* What listing the members comes to at a peer that answers so. */
+/* Checks the result of listing the members when the mock sends this response. */
 static void listing(const char *answer, muster_status expected, const char *says) {
     static int number;
     char name[16];
     snprintf(name, sizeof name, "p%d", number++);
-    /* Opening connects once; whoever is another version is asked for it. */
+    /* Opening the client uses one connection. After a version mismatch, it requests the version. */
     struct peer peer = {.answers = {NULL, answer, JSON("{\"version\":\"9.1.0\"}")}};
     begin(&peer, name);
     muster_client *client = NULL;
@@ -124,14 +126,14 @@ static void answers(void) {
     listing("HTTP/1.1 404 Not Found\r\ncontent-type: application/json\r\n\r\n{}",
             MUSTER_STATUS_NOT_MUSTER, "404");
     listing("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>", MUSTER_STATUS_NOT_MUSTER,
-            "no JSON");
+            "not JSON");
     listing("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nxyz\r\n",
             MUSTER_STATUS_NOT_MUSTER, "chunk");
     listing(PROBLEM("404 Not Found", "no-such-route"), MUSTER_STATUS_VERSION, "9.1.0");
     listing(JSON("{\"members\":[]}"), MUSTER_STATUS_VERSION, "9.1.0");
-    listing(JSON("{\"view\":1,"), MUSTER_STATUS_VERSION, "update the older");
+    listing(JSON("{\"view\":1,"), MUSTER_STATUS_VERSION, "upgrade the older");
     listing(PROBLEM("503 Unavailable", "stopping"), MUSTER_STATUS_REFUSED, "what to do");
-    /* Words and fields that are new are no error. */
+    /* Unknown enum values and fields are not errors. */
     listing(JSON("{\"view\":1,\"epoch\":1,\"cursor\":\"1.1\",\"new\":{},\"members\":[" MEMBER "]}"),
             MUSTER_STATUS_OK, NULL);
 }
@@ -153,7 +155,7 @@ static void paths(void) {
     path[0] = '/';
     path[sizeof path - 1] = 0;
     EXPECT(MUSTER_STATUS_INVALID_ARGUMENT, muster_client_open(path, 0, &client, &error));
-    /* A socket whose maker is gone. */
+    /* A stale socket file. */
     struct sockaddr_un address;
     snprintf(path, sizeof path, "%s/stale.sock", folder);
     address_of(path, &address);
@@ -169,7 +171,8 @@ static void paths(void) {
     CHECK(client == NULL);
 }
 
-/* It closes in the middle of an event, is away, says that it stops, and goes on: nothing is lost. */
+/* The mock closes the connection within an event, closes the next one, responds that it is
+ * stopping, and then continues. No event is lost. */
 static void stream(void) {
     const char first[] = EVENTS
         "id: 1.1\nevent: x\ndata: {\"type\":\"x\",\"cursor\":\"1.1\",\"time\":\"t\",\"view\":1,"
@@ -196,7 +199,7 @@ static void stream(void) {
     for (int i = 2; i < 5; i++) {
         CHECK(strstr(peer.requests[i], "since=1.1 ") != NULL);
     }
-    /* What does not pass by itself is told, each time, and trying goes on. */
+    /* Each permanent error is reported, and the stream keeps retrying. */
     EXPECT(MUSTER_STATUS_NOT_MUSTER, muster_events_wait(events, 10000, &event, &error));
     CHECK(!muster_events_is_connected(events));
     CHECK(strstr(peer.requests[5], "since=1.7 ") != NULL);
@@ -208,7 +211,7 @@ static void stream(void) {
     end(&peer);
 }
 
-/* What attaching an app comes to at a peer that answers so. */
+/* Checks the result of attaching an app when the mock sends this response. */
 static void attaching(const char *answer, muster_status expected, const char *says) {
     static int number;
     char name[16];
@@ -238,12 +241,12 @@ static void attachments(void) {
               MUSTER_STATUS_BROKEN, "did not keep the app");
 }
 
-/* No room for one more connection: a stream waits for it by itself, and so does an app. */
+/* While the listen queue is full, both a stream and an attach request keep retrying. */
 static void crowd(void) {
     const char event_x[] = EVENTS
         "id: 1.1\nevent: x\ndata: {\"type\":\"x\",\"cursor\":\"1.1\",\"time\":\"t\",\"view\":1,"
         "\"epoch\":1}\n\n";
-    /* First come those of the crowd, which are gone by then. */
+    /* The first connection accepted is the one that filled the queue, and is closed by then. */
     struct peer peer = {.answers = {NULL, event_x, NULL, NULL, NULL, NULL, NULL, NULL}};
     listen_at(&peer, "crowd", 0);
     struct sockaddr_un address;
@@ -273,7 +276,7 @@ static void crowd(void) {
     end(&peer);
 }
 
-/* An event that is none names what is wrong with it. */
+/* The error for a malformed event says what is wrong with it. */
 static void event(const char *answer, const char *says) {
     static int number;
     char name[16];
@@ -304,7 +307,7 @@ int main(int argc, char **argv) {
     stream();
     attachments();
     crowd();
-    event(EVENTS "data: {1}\n\n", "an event cannot be read, for it is not JSON (key must");
-    event(EVENTS "data: {\"type\":\"x\"}\n\n", "its field \"cursor\" is missing or no text");
+    event(EVENTS "data: {1}\n\n", "cannot parse an event: it is not JSON (key must");
+    event(EVENTS "data: {\"type\":\"x\"}\n\n", "the field \"cursor\" is missing or is not a string");
     return 0;
 }

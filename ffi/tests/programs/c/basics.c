@@ -1,4 +1,4 @@
-/* basics SOCKET: questions, answers, and arguments that are wrong. */
+/* basics SOCKET: tests requests, responses and invalid arguments. */
 
 #include "check.h"
 
@@ -21,7 +21,7 @@ static void arguments(muster_client *client) {
            muster_client_request(client, "GET", "/a\r\nb: c", NULL, NULL, 1000, &response, &error));
     EXPECT(MUSTER_STATUS_INVALID_ARGUMENT,
            muster_client_request(client, "PUT", "/", "a\nb", "", 1000, &response, &error));
-    /* What is empty would be another path. */
+    /* An empty name would select another route. */
     muster_member *member = NULL;
     muster_attached *app = NULL;
     EXPECT(MUSTER_STATUS_INVALID_ARGUMENT, muster_client_member(client, "", 1000, &member, &error));
@@ -36,9 +36,9 @@ static void arguments(muster_client *client) {
     EXPECT(MUSTER_STATUS_INVALID_ARGUMENT,
            muster_client_set_tag(client, "k", large, 1000, &error));
     free(large);
-    /* Without a place for an error it is the status alone. */
+    /* Without an error argument, only the status is returned. */
     CHECK(muster_client_members(NULL, NULL, 0, NULL, NULL) == MUSTER_STATUS_NULL_ARGUMENT);
-    /* Getters of nothing give nothing. */
+    /* Getters return a default value for NULL. */
     CHECK(muster_member_name(NULL) == NULL && muster_members_count(NULL) == 0);
     CHECK(muster_member_rtt_us(NULL) == -1 && muster_events_fd(NULL) == -1);
     CHECK(muster_event_kind(NULL) == MUSTER_KIND_OTHER && !muster_member_is_self(NULL));
@@ -48,7 +48,7 @@ static void arguments(muster_client *client) {
     muster_event_free(NULL);
     muster_error_free(NULL);
     CHECK(strcmp(muster_status_text(99), "unknown status") == 0);
-    CHECK(strcmp(muster_status_text(MUSTER_STATUS_NO_AGENT), "no agent listens there") == 0);
+    CHECK(strcmp(muster_status_text(MUSTER_STATUS_NO_AGENT), "no agent is listening") == 0);
     CHECK(strlen(muster_version()) >= 5);
 }
 
@@ -67,7 +67,7 @@ static void refusals(muster_client *client) {
     EXPECT(MUSTER_STATUS_REFUSED, muster_client_remove_tag(client, "none", 5000, &error));
     EXPECT(MUSTER_STATUS_REFUSED, muster_client_join(client, "no port", 5000, &error));
     CHECK(response == NULL);
-    /* An answer to HEAD has no words. */
+    /* A response to HEAD has no problem document. */
     CHECK(muster_client_request(client, "HEAD", "/v1/nothing", NULL, NULL, 5000, &response,
                                 &error) == MUSTER_STATUS_REFUSED);
     CHECK(strcmp(muster_error_problem(error), "about:blank") == 0);

@@ -1,4 +1,4 @@
-/* calls SOCKET: a program that calls its own member, and answers. */
+/* calls SOCKET: sends a call to the local member, and answers it. */
 
 #define _XOPEN_SOURCE 700
 
@@ -13,7 +13,7 @@ static void await(int descriptor) {
     CHECK(poll(&watched, 1, 20000) == 1);
 }
 
-/* The next line; NULL after the last one. */
+/* Waits for the next line. Returns NULL after the last one. */
 static muster_response *line_of(muster_lines *lines) {
     for (;;) {
         muster_response *line = NULL;
@@ -26,7 +26,7 @@ static muster_response *line_of(muster_lines *lines) {
     }
 }
 
-/* Asks with a body of any kind, and waits for the status. */
+/* Sends a request with a binary body, and waits for its status. */
 static muster_status ask(muster_client *client, const char *path, const void *body, size_t length) {
     muster_call *call = NULL;
     muster_response *response = NULL;
@@ -104,7 +104,7 @@ int main(int argc, char **argv) {
     char begin[64], answer[64];
     snprintf(begin, sizeof begin, "/v1/inbox/%lu/begin", id);
     snprintf(answer, sizeof answer, "/v1/inbox/%lu/answer?status=3", id);
-    CHECK(ask(client, answer, "\0\xff", 2) == MUSTER_STATUS_REFUSED); /* it has not begun */
+    CHECK(ask(client, answer, "\0\xff", 2) == MUSTER_STATUS_REFUSED); /* not begun yet */
     CHECK(ask(client, begin, NULL, 0) == MUSTER_STATUS_OK);
     CHECK(ask(client, answer, "\0\xff", 2) == MUSTER_STATUS_OK);
     muster_response_free(offer);

@@ -1,4 +1,4 @@
-/* What the programs of the tests share. */
+/* Assertions and helpers for the test programs. */
 
 #ifndef CHECK_H
 #define CHECK_H
@@ -13,12 +13,13 @@
 #define CHECK(claim)                                                                               \
     do {                                                                                           \
         if (!(claim)) {                                                                            \
-            fprintf(stderr, "%s:%d: not so: %s\n", __FILE__, __LINE__, #claim);                    \
+            fprintf(stderr, "%s:%d: check failed: %s\n", __FILE__, __LINE__, #claim);              \
             exit(1);                                                                               \
         }                                                                                          \
     } while (0)
 
-/* The status that a call must give; its error is freed, and must say something where there is one. */
+/* Asserts a call's status, and that it has an error with a message only if it failed. Frees the
+ * error. */
 #define EXPECT(expected, call)                                                                     \
     do {                                                                                           \
         muster_error *error = NULL;                                                                \
@@ -40,7 +41,7 @@
 
 #define OK(call) EXPECT(MUSTER_STATUS_OK, call)
 
-/* Takes events until one of that kind comes, for 30 s at most. */
+/* Waits up to 30 s for an event of this kind, skipping all others. */
 static inline muster_event *await_kind(muster_events *events, muster_kind kind) {
     for (time_t start = time(NULL); time(NULL) < start + 30;) {
         muster_event *event = NULL;
@@ -55,7 +56,7 @@ static inline muster_event *await_kind(muster_events *events, muster_kind kind) 
         }
         muster_event_free(event);
     }
-    fprintf(stderr, "no event of kind %d came\n", (int)kind);
+    fprintf(stderr, "no event of kind %d arrived\n", (int)kind);
     exit(1);
 }
 

@@ -1,4 +1,4 @@
-/* events SOCKET: the descriptor, waiting, signals, threads, fork. */
+/* events SOCKET: tests an event stream with poll, timeouts, signals, threads and fork. */
 
 #define _XOPEN_SOURCE 700
 
@@ -25,7 +25,7 @@ static void tag(int value) {
     OK(muster_client_set_tag(client, "n", text, 5000, &error));
 }
 
-/* Every change comes, in order, and the descriptor says so as long as one is here. */
+/* All changes arrive in order, and the descriptor is readable while an event is ready. */
 static void order(muster_events *events) {
     for (int value = 0; value < 50; value++) {
         tag(value);
@@ -57,7 +57,7 @@ static void order(muster_events *events) {
     CHECK(muster_events_is_connected(events));
 }
 
-/* A stream goes on exactly after the cursor of another one. */
+/* A stream resumes exactly after another stream's cursor. */
 static void resume(muster_events *events) {
     muster_response *cursor = NULL;
     OK(muster_events_cursor(events, &cursor, &error));
@@ -76,16 +76,16 @@ static void resume(muster_events *events) {
         muster_event_free(event);
     }
     muster_events_free(second);
-    /* What the agent does not know is refused, by whichever call hears of it. */
+    /* An unknown event type is rejected by the call that reads the agent's response. */
     OK(muster_client_watch(client, NULL, "no-such-type", &second, &error));
     EXPECT(MUSTER_STATUS_REFUSED, muster_events_wait(second, 10000, &event, &error));
     muster_events_free(second);
-    /* The cursor of a stream that gave none yet is that of what comes next. */
+    /* An empty cursor, as from a stream that has no cursor yet, starts with the next event. */
     OK(muster_client_watch(client, "", "member-updated", &second, &error));
     EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(second, 100, &event, &error));
     CHECK(muster_events_is_connected(second));
     muster_events_free(second);
-    /* A cursor that was never given is a gap. */
+    /* A cursor that this agent never issued causes a reset. */
     OK(muster_client_watch(client, "1.1", NULL, &second, &error));
     event = await_kind(second, MUSTER_KIND_RESET);
     CHECK(muster_event_member(event) == NULL);
@@ -116,7 +116,7 @@ static void signals(muster_events *events) {
     every(20000);
     EXPECT(MUSTER_STATUS_INTERRUPTED, muster_events_wait(events, 10000, &event, &error));
     CHECK(alarms > 0);
-    /* Questions are not disturbed. */
+    /* Signals do not interrupt requests. */
     for (int value = 0; value < 200; value++) {
         tag(value);
     }
@@ -130,7 +130,7 @@ static void signals(muster_events *events) {
 
 static void *wait_long(void *events) {
     muster_event *event = NULL;
-    muster_status status = MUSTER_STATUS_BUSY; /* as long as the other one is faster */
+    muster_status status = MUSTER_STATUS_BUSY; /* retry while the main thread has the stream */
     while (status == MUSTER_STATUS_BUSY) {
         status = muster_events_wait(events, 30000, &event, NULL);
     }
@@ -146,19 +146,19 @@ static void threads(muster_events *events) {
     muster_status status = MUSTER_STATUS_AGAIN;
     for (time_t start = time(NULL); status == MUSTER_STATUS_AGAIN && time(NULL) < start + 20;) {
         status = muster_events_next(events, &event, NULL);
-        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL); /* so that the other one gets it */
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL); /* let the other thread have it */
     }
     CHECK(status == MUSTER_STATUS_BUSY && event == NULL);
     EXPECT(MUSTER_STATUS_BUSY, muster_events_wait(events, 0, &event, &error));
     tag(7);
     CHECK(pthread_join(thread, NULL) == 0);
-    /* Afterwards this thread may have it again. */
+    /* The stream is available to this thread again. */
     EXPECT(MUSTER_STATUS_AGAIN, muster_events_next(events, &event, &error));
 }
 
 static void *wait_until_woken(void *events) {
     muster_event *event = NULL;
-    muster_status status = MUSTER_STATUS_BUSY; /* as long as the other one is faster */
+    muster_status status = MUSTER_STATUS_BUSY; /* retry while the main thread has the stream */
     while (status == MUSTER_STATUS_BUSY) {
         status = muster_events_wait(events, -1, &event, NULL);
     }
@@ -166,7 +166,7 @@ static void *wait_until_woken(void *events) {
     return NULL;
 }
 
-/* Another thread's wait ends, whether it has begun already or not. */
+/* Waking interrupts a wait, whether or not it has already begun. */
 static void waking(muster_events *events) {
     pthread_t thread;
     muster_event *event = NULL;
@@ -174,14 +174,14 @@ static void waking(muster_events *events) {
     muster_status status = MUSTER_STATUS_AGAIN;
     for (time_t start = time(NULL); status == MUSTER_STATUS_AGAIN && time(NULL) < start + 20;) {
         status = muster_events_next(events, &event, NULL);
-        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL); /* so that the other one gets it */
+        nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL); /* let the other thread have it */
     }
     CHECK(status == MUSTER_STATUS_BUSY);
     OK(muster_events_wake(events, &error));
     CHECK(pthread_join(thread, NULL) == 0);
     OK(muster_events_wake(events, &error));
     OK(muster_events_wake(events, &error));
-    CHECK(!readable(muster_events_fd(events), 0)); /* a loop of the program's own is not disturbed */
+    CHECK(!readable(muster_events_fd(events), 0)); /* waking does not affect an event loop */
     EXPECT(MUSTER_STATUS_INTERRUPTED, muster_events_wait(events, -1, &event, &error));
     EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(events, 0, &event, &error));
 }
@@ -200,7 +200,7 @@ static void forking(muster_events *events) {
         EXPECT(MUSTER_STATUS_WRONG_PROCESS, muster_call_take(call, &response, &error));
         muster_events_free(events);
         muster_call_free(call);
-        tag(8); /* the client is good here, too */
+        tag(8); /* the client works in the child */
         muster_client_free(client);
         _exit(0);
     }
@@ -209,7 +209,7 @@ static void forking(muster_events *events) {
         CHECK(errno == EINTR);
     }
     CHECK(WIFEXITED(status) && WEXITSTATUS(status) == 0);
-    /* The child took nothing away. */
+    /* The child did not consume any of the parent's data. */
     muster_event *event = NULL;
     OK(muster_events_wait(events, 10000, &event, &error));
     CHECK(atoi(muster_member_tag(muster_event_member(event), "n")) == 8);
@@ -221,7 +221,7 @@ static void forking(muster_events *events) {
         taken = muster_call_take(call, &response, NULL);
     }
     CHECK(taken == MUSTER_STATUS_OK && muster_response_http_status(response) == 200);
-    CHECK(muster_call_fd(call) == -1); /* its number may be another file's by now */
+    CHECK(muster_call_fd(call) == -1); /* the number may have been reused */
     muster_response_free(response);
     EXPECT(MUSTER_STATUS_INVALID_ARGUMENT, muster_call_take(call, &response, &error));
     muster_call_free(call);
@@ -230,7 +230,7 @@ static void forking(muster_events *events) {
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     OK(muster_client_open(argv[1], 0, &client, &error));
-    muster_coordinator *coordinator = NULL; /* so that all is agreed that is to be agreed */
+    muster_coordinator *coordinator = NULL; /* wait until the cluster has formed */
     OK(muster_client_coordinator(client, 30000, &coordinator, &error));
     muster_coordinator_free(coordinator);
     muster_members *members = NULL;

@@ -1,4 +1,4 @@
-/* full SOCKET: an agent that keeps 16 events, and a reader that takes none for long. */
+/* full SOCKET: a reader falls behind an agent that keeps only 16 events. */
 
 #include "check.h"
 
@@ -31,7 +31,7 @@ int main(int argc, char **argv) {
         }
         if (member != NULL && muster_member_tag(member, "n") != NULL) {
             int value = atoi(muster_member_tag(member, "n"));
-            CHECK(value >= last); /* never back, and no gap without a reset */
+            CHECK(value >= last); /* in order, and no gap without a reset */
             CHECK(value <= last + 1 || muster_event_kind(event) == MUSTER_KIND_RESET);
             last = value;
         }

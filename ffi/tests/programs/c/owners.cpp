@@ -1,4 +1,4 @@
-// owners SOCKET: the header for C++.
+// owners SOCKET: tests the C++ header.
 
 #include <cstdlib>
 #include <iostream>
@@ -7,7 +7,7 @@
 
 static void check(bool claim, const char *what) {
     if (!claim) {
-        std::cerr << "not so: " << what << "\n";
+        std::cerr << "check failed: " << what << "\n";
         std::exit(1);
     }
 }
@@ -15,10 +15,10 @@ static void check(bool claim, const char *what) {
 int main(int, char **argv) {
     try {
         muster::client nobody("/nowhere/muster.sock");
-        check(false, "nobody is there");
+        check(false, "a missing socket throws");
     } catch (const muster::error &error) {
         check(error.status() == MUSTER_STATUS_NO_AGENT, "the status is kept");
-        check(std::string(error.what()).find("/nowhere/") != std::string::npos, "the message, too");
+        check(std::string(error.what()).find("/nowhere/") != std::string::npos, "the message is kept");
     }
     muster::client client(argv[1]);
     muster::members members = client.members();
@@ -26,39 +26,39 @@ int main(int, char **argv) {
     muster::events events = client.watch(muster_members_cursor(members.get()), "member-updated");
     client.set_tag("k", "v");
     std::optional<muster::event> event = events.wait(muster::milliseconds{10000});
-    check(event.has_value(), "an event came");
-    check(std::string(muster_event_type(event->get())) == "member-updated", "of that type");
-    check(!events.next().has_value(), "no other");
-    check(!events.wait(muster::milliseconds{10}).has_value(), "nor a moment later");
-    check(client.coordinator(muster::milliseconds{20000}) != nullptr, "somebody decides");
+    check(event.has_value(), "an event arrives");
+    check(std::string(muster_event_type(event->get())) == "member-updated", "its type");
+    check(!events.next().has_value(), "no second event");
+    check(!events.wait(muster::milliseconds{10}).has_value(), "no second event later");
+    check(client.coordinator(muster::milliseconds{20000}) != nullptr, "there is a coordinator");
     try {
         client.request("GET", "/v1/members/nobody");
-        check(false, "there is nobody");
+        check(false, "an unknown member throws");
     } catch (const muster::error &error) {
-        check(error.problem() == "urn:muster:problem:no-such-member", "the problem's id");
+        check(error.problem() == "urn:muster:problem:no-such-member", "the problem type");
     }
     try {
         muster::agent agent("period = 3");
-        check(false, "these are no settings");
+        check(false, "invalid settings throw");
     } catch (const muster::error &error) {
         check(error.status() == MUSTER_STATUS_SETTINGS, "settings");
     }
     try {
         client.set_tag("k", std::string("a\0b", 3));
-        check(false, "C would see half of it");
+        check(false, "a NUL byte throws");
     } catch (const muster::error &error) {
         check(error.status() == MUSTER_STATUS_INVALID_ARGUMENT, "invalid");
-        check(std::string(error.what()).find("zero byte") != std::string::npos, "and why");
+        check(std::string(error.what()).find("NUL byte") != std::string::npos, "the cause");
     }
     muster::agent moved("name = \"o\"\nbind = \"127.0.0.1:0\"\nsocket = \"" + std::string(argv[1]) +
                         ".own\"\n");
     muster::agent agent(std::move(moved));
-    check(agent.socket() == std::string(argv[1]) + ".own", "it moved");
+    check(agent.socket() == std::string(argv[1]) + ".own", "the agent was moved");
     try {
         moved.socket();
-        check(false, "it has gone");
+        check(false, "a moved-from agent throws");
     } catch (const muster::error &error) {
-        check(error.status() == MUSTER_STATUS_NULL_ARGUMENT, "nothing is there");
+        check(error.status() == MUSTER_STATUS_NULL_ARGUMENT, "its handle is NULL");
     }
     agent.stop();
     return 0;

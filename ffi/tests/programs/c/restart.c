@@ -1,4 +1,5 @@
-/* restart SOCKET: the agent is killed and started again while this watches: says what it sees. */
+/* restart SOCKET: watches events while the test kills and restarts the agent, once for each line
+ * "watching" that this program prints. */
 
 #include "check.h"
 
@@ -23,7 +24,7 @@ int main(int argc, char **argv) {
     }
     printf("done\n");
     fflush(stdout);
-    /* Whatever comes next comes here, too. */
+    /* Later events still arrive. */
     OK(muster_client_set_tag(client, "after", "all", 5000, &error));
     muster_event_free(await_kind(events, MUSTER_KIND_MEMBER_UPDATED));
     muster_events_free(events);
