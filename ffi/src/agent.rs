@@ -24,25 +24,26 @@ mod tests;
 const SETTINGS: &str = "settings";
 
 /// The advice for using an agent's handle in a forked child.
-const ASK_IT: &str = "the agent runs only in the parent, so use a client to connect to its socket";
+const USE_A_CLIENT: &str =
+    "the agent runs only in the parent, so use a client to connect to its socket";
 
 /// An embedded agent. It runs until it leaves, fails or is dropped.
 #[derive(Debug)]
 pub struct Agent {
     origin: Origin,
     orders: Orders,
-    life: Arc<Life>,
+    completion: Arc<Completion>,
     thread: Mutex<Option<JoinHandle<()>>>,
     pub(crate) socket: Text,
 }
 
 /// The agent's result, or `None` while it is running.
-type End = Option<Result<(), Failure>>;
+type Outcome = Option<Result<(), Failure>>;
 
 /// Lets other threads wait for the agent's result.
 #[derive(Debug, Default)]
-struct Life {
-    end: Mutex<End>,
+struct Completion {
+    end: Mutex<Outcome>,
     ended: Condvar,
 }
 
@@ -50,13 +51,14 @@ impl Agent {
     /// Starts an agent with settings in TOML. Returns when its local socket accepts connections.
     pub(crate) fn start(settings: &str, timeout_ms: i64) -> Result<Agent, Failure> {
         let settings = Settings::of_text(Path::new(SETTINGS), settings);
-        let settings = settings
-            .map_err(|error| Failure::new(Status::Settings, by_names(&error.to_string())))?;
+        let settings = settings.map_err(|error| {
+            Failure::new(Status::Settings, flags_to_toml_keys(&error.to_string()))
+        })?;
         let origin = Origin::of_agents()?;
-        let (orders, life) = (Orders::default(), Arc::new(Life::default()));
+        let (orders, completion) = (Orders::default(), Arc::new(Completion::default()));
         let (serving, socket) = channel();
-        let (told, lived) = (orders.clone(), Arc::clone(&life));
-        let run = move || lived.end_with(&live(settings, &told, serving));
+        let (told, shared) = (orders.clone(), Arc::clone(&completion));
+        let run = move || shared.finish(&run_agent(settings, &told, serving));
         let thread = thread::Builder::new()
             .name("muster-agent".to_owned())
             .spawn(run);
@@ -64,7 +66,7 @@ impl Agent {
         let mut agent = Agent {
             origin,
             orders,
-            life,
+            completion,
             thread: Mutex::new(Some(thread)),
             socket: Text::default(),
         };
@@ -86,7 +88,9 @@ impl Agent {
             // The agent has stopped, and its thread is about to store the result.
             Err(RecvTimeoutError::Disconnected) => {
                 let ended = || Failure::new(Status::AgentEnded, "the agent stopped during startup");
-                let end = agent.life.await_end(agent.life.lock(), Deadline::after(-1));
+                let end = agent
+                    .completion
+                    .wait(agent.completion.lock(), Deadline::after(-1));
                 end.and(Err(ended()))
             }
         }
@@ -94,8 +98,8 @@ impl Agent {
 
     /// Succeeds while the agent is running. Otherwise the error is the reason why it stopped.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        self.origin.check("agent", ASK_IT)?;
-        match &*self.life.lock() {
+        self.origin.check("agent", USE_A_CLIENT)?;
+        match &*self.completion.lock() {
             None => Ok(()),
             Some(Ok(())) => Err(Failure::new(
                 Status::AgentEnded,
@@ -108,14 +112,14 @@ impl Agent {
     /// Leaves gracefully and waits for the agent to stop. A repeated call only continues to wait.
     /// If the agent failed instead, that failure is returned.
     pub(crate) fn stop(&self, timeout_ms: i64) -> Result<(), Failure> {
-        self.origin.check("agent", ASK_IT)?;
+        self.origin.check("agent", USE_A_CLIENT)?;
         // Hold the mutex from the leave request until the first check, so that the result with a
         // timeout of zero does not depend on thread scheduling.
-        let end = self.life.lock();
+        let end = self.completion.lock();
         if end.is_none() {
             self.orders.leave();
         }
-        self.life.await_end(end, Deadline::after(timeout_ms))
+        self.completion.wait(end, Deadline::after(timeout_ms))
     }
 }
 
@@ -138,12 +142,12 @@ impl Drop for Agent {
     }
 }
 
-impl Life {
-    fn lock(&self) -> MutexGuard<'_, End> {
+impl Completion {
+    fn lock(&self) -> MutexGuard<'_, Outcome> {
         self.end.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn await_end(&self, mut end: MutexGuard<'_, End>, deadline: Deadline) -> Result<(), Failure> {
+    fn wait(&self, mut end: MutexGuard<'_, Outcome>, deadline: Deadline) -> Result<(), Failure> {
         loop {
             match (&*end, deadline.left()) {
                 (Some(end), _) => return end.clone(),
@@ -156,7 +160,7 @@ impl Life {
         }
     }
 
-    fn end_with(&self, end: &Result<(), Failure>) {
+    fn finish(&self, end: &Result<(), Failure>) {
         *self.lock() = Some(end.clone());
         self.ended.notify_all();
     }
@@ -165,7 +169,7 @@ impl Life {
 /// Runs the agent on this thread. Signals belong to the host program, so all of them are blocked
 /// here and in the threads that inherit this mask. That includes `SIGPIPE` from a closed
 /// connection.
-fn live(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<(), Failure> {
+fn run_agent(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<(), Failure> {
     let blocked = SigSet::all().thread_block();
     blocked.map_err(|error| Failure::system("block signals", error))?;
     let told = move |path: std::path::PathBuf| {
@@ -175,7 +179,7 @@ fn live(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<()
     let run = AssertUnwindSafe(|| run_embedded(settings, orders, told));
     match catch_unwind(run) {
         Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => Err(failed(&error)),
+        Ok(Err(error)) => Err(daemon_failure(&error)),
         Err(_) => Err(Failure::new(
             Status::Panic,
             "the agent stopped because of an internal error: please report it",
@@ -183,17 +187,17 @@ fn live(settings: Settings, orders: &Orders, serving: Sender<Text>) -> Result<()
     }
 }
 
-fn failed(error: &DaemonError) -> Failure {
+fn daemon_failure(error: &DaemonError) -> Failure {
     let status = match (error, error.exit_code()) {
         (DaemonError::Agent(AgentError::NameTaken { .. }), _) => Status::NameTaken,
         (_, 2) => Status::Settings,
         _ => Status::AgentFailed,
     };
-    Failure::new(status, by_names(&error.to_string()))
+    Failure::new(status, flags_to_toml_keys(&error.to_string()))
 }
 
 /// Rewrites the flags in a message (`--data-dir`) as TOML keys (`data_dir`).
-fn by_names(message: &str) -> String {
+fn flags_to_toml_keys(message: &str) -> String {
     let mut words: Vec<String> = message.split(' ').map(str::to_owned).collect();
     for word in &mut words {
         let is_flag = |byte: &u8| byte.is_ascii_lowercase() || *byte == b'-';

@@ -19,7 +19,7 @@ use crate::text::{Content, Text};
 const REQUEST_BYTES: usize = 128 * 1024;
 
 /// The timeout for reading the agent's version for a version mismatch error.
-const VERSION_PATIENCE: Duration = Duration::from_secs(2);
+const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The problem type for a path that the agent does not have.
 const NO_SUCH_ROUTE: &str = "urn:muster:problem:no-such-route";
@@ -28,7 +28,7 @@ const NO_SUCH_ROUTE: &str = "urn:muster:problem:no-such-route";
 #[derive(Debug)]
 pub struct Client {
     pub(crate) agent: muster_client::Client,
-    pub(crate) shown: Text,
+    pub(crate) socket_path: Text,
 }
 
 /// A complete, successful response.
@@ -56,8 +56,8 @@ impl Client {
     pub(crate) fn find(socket: Option<&str>, timeout_ms: i64) -> Result<Client, Failure> {
         let socket = socket.map(Path::new);
         let agent = muster_client::Client::find_within(socket, patience(timeout_ms))?;
-        let shown = Text::new(agent.socket().to_string_lossy().as_bytes());
-        Ok(Client { agent, shown })
+        let socket_path = Text::new(agent.socket().to_string_lossy().as_bytes());
+        Ok(Client { agent, socket_path })
     }
 
     /// A client of the same agent with a different timeout.
@@ -116,7 +116,7 @@ impl Client {
 
     /// The error for a response that this version of the library does not understand.
     pub(crate) fn unreadable(&self, reason: impl std::fmt::Display) -> Failure {
-        let version = self.within(VERSION_PATIENCE).version().ok();
+        let version = self.within(VERSION_TIMEOUT).version().ok();
         Failure::other_version(self.agent.socket(), version.as_deref(), reason)
     }
 }
@@ -176,12 +176,12 @@ impl Call {
         self.origin.check("call", MAKE_ONE)?;
         let lock = self.call.try_lock();
         let mut call = lock.map_err(|_| Failure::busy("call"))?;
-        let Some(under_way) = call.as_mut() else {
+        let Some(pending) = call.as_mut() else {
             return Err(Failure::invalid(
                 "the response to this call was already taken: free the call, and send a new one",
             ));
         };
-        let answer = match under_way.take() {
+        let answer = match pending.take() {
             Ok(None) => return Err(Failure::again()),
             Ok(Some(answer)) => Ok(Response::new(answer)),
             Err(error) => Err(error.into()),

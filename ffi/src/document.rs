@@ -91,7 +91,7 @@ pub enum Verdict {
 #[derive(Debug)]
 pub struct Event {
     pub(crate) kind: EventKind,
-    pub(crate) word: Text,
+    pub(crate) type_name: Text,
     pub(crate) cursor: Text,
     pub(crate) time: Text,
     pub(crate) view: u64,
@@ -110,7 +110,7 @@ pub struct Member {
     pub(crate) instance: u64,
     pub(crate) incarnation: u64,
     pub(crate) state: State,
-    pub(crate) state_word: Text,
+    pub(crate) state_name: Text,
     pub(crate) verdict: Verdict,
     pub(crate) view: u64,
     pub(crate) since: Text,
@@ -147,15 +147,15 @@ impl Event {
         let data = &*message.data;
         let document: Value =
             serde_json::from_str(data).map_err(|error| format!("it is not JSON ({error})"))?;
-        let word = text(&document, "type")?;
-        let kind = kind_of(word.as_str());
+        let type_name = text(&document, "type")?;
+        let kind = kind_of(type_name.as_str());
         let member = &document["member"];
         let member = (!member.is_null()).then(|| Member::parse(member));
         let is_reset = kind == EventKind::Reset;
         let members = is_reset.then(|| Members::parse(&document, Text::default()));
         Ok(Event {
             kind,
-            word,
+            type_name,
             cursor: text(&document, "cursor")?,
             time: text(&document, "time")?,
             view: number(&document, "view")?,
@@ -170,7 +170,7 @@ impl Event {
 
 impl Member {
     pub(crate) fn parse(document: &Value) -> Result<Member, String> {
-        let state_word = text(document, "state")?;
+        let state_name = text(document, "state")?;
         let tags = document["tags"].as_object().into_iter().flatten();
         let tag = |(key, value): (&String, &Value)| {
             (
@@ -183,8 +183,8 @@ impl Member {
             addr: text(document, "addr")?,
             instance: number(document, "instance")?,
             incarnation: number(document, "incarnation")?,
-            state: state_of(state_word.as_str()),
-            state_word,
+            state: state_of(state_name.as_str()),
+            state_name,
             verdict: verdict_of(document["verdict"].as_str()),
             view: number(document, "view")?,
             since: text(document, "since")?,
@@ -202,7 +202,7 @@ impl Members {
     pub(crate) fn parse(document: &Value, json: Text) -> Result<Members, String> {
         let list = document["members"]
             .as_array()
-            .ok_or_else(|| lacking("members", "an array"))?;
+            .ok_or_else(|| missing_field("members", "an array"))?;
         let members: Result<Vec<Member>, String> = list.iter().map(Member::parse).collect();
         Ok(Members {
             view: number(document, "view")?,
@@ -222,7 +222,7 @@ impl Coordinator {
             epoch: number(document, "epoch")?,
             is_self: document["self"]
                 .as_bool()
-                .ok_or_else(|| lacking("self", "a boolean"))?,
+                .ok_or_else(|| missing_field("self", "a boolean"))?,
             json: Text::new(document.to_string()),
         })
     }
@@ -232,15 +232,15 @@ fn text(document: &Value, field: &str) -> Result<Text, String> {
     let found = document[field].as_str();
     found
         .map(Text::new)
-        .ok_or_else(|| lacking(field, "a string"))
+        .ok_or_else(|| missing_field(field, "a string"))
 }
 
 fn number(document: &Value, field: &str) -> Result<u64, String> {
     let found = document[field].as_u64();
-    found.ok_or_else(|| lacking(field, "a number"))
+    found.ok_or_else(|| missing_field(field, "a number"))
 }
 
-fn lacking(field: &str, kind: &str) -> String {
+fn missing_field(field: &str, kind: &str) -> String {
     format!("the field {field:?} is missing or is not {kind}")
 }
 
@@ -251,7 +251,7 @@ fn details(document: &Value) -> BTreeMap<String, Text> {
         let shown = match value {
             Value::String(text) => text.clone(),
             Value::Number(number) => number.to_string(),
-            Value::Bool(truth) => truth.to_string(),
+            Value::Bool(boolean) => boolean.to_string(),
             Value::Null | Value::Array(_) | Value::Object(_) => return None,
         };
         Some((name.clone(), Text::new(shown)))
@@ -259,8 +259,8 @@ fn details(document: &Value) -> BTreeMap<String, Text> {
     shown.collect()
 }
 
-fn kind_of(word: &str) -> EventKind {
-    match word {
+fn kind_of(type_name: &str) -> EventKind {
+    match type_name {
         "member-suspect" => EventKind::MemberSuspect,
         "member-unreachable" => EventKind::MemberUnreachable,
         "member-reachable" => EventKind::MemberReachable,
@@ -282,8 +282,8 @@ fn kind_of(word: &str) -> EventKind {
     }
 }
 
-fn state_of(word: &str) -> State {
-    match word {
+fn state_of(type_name: &str) -> State {
+    match type_name {
         "alive" => State::Alive,
         "suspect" => State::Suspect,
         "degraded" => State::Degraded,
@@ -294,8 +294,8 @@ fn state_of(word: &str) -> State {
     }
 }
 
-fn verdict_of(word: Option<&str>) -> Verdict {
-    match word {
+fn verdict_of(type_name: Option<&str>) -> Verdict {
+    match type_name {
         None => Verdict::None,
         Some("up") => Verdict::Up,
         Some("dead") => Verdict::Dead,

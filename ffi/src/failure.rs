@@ -232,7 +232,7 @@ impl Status {
     ];
 
     /// The result of `muster_status_text`.
-    pub(crate) fn words(self) -> &'static std::ffi::CStr {
+    pub(crate) fn description(self) -> &'static std::ffi::CStr {
         match self {
             Status::Ok => c"ok",
             Status::Again => c"nothing is ready",

@@ -28,16 +28,16 @@ pub struct Error {
 pub(crate) type Out<'a, T> = Option<&'a mut MaybeUninit<*mut T>>;
 
 /// An out-parameter that is known not to be NULL.
-pub(crate) struct Place<'a, T>(&'a mut MaybeUninit<*mut T>);
+pub(crate) struct OutPointer<'a, T>(&'a mut MaybeUninit<*mut T>);
 
 /// A string argument, which may be NULL.
-pub(crate) struct Given<'a> {
+pub(crate) struct StringArgument<'a> {
     name: &'static str,
     text: Option<&'a CStr>,
 }
 
 /// A pointer to binary data, which may be NULL. The length is a separate argument.
-pub(crate) struct Start {
+pub(crate) struct BytesArgument {
     name: &'static str,
     first: *const c_void,
 }
@@ -55,13 +55,13 @@ pub(crate) trait Argument {
 }
 
 /// The value that a getter returns if an argument is invalid or it panics.
-pub(crate) trait Nothing {
-    const NOTHING: Self;
+pub(crate) trait Fallback {
+    const FALLBACK: Self;
 }
 
 /// Defines exported functions. A function that returns `Status` gets an additional `error`
 /// argument, and its body returns a `Result`. Any other function returns its body's value, or
-/// [`Nothing`] if an argument is NULL.
+/// [`Fallback`] if an argument is NULL.
 macro_rules! export {
     () => {};
     (
@@ -133,16 +133,16 @@ pub(crate) fn with_status(
         .err()
         .map_or(Status::Ok, |failure| failure.status);
     if let Some(error) = error {
-        let failed = result.err().filter(|_| !is_no_error(status));
-        let made = failed.map(|failure| Box::into_raw(Box::new(Error::new(failure))));
-        error.write(made.unwrap_or(ptr::null_mut()));
+        let failed = result.err().filter(|_| !has_no_error_object(status));
+        let value = failed.map(|failure| Box::into_raw(Box::new(Error::new(failure))));
+        error.write(value.unwrap_or(ptr::null_mut()));
     }
     status
 }
 
 /// Whether the status has no error object. A polling loop would otherwise have to free one on every
 /// call.
-fn is_no_error(status: Status) -> bool {
+fn has_no_error_object(status: Status) -> bool {
     matches!(
         status,
         Status::Ok | Status::Again | Status::Timeout | Status::Interrupted
@@ -150,10 +150,10 @@ fn is_no_error(status: Status) -> bool {
 }
 
 /// Runs a getter's body, which can fail only because of an invalid argument.
-pub(crate) fn with_value<T: Nothing>(body: impl FnOnce() -> Result<T, Failure>) -> T {
+pub(crate) fn with_value<T: Fallback>(body: impl FnOnce() -> Result<T, Failure>) -> T {
     match catch_unwind(AssertUnwindSafe(body)) {
         Ok(Ok(value)) => value,
-        Ok(Err(_)) | Err(_) => T::NOTHING,
+        Ok(Err(_)) | Err(_) => T::FALLBACK,
     }
 }
 
@@ -169,14 +169,14 @@ impl Error {
     }
 }
 
-impl<T> Place<'_, T> {
+impl<T> OutPointer<'_, T> {
     /// Transfers ownership of the value to C.
-    pub(crate) fn put(self, made: T) {
-        self.0.write(Box::into_raw(Box::new(made)));
+    pub(crate) fn put(self, value: T) {
+        self.0.write(Box::into_raw(Box::new(value)));
     }
 }
 
-impl<'a> Given<'a> {
+impl<'a> StringArgument<'a> {
     pub(crate) fn required(self) -> Result<&'a str, Failure> {
         let name = self.name;
         self.optional()?.ok_or_else(|| Failure::null(name))
@@ -198,7 +198,7 @@ impl<'a> Given<'a> {
     }
 }
 
-impl Start {
+impl BytesArgument {
     /// Borrows `length` bytes, or returns `None` if the pointer is NULL and `length` is 0.
     pub(crate) fn bytes(self, length: usize) -> Result<Option<&'static [u8]>, Failure> {
         if self.first.is_null() {
@@ -222,7 +222,7 @@ impl Start {
 }
 
 /// Lends C a pointer to a part of a handle, or NULL.
-pub(crate) fn lent<T>(part: Option<&T>) -> *const T {
+pub(crate) fn lend<T>(part: Option<&T>) -> *const T {
     part.map_or(ptr::null(), ptr::from_ref)
 }
 
@@ -238,13 +238,13 @@ impl<'a, T: Opaque> Argument for Option<&'a T> {
 }
 
 impl<'a, T> Argument for Option<&'a mut MaybeUninit<*mut T>> {
-    type Checked = Place<'a, T>;
+    type Checked = OutPointer<'a, T>;
 
-    unsafe fn check(self, name: &'static str) -> Result<Place<'a, T>, Failure> {
+    unsafe fn check(self, name: &'static str) -> Result<OutPointer<'a, T>, Failure> {
         let place = self.ok_or_else(|| Failure::null(name))?;
         // After a failure, the caller can then safely free the result.
         place.write(ptr::null_mut());
-        Ok(Place(place))
+        Ok(OutPointer(place))
     }
 }
 
@@ -258,25 +258,25 @@ impl<T: Opaque> Argument for Option<Box<T>> {
 }
 
 impl Argument for *const c_char {
-    type Checked = Given<'static>;
+    type Checked = StringArgument<'static>;
 
-    unsafe fn check(self, name: &'static str) -> Result<Given<'static>, Failure> {
+    unsafe fn check(self, name: &'static str) -> Result<StringArgument<'static>, Failure> {
         // SAFETY: the caller guarantees it, and no function keeps the string after it returns.
         let text = unsafe { borrowed(self) };
-        Ok(Given { name, text })
+        Ok(StringArgument { name, text })
     }
 }
 
 impl Argument for *const c_void {
-    type Checked = Start;
+    type Checked = BytesArgument;
 
-    unsafe fn check(self, name: &'static str) -> Result<Start, Failure> {
-        Ok(Start { name, first: self })
+    unsafe fn check(self, name: &'static str) -> Result<BytesArgument, Failure> {
+        Ok(BytesArgument { name, first: self })
     }
 }
 
 macro_rules! plain {
-    ($($type:ty = $nothing:expr),* $(,)?) => {
+    ($($type:ty = $fallback:expr),* $(,)?) => {
         $(impl Argument for $type {
             type Checked = $type;
 
@@ -285,15 +285,15 @@ macro_rules! plain {
             }
         }
 
-        impl Nothing for $type {
-            const NOTHING: $type = $nothing;
+        impl Fallback for $type {
+            const FALLBACK: $type = $fallback;
         })*
     };
 }
 plain! { i32 = -1, i64 = -1, u16 = 0, u64 = 0, usize = 0, bool = false, () = () }
 
-impl<T> Nothing for *const T {
-    const NOTHING: *const T = ptr::null();
+impl<T> Fallback for *const T {
+    const FALLBACK: *const T = ptr::null();
 }
 
 impl Argument for Status {

@@ -47,9 +47,9 @@ impl Origin {
         if self.is_here() {
             return Ok(());
         }
-        let (made, here) = (self.0, std::process::id());
+        let (creator, here) = (self.0, std::process::id());
         let text = format!(
-            "this {what} was created by process {made} and cannot be used in process {here} after \
+            "this {what} was created by process {creator} and cannot be used in process {here} after \
              a fork: {next}"
         );
         Err(Failure::new(Status::WrongProcess, text))

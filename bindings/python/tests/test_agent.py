@@ -34,7 +34,7 @@ def await_event(events: muster.Events, kind: EventType, name: str) -> Event:
             return event
 
 
-def test_one_joins_shows_its_tags_and_leaves(tmp_path: Path, sidecar: Any) -> None:
+def test_an_agent_joins_publishes_its_tags_and_leaves(tmp_path: Path, sidecar: Any) -> None:
     with sidecar.client().watch() as events:
         own = settings(tmp_path, "a")
         with Agent(**own, join=[sidecar.addr], tags={"role": "worker"}) as agent:
@@ -50,7 +50,7 @@ def test_one_joins_shows_its_tags_and_leaves(tmp_path: Path, sidecar: Any) -> No
         await_event(events, EventType.MEMBER_LEFT, "a")
 
 
-def test_one_that_is_killed_is_found_dead(tmp_path: Path, sidecar: Any) -> None:
+def test_a_killed_agent_is_declared_dead(tmp_path: Path, sidecar: Any) -> None:
     with sidecar.client().watch() as events:
         agent = Agent(**settings(tmp_path, "a"), join=[sidecar.addr])
         await_event(events, EventType.MEMBER_UP, "a")
@@ -58,7 +58,7 @@ def test_one_that_is_killed_is_found_dead(tmp_path: Path, sidecar: Any) -> None:
         assert await_event(events, EventType.MEMBER_DEAD, "a").cause == "convicted"
 
 
-def test_mistakes_are_told_all_at_once(tmp_path: Path) -> None:
+def test_all_invalid_settings_are_reported_together(tmp_path: Path) -> None:
     with pytest.raises(muster.SettingsError) as caught:
         Agent(**settings(tmp_path, "a"), probes=3, period="0s")
     assert "probes" in str(caught.value) and "period" in str(caught.value)
@@ -68,7 +68,7 @@ def test_mistakes_are_told_all_at_once(tmp_path: Path) -> None:
         Agent(**{**settings(tmp_path, "a"), "socket": "/nowhere/a.sock"})
 
 
-def test_a_held_interpreter_kills_nobody(tmp_path: Path, sidecar: Any) -> None:
+def test_holding_the_gil_does_not_stall_the_agent(tmp_path: Path, sidecar: Any) -> None:
     """The agent stays responsive while another thread holds the GIL for 5 s."""
     with sidecar.client().watch() as events:
         with Agent(**settings(tmp_path, "a"), join=[sidecar.addr]) as agent:
@@ -81,7 +81,7 @@ def test_a_held_interpreter_kills_nobody(tmp_path: Path, sidecar: Any) -> None:
             assert sidecar.client().member("a").state is muster.State.ALIVE
 
 
-def test_a_member_that_left_by_itself_says_so(tmp_path: Path) -> None:
+def test_check_raises_after_a_leave_request(tmp_path: Path) -> None:
     agent = Agent(**settings(tmp_path, "a"))
     agent.client().leave()
     agent.stop()
@@ -90,13 +90,13 @@ def test_a_member_that_left_by_itself_says_so(tmp_path: Path) -> None:
     agent.kill()
 
 
-def test_settings_are_paths_and_any_text(tmp_path: Path) -> None:
+def test_settings_accept_paths_and_unicode(tmp_path: Path) -> None:
     own = {**settings(tmp_path, "a"), "socket": tmp_path / "a.sock"}
     with Agent(**own, tags={"note": 'ok 👍 "\\"'}) as agent:
         assert agent.client().member("a").tags == {"note": 'ok 👍 "\\"'}
 
 
-def test_one_that_is_killed_while_it_says_goodbye(tmp_path: Path) -> None:
+def test_kill_while_other_threads_are_in_stop(tmp_path: Path) -> None:
     agent = Agent(**settings(tmp_path, "a"))
     outcome: List[BaseException] = []
 

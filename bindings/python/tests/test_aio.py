@@ -37,7 +37,7 @@ def test_a_hundred_clients_need_no_thread(sidecar: Any) -> None:
     asyncio.run(main())
 
 
-def test_questions_errors_and_cancelling(sidecar: Any) -> None:
+def test_requests_errors_and_cancellation(sidecar: Any) -> None:
     async def main() -> None:
         async with aio.Client(sidecar.socket) as client:
             await client.set_tag("k", "v")
@@ -80,7 +80,7 @@ def test_no_agent(tmp_path: Path) -> None:
         aio.Client(tmp_path / "none")
 
 
-def test_one_task_at_a_time_and_any_may_close(sidecar: Any) -> None:
+def test_one_task_reads_a_stream_and_any_may_close_it(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         events = client.watch(types="app-up")
@@ -99,7 +99,7 @@ def test_one_task_at_a_time_and_any_may_close(sidecar: Any) -> None:
     asyncio.run(main())
 
 
-def test_an_app_and_the_rest_of_the_questions(sidecar: Any) -> None:
+def test_apps_and_the_remaining_requests(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         async with client.watch(types=["app-up", "app-down"]) as events:
@@ -115,7 +115,7 @@ def test_an_app_and_the_rest_of_the_questions(sidecar: Any) -> None:
     asyncio.run(main())
 
 
-def test_a_cancelled_task_ends_whatever_it_was_at(sidecar: Any) -> None:
+def test_a_request_can_be_cancelled_at_any_point(sidecar: Any) -> None:
     async def ask(client: aio.Client) -> None:
         while True:
             await client.members()
@@ -138,7 +138,7 @@ def test_a_cancelled_task_ends_whatever_it_was_at(sidecar: Any) -> None:
     asyncio.run(main())
 
 
-def test_who_waits_for_a_stopped_agent_can_be_cancelled(tmp_path: Path) -> None:
+def test_a_request_to_a_suspended_agent_can_be_cancelled(tmp_path: Path) -> None:
     path = tmp_path / "stopped.sock"
 
     async def main() -> None:

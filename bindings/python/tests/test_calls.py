@@ -52,7 +52,7 @@ def outcome(called: muster.Called) -> Any:
     return called.outcome, called.reason
 
 
-def test_a_call_gets_its_answer_whatever_the_bytes_are(sidecar: Any) -> None:
+def test_calls_and_answers_carry_binary_data(sidecar: Any) -> None:
     client = sidecar.client()
     with consumer(client, "ü/b en", lambda call: call.answer(call.body + b"\0\xff", status=7)):
         for body, sent in [(b"", b""), ("é", b"\xc3\xa9"), (b"a\0\xfe", b"a\0\xfe")]:
@@ -62,7 +62,7 @@ def test_a_call_gets_its_answer_whatever_the_bytes_are(sidecar: Any) -> None:
             assert called.outcome is Outcome.ANSWERED
 
 
-def test_what_was_not_done_says_why_and_what_to_do(sidecar: Any) -> None:
+def test_not_done_gives_the_cause_and_the_next_step(sidecar: Any) -> None:
     client = sidecar.client()
     with pytest.raises(muster.NotDone, match="n1 did not do 'kill'.*start who does") as caught:
         client.call("n1", "kill")
@@ -76,7 +76,7 @@ def test_what_was_not_done_says_why_and_what_to_do(sidecar: Any) -> None:
     assert caught.value.reason == "other-life"
 
 
-def test_arguments_that_cannot_be_taken(sidecar: Any) -> None:
+def test_invalid_arguments(sidecar: Any) -> None:
     client = sidecar.client()
     for arguments, options in [
         (["n1", "kill", 4711], {}),
@@ -92,7 +92,7 @@ def test_arguments_that_cannot_be_taken(sidecar: Any) -> None:
         assert caught.value.problem == "invalid-request"
 
 
-def test_all_outcomes_come_as_values(cluster: Any) -> None:
+def test_call_all_returns_failures_as_values(cluster: Any) -> None:
     first, second = cluster("n1"), cluster("n2")
     client = first.client()
     eventually(lambda: len(client.members()) == 2)
@@ -102,7 +102,7 @@ def test_all_outcomes_come_as_values(cluster: Any) -> None:
     assert outcome(called["n1"]) == (Outcome.NOT_DONE, "no-consumer")
 
 
-def test_a_turn_without_an_answer_is_unknown_at_once_and_turns_nobody_away(sidecar: Any) -> None:
+def test_an_unanswered_call_is_unknown_immediately_and_queued_calls_survive(sidecar: Any) -> None:
     client = sidecar.client()
     start = time.monotonic()
     with client.inbox("kill") as inbox:
@@ -115,7 +115,7 @@ def test_a_turn_without_an_answer_is_unknown_at_once_and_turns_nobody_away(sidec
     assert time.monotonic() - start < 30
 
 
-def test_a_turn_that_raises_is_unknown_at_once(sidecar: Any) -> None:
+def test_a_call_whose_handler_raises_is_unknown_immediately(sidecar: Any) -> None:
     client = sidecar.client()
     asked = []
 
@@ -141,13 +141,13 @@ def test_an_unknown_outcome_is_an_exception(sidecar: Any) -> None:
 def test_a_call_with_a_key_is_done_once(sidecar: Any) -> None:
     client = sidecar.client()
     done: List[bytes] = []
-    life = client.member("n1").instance
+    instance = client.member("n1").instance
     with consumer(client, "count", lambda call: (done.append(call.body), call.answer(str(len(done))))):
-        said = [client.call("n1", "count", b"x", instance=life, key="k").answer for _ in range(3)]
-    assert (said, done) == ([b"1"] * 3, [b"x"])
+        answers = [client.call("n1", "count", b"x", instance=instance, key="k").answer for _ in range(3)]
+    assert (answers, done) == ([b"1"] * 3, [b"x"])
 
 
-def test_what_expired_does_not_begin(sidecar: Any) -> None:
+def test_an_expired_call_does_not_start(sidecar: Any) -> None:
     client = sidecar.client()
     with client.inbox("kill") as inbox:
         first = client.call_all("n1", "kill", b"1", deadline=30)
@@ -188,7 +188,7 @@ def test_a_call_whose_own_agent_dies_is_unknown(sidecar: Any) -> None:
         client.call("n1", "kill")
 
 
-def test_another_thread_ends_an_inbox_and_takes_no_calls_of_it(sidecar: Any) -> None:
+def test_another_thread_may_close_an_inbox_but_not_read_it(sidecar: Any) -> None:
     client = sidecar.client()
     inbox = client.inbox("kill")
     threading.Timer(0.3, inbox.close).start()
@@ -233,12 +233,12 @@ def test_exceptions_of_signal_handlers_lose_no_call(sidecar: Any) -> None:
         raise Now
 
     client = sidecar.client()
-    told: List[muster.Called] = []
+    results: List[muster.Called] = []
     before = signal.signal(signal.SIGALRM, interrupt)
     try:
         with client.inbox("count") as inbox:
             asked = [client.call_all("n1", "count", str(n), deadline=30) for n in range(200)]
-            asking = threading.Thread(target=lambda: told.extend(next(one) for one in asked))
+            asking = threading.Thread(target=lambda: results.extend(next(one) for one in asked))
             asking.start()
             moments = itertools.cycle([0.0005, 0.001, 0.002, 0.004, 0.1])
             for moment in itertools.takewhile(lambda _: asking.is_alive(), moments):
@@ -251,13 +251,13 @@ def test_exceptions_of_signal_handlers_lose_no_call(sidecar: Any) -> None:
         signal.setitimer(signal.ITIMER_REAL, 0)
         signal.signal(signal.SIGALRM, before)
     # A call that had started when the handler raised is unknown. All others were answered.
-    assert {called.outcome for called in told} <= {Outcome.ANSWERED, Outcome.UNKNOWN}
-    done = [n for n, called in enumerate(told) if called.answer]
-    assert len(told) == 200 and done
-    assert all(told[n].answer == str(n).encode() for n in done)
+    assert {called.outcome for called in results} <= {Outcome.ANSWERED, Outcome.UNKNOWN}
+    done = [n for n, called in enumerate(results) if called.answer]
+    assert len(results) == 200 and done
+    assert all(results[n].answer == str(n).encode() for n in done)
 
 
-def test_a_forked_child_makes_its_own(sidecar: Any) -> None:
+def test_a_forked_child_cannot_use_an_inherited_inbox(sidecar: Any) -> None:
     client = sidecar.client()
     with client.inbox("kill") as inbox:
         child = os.fork()
@@ -290,8 +290,8 @@ def test_calls_in_tasks(sidecar: Any) -> None:
             await client.call("n1", "kill")
         worker = asyncio.create_task(work(client, ready))
         await asyncio.wait_for(ready.wait(), 20)
-        said = await asyncio.gather(*(client.call("n1", "kill", str(n)) for n in range(20)))
-        assert [called.answer for called in said] == [str(n).encode() * 2 for n in range(20)]
+        answers = await asyncio.gather(*(client.call("n1", "kill", str(n)) for n in range(20)))
+        assert [called.answer for called in answers] == [str(n).encode() * 2 for n in range(20)]
         with pytest.raises(muster.OutcomeUnknown):
             await client.call("n1", "kill", "forget", deadline=30)
         assert [called.answer async for called in client.call_all("@all", "kill", "x")] == [b"xx"]
@@ -304,7 +304,7 @@ def test_calls_in_tasks(sidecar: Any) -> None:
     asyncio.run(main())
 
 
-def test_a_cancelled_task_gives_its_call_up_and_loses_none(sidecar: Any) -> None:
+def test_cancelling_a_task_cancels_its_call_and_loses_no_incoming_call(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         async with client.inbox("kill") as inbox:

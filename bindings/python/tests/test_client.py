@@ -34,7 +34,7 @@ def test_members_tags_and_the_coordinator(sidecar: Any) -> None:
     assert client.request("PUT", "/v1/tags/a%20b", "x", content_type="text/plain") is None
 
 
-def test_a_refusal_has_its_stable_word(sidecar: Any) -> None:
+def test_a_rejection_has_a_stable_error_code(sidecar: Any) -> None:
     with pytest.raises(muster.Refused, match="nobody") as caught:
         sidecar.client().member("nobody")
     assert (caught.value.problem, caught.value.http_status) == ("no-such-member", 404)
@@ -57,7 +57,7 @@ def test_events_follow_exactly_from_the_list(sidecar: Any) -> None:
         events.next_now()
 
 
-def test_a_killed_sidecar_that_starts_again_is_a_reset(sidecar: Any) -> None:
+def test_an_agent_restart_causes_a_reset(sidecar: Any) -> None:
     with sidecar.client().watch() as events:
         assert events.wait(0.2) is None
         sidecar.kill()
@@ -81,7 +81,7 @@ def test_an_app_is_up_as_long_as_it_is_held(sidecar: Any) -> None:
         assert down is not None and (down.type, down.cause) == (EventType.APP_DOWN, "detached")
 
 
-def test_how_an_app_ended_is_told(sidecar: Any) -> None:
+def test_app_down_reports_the_cause(sidecar: Any) -> None:
     client = sidecar.client()
 
     def by_error() -> None:
@@ -110,7 +110,7 @@ def test_how_an_app_ended_is_told(sidecar: Any) -> None:
             assert [event and event.cause for event in told] == causes
 
 
-def test_the_callers_patience_is_the_agents(sidecar: Any, monkeypatch: Any) -> None:
+def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any) -> None:
     client = sidecar.client()
     view = client.members().view
     for longest in [300.0, 0.2]:  # With 0.2, the caller's timeout exceeds the agent's maximum.
@@ -124,7 +124,7 @@ def test_the_callers_patience_is_the_agents(sidecar: Any, monkeypatch: Any) -> N
 
 
 @pytest.mark.parametrize("make, error", [("none", muster.NoAgent), ("file", muster.NotMuster)])
-def test_what_is_no_socket(tmp_path: Path, make: str, error: Any) -> None:
+def test_a_path_that_is_not_a_socket(tmp_path: Path, make: str, error: Any) -> None:
     path = tmp_path / "x.sock"
     if make == "file":
         path.write_text("no socket")
@@ -132,7 +132,7 @@ def test_what_is_no_socket(tmp_path: Path, make: str, error: Any) -> None:
         muster.Client(path)
 
 
-def test_arguments_that_cannot_be_taken(sidecar: Any) -> None:
+def test_invalid_request_paths(sidecar: Any) -> None:
     client = sidecar.client()
     for path in ["no-slash", "/a b", "/a\r\nx: y", "/a\0b"]:
         with pytest.raises(muster.UsageError):
@@ -180,7 +180,7 @@ UNKNOWN = (
         (UNKNOWN, muster.VersionMismatch),
     ],
 )
-def test_peers_that_are_no_agent_of_ours(tmp_path: Path, answer: bytes, error: Any) -> None:
+def test_bad_responses_raise_specific_errors(tmp_path: Path, answer: bytes, error: Any) -> None:
     path = tmp_path / "x.sock"
     Peer(path, b"x", answer, b"x")
     client = muster.Client(path)
@@ -206,7 +206,7 @@ def test_ctrl_c_ends_a_wait(sidecar: Any) -> None:
 
 
 @pytest.mark.parametrize("kind", ["client", "agent"])
-def test_ctrl_c_ends_what_waits_inside_of_the_library(tmp_path: Path, kind: str) -> None:
+def test_ctrl_c_interrupts_a_wait_in_the_c_library(tmp_path: Path, kind: str) -> None:
     def wait() -> None:
         if kind == "client":
             muster.Client(tmp_path / "none", wait=20)
@@ -297,7 +297,7 @@ def interrupted(times: int, call: Callable[[], Any]) -> None:
         signal.signal(signal.SIGALRM, before)
 
 
-def test_waiting_where_eventlet_has_taken_poll_away(sidecar: Any, monkeypatch: Any) -> None:
+def test_waiting_without_select_poll_as_under_eventlet(sidecar: Any, monkeypatch: Any) -> None:
     monkeypatch.delattr("select.poll")
     client = sidecar.client()
     with client.watch(since=client.members().cursor, types="app-up") as events:
@@ -307,7 +307,7 @@ def test_waiting_where_eventlet_has_taken_poll_away(sidecar: Any, monkeypatch: A
             assert event is not None and event.app == "web"
 
 
-def test_exceptions_of_signal_handlers_leave_no_stream_taken(sidecar: Any) -> None:
+def test_exceptions_of_signal_handlers_leave_no_stream_busy(sidecar: Any) -> None:
     events = sidecar.client().watch(types="app-up")
     interrupted(1000, events.next_now)
     assert events.next_now() is None
@@ -339,11 +339,11 @@ def test_a_forked_child_that_closes_a_stream_wakes_nobody(sidecar: Any) -> None:
 
 
 @pytest.mark.parametrize("timeout", [float("inf"), 1e12, None])
-def test_patience_without_end(sidecar: Any, timeout: Any) -> None:
+def test_unlimited_timeouts(sidecar: Any, timeout: Any) -> None:
     assert len(sidecar.client().members(timeout=timeout)) == 1
 
 
-def test_what_is_no_number_no_text_or_no_path(sidecar: Any) -> None:
+def test_invalid_numbers_strings_and_paths(sidecar: Any) -> None:
     client = sidecar.client()
     for mistake in [
         lambda: client.members(timeout=float("nan")),
@@ -355,7 +355,7 @@ def test_what_is_no_number_no_text_or_no_path(sidecar: Any) -> None:
         assert caught.value.status == 12
 
 
-def test_an_agent_that_serves_as_many_as_it_can_says_so(sidecar: Any) -> None:
+def test_the_connection_limit_is_reported(sidecar: Any) -> None:
     client = sidecar.client()
     with contextlib.ExitStack() as idle:
         for _ in range(256):

@@ -19,7 +19,7 @@ def refusal(ask: Callable[[], Any]) -> str:
     return refused.value.problem
 
 
-def test_what_a_killed_worker_had_in_hand_is_read_and_taken_over(cluster: Any) -> None:
+def test_a_killed_workers_ledger_is_read_and_deleted(cluster: Any) -> None:
     sidecars = [cluster(f"n{number}") for number in range(1, 6)]
     client, worker = sidecars[0].client(), sidecars[4].client()
     eventually(lambda: len([m for m in client.members() if m.verdict == "up"]) == 5)
@@ -42,7 +42,7 @@ def test_what_a_killed_worker_had_in_hand_is_read_and_taken_over(cluster: Any) -
     assert refusal(lambda: client.ledger("n5", "ü/b en")) == "no-such-ledger"
 
 
-def test_an_app_that_ends_leaves_its_ledger_behind(sidecar: Any) -> None:
+def test_an_app_that_ends_orphans_its_ledger(sidecar: Any) -> None:
     client = sidecar.client()
     with client.attach("web"):
         written = client.write_ledger("web", "first")
@@ -60,7 +60,7 @@ def test_an_app_that_ends_leaves_its_ledger_behind(sidecar: Any) -> None:
         client.drop_ledger("n1", "web", instance=second.instance)
 
 
-def test_tasks_write_and_read_as_well(sidecar: Any) -> None:
+def test_ledgers_with_asyncio(sidecar: Any) -> None:
     async def main() -> None:
         client = aio.Client(sidecar.socket)
         bodies = [str(number).encode() for number in range(50)]

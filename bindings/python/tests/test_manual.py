@@ -48,27 +48,27 @@ class Host:
         }
         self.options = {"cwd": folder, "env": {**os.environ, **given}}
 
-    def runs(self, text: str) -> Said:
+    def start(self, text: str) -> Said:
         return self.programs.start("bash", "-c", text, **self.options)[1]
 
     def python(self, text: str) -> Said:
         return self.programs.start(sys.executable, "-c", text, **self.options)[1]
 
-    def says(self, text: str) -> str:
+    def run(self, text: str) -> str:
         """Runs a command that must succeed, and returns its output."""
         command = ["bash", "-c", text]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=30, **self.options).stdout
 
-    def dies_until(self, *told: Tuple[Said, str]) -> None:
+    def restart_until(self, *told: Tuple[Said, str]) -> None:
         """Kills and restarts the agent until each watcher has printed its text. A watcher that has
         only just started may miss the first kill."""
 
-        def is_told() -> bool:
+        def all_printed() -> bool:
             self.sidecar.kill()
             self.sidecar.start()
             return all(said.has(words) for said, words in told)
 
-        eventually(is_told)
+        eventually(all_printed)
 
 
 @pytest.fixture
@@ -84,44 +84,44 @@ def hosts(
     eventually(lambda: all(len(one.client().members()) == 2 for one in (here, there)))
     both = Host(tmp_path, programs, here), Host(tmp_path, programs, there)
     for host in both:
-        host.says(READY)
+        host.run(READY)
     yield both
 
 
 def test_apps(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (attach, members, watch), (request,), (health, end) = map(commands, samples("apps"))
-    here.runs(attach).wait_for("server runs: --port 80")
-    assert "m1" in here.says(members)
-    events = here.runs(f"{watch} --since 0.0")
+    here.start(attach).wait_for("server runs: --port 80")
+    assert "m1" in here.run(members)
+    events = here.start(f"{watch} --since 0.0")
     events.wait_for("reset")
-    there.runs(request)
+    there.start(request)
     events.wait_for("app-up              m3")
-    there.says(health)
+    there.run(health)
     assert "queue long" in events.wait_for("app-health")
-    there.says(end)
+    there.run(end)
     assert "status=3" in events.wait_for("app-down")
 
 
 def test_calls(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (answer, call), repeated, by_hand = samples("calls")[0].splitlines(), *samples("calls")[1:]
-    there.runs(answer)
-    here.says(repeated.replace("stop 4711", "load"))
-    assert "load average" in here.says(call)
+    there.start(answer)
+    here.run(repeated.replace("stop 4711", "load"))
+    assert "load average" in here.run(call)
     take, begin, done, ask = commands(by_hand)
-    inbox = there.runs(take)
+    inbox = there.start(take)
     calls: List[Said] = []
 
     def is_called() -> bool:
-        calls.append(here.runs(ask))
+        calls.append(here.start(ask))
         eventually(lambda: calls[-1].has("no-consumer") or inbox.has("4711"))
         return inbox.has("4711")
 
     eventually(is_called)
     number = json.loads(inbox.wait_for("4711"))["id"]
     for line in begin, done:
-        there.says(line.replace("inbox/7", f"inbox/{number}"))
+        there.run(line.replace("inbox/7", f"inbox/{number}"))
     assert '"answered"' in calls[-1].wait_for("done")
 
 
@@ -147,13 +147,13 @@ def test_events(hosts: Tuple[Host, Host]) -> None:
     (watch, take_over, by_hand), (sample,) = commands(*samples("events")), samples("events", "python")
     (gone,) = samples("programs", "python")
     told = [
-        (here.runs(watch), "member-dead         m3"),
-        (here.runs(take_over), "take-over runs:  member-dead"),
-        (here.runs(by_hand), "event: member-dead"),
+        (here.start(watch), "member-dead         m3"),
+        (here.start(take_over), "take-over runs:  member-dead"),
+        (here.start(by_hand), "event: member-dead"),
         (here.python(sample.replace("...", "print(event.type.value)")), "member-dead"),
         (here.python(gone), "m3 is gone"),
     ]
-    there.dies_until(*told)
+    there.restart_until(*told)
 
 
 def test_ledgers(hosts: Tuple[Host, Host]) -> None:
@@ -165,18 +165,18 @@ def test_ledgers(hosts: Tuple[Host, Host]) -> None:
         there.sidecar.kill()
         eventually(here.sidecar.client().left_ledgers)
 
-    there.says(put)
+    there.run(put)
     left_behind()
-    listed, got, _ = map(here.says, look)
+    listed, got, _ = map(here.run, look)
     assert "m3" in listed and got == "jobs 4711 4712\n"
     for read in look_by_hand, None:
         assert not here.sidecar.client().left_ledgers()
         there.sidecar.start()
-        there.says(READY)
-        assert json.loads(there.says(put_by_hand))["copies"] == 1
+        there.run(READY)
+        assert json.loads(there.run(put_by_hand))["copies"] == 1
         left_behind()
         if read:
-            listed, got, _ = map(here.says, read)
+            listed, got, _ = map(here.run, read)
             assert '"m3"' in listed and got == "jobs 4711"
     here.python(sample).wait_for("handed out [b'jobs', b'4711']")
 
@@ -185,11 +185,11 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (lock, locks, explain), (by_hand,) = map(commands, samples("locks"))
     _, sample = samples("locks", "python")
-    first = here.runs(lock)
+    first = here.start(lock)
     first.wait_for("scheduler runs")
-    waits = there.runs(by_hand)
+    waits = there.start(by_hand)
     waits.wait_for('"state":"waiting","ahead":0,"holder":"m1"')
-    assert "m1" in here.says(locks) and "m1" in here.says(explain)
+    assert "m1" in here.run(locks) and "m1" in here.run(explain)
     first.end()
     waits.wait_for('"state":"held"')
     waits.end()
@@ -199,22 +199,22 @@ def test_locks(hosts: Tuple[Host, Host]) -> None:
 def test_the_http_api(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     members, some, tag = commands(*samples("http-api"))
-    here.says(tag)
+    here.run(tag)
     eventually(lambda: here.sidecar.client().member("m1").tags)
-    names = [[one["name"] for one in json.loads(here.says(line))["members"]] for line in (members, some)]
+    names = [[one["name"] for one in json.loads(here.run(line))["members"]] for line in (members, some)]
     assert names == [["m1", "m3"], ["m1"]]
 
 
 def test_metrics(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (scrape,) = commands(*samples("metrics"))
-    assert "muster_members" in here.says(scrape)
+    assert "muster_members" in here.run(scrape)
 
 
 def test_operating(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (update,) = commands(*samples("operating"))
-    here.runs(update).wait_for("update runs")
+    here.start(update).wait_for("update runs")
 
 
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
@@ -224,9 +224,9 @@ def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:
     (tmp_path / "rack.toml").write_text(rack)
     (tmp_path / "sooner.toml").write_text(sooner)
     (tmp_path / "long.toml").write_text(long)
-    assert "ratio" in here.says(f"{compare} --members 10")
-    assert "(formed)" in here.says(large.replace("30000", "30"))
-    assert "quorum" in here.says("muster simulate ./long.toml --members 10")
+    assert "ratio" in here.run(f"{compare} --members 10")
+    assert "(formed)" in here.run(large.replace("30000", "30"))
+    assert "quorum" in here.run("muster simulate ./long.toml --members 10")
 
 
 def test_no_page_is_forgotten() -> None:

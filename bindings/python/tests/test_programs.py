@@ -20,16 +20,16 @@ socket, other = sys.argv[1:]
 AGENT = 'muster.Agent(name="a", bind="127.0.0.1:0", cluster="test", preset="local", socket=other)'
 
 
-def ends_well(program: str, *arguments: str) -> None:
+def assert_exits_cleanly(program: str, *arguments: str) -> None:
     command = [sys.executable, "-W", "error", "-c", START + program, *arguments]
     ended = subprocess.run(command, capture_output=True, timeout=60, text=True)
     assert (ended.returncode, ended.stderr) == (0, "")
 
 
-def test_the_package_brings_the_command() -> None:
+def test_the_package_installs_the_command() -> None:
     program = Path(sysconfig.get_path("scripts")) / "muster"
-    said = subprocess.run([program, "--version"], capture_output=True, check=True, text=True).stdout
-    assert said == f"muster {version('muster-cluster')}\n"
+    printed = subprocess.run([program, "--version"], capture_output=True, check=True, text=True).stdout
+    assert printed == f"muster {version('muster-cluster')}\n"
 
 
 @pytest.mark.parametrize(
@@ -43,11 +43,11 @@ def test_the_package_brings_the_command() -> None:
         AGENT,
     ],
 )
-def test_what_is_held_until_the_interpreter_ends(sidecar: Any, tmp_path: Path, made: str) -> None:
+def test_handles_that_are_open_at_interpreter_shutdown(sidecar: Any, tmp_path: Path, made: str) -> None:
     # At shutdown, objects in `__main__` are freed before the package, and objects in `sys` after
     # it.
     for holder in ["sys", "sys.modules['__main__']"]:
-        ends_well(f"{holder}.kept = {made}", sidecar.socket, str(tmp_path / "other.sock"))
+        assert_exits_cleanly(f"{holder}.kept = {made}", sidecar.socket, str(tmp_path / "other.sock"))
 
 
 @pytest.mark.parametrize(
@@ -59,7 +59,7 @@ def test_what_is_held_until_the_interpreter_ends(sidecar: Any, tmp_path: Path, m
         "with muster.Client(socket).lock('a'): muster.Client(socket).lock('a')",
     ],
 )
-def test_threads_that_wait_when_the_interpreter_ends(
+def test_threads_that_are_waiting_at_interpreter_shutdown(
     sidecar: Any, tmp_path: Path, wait: str
 ) -> None:
     program = f"""
@@ -70,4 +70,4 @@ def run():
 threading.Thread(target=run, daemon=True).start()
 begun.wait()
 """
-    ends_well(program, sidecar.socket, str(tmp_path / "other.sock"))
+    assert_exits_cleanly(program, sidecar.socket, str(tmp_path / "other.sock"))

@@ -7,25 +7,25 @@ use std::time::Duration;
 use muster_client::{Call, Client, Error};
 
 fn main() {
-    let words: Vec<String> = env::args().skip(1).collect();
-    let [target, topic, body, socket @ ..] = words.as_slice() else {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let [target, topic, body, socket @ ..] = arguments.as_slice() else {
         eprintln!("usage: call TARGET TOPIC BODY [SOCKET]");
         std::process::exit(2);
     };
     let call = Call::new(target, topic).with_body(body.as_bytes());
     let call = call.within(Duration::from_secs(5));
-    if let Err(error) = tell(&call, socket.first().map(Path::new)) {
+    if let Err(error) = send(&call, socket.first().map(Path::new)) {
         eprintln!("call: {error}");
         std::process::exit(1);
     }
 }
 
-fn tell(call: &Call<'_>, socket: Option<&Path>) -> Result<(), Error> {
+fn send(call: &Call<'_>, socket: Option<&Path>) -> Result<(), Error> {
     for called in Client::find(socket)?.call(call)? {
         let called = called?;
-        let said = called.answer.or(called.reason.map(|why| why.to_string()));
+        let text = called.answer.or(called.reason.map(|why| why.to_string()));
         let (member, outcome) = (called.member, called.outcome);
-        println!("{member} {outcome} {}", said.unwrap_or_default());
+        println!("{member} {outcome} {}", text.unwrap_or_default());
     }
     Ok(())
 }

@@ -11,8 +11,8 @@ use muster_client::{Client, Error, WantedLock};
 use rustix::time::{ClockId, clock_gettime};
 
 fn main() {
-    let words: Vec<String> = env::args().skip(1).collect();
-    let [name, socket @ ..] = words.as_slice() else {
+    let arguments: Vec<String> = env::args().skip(1).collect();
+    let [name, socket @ ..] = arguments.as_slice() else {
         eprintln!("usage: lock NAME [SOCKET]");
         std::process::exit(2);
     };
@@ -25,11 +25,11 @@ fn main() {
 fn hold(name: &str, socket: Option<&Path>) -> Result<(), Error> {
     let lines = Client::find(socket)?.lock(&WantedLock::new(name))?;
     // Read in another thread, so that this one can stop in time if no further line arrives.
-    let (teller, told) = mpsc::channel();
-    thread::spawn(move || lines.for_each(|line| drop(teller.send(line))));
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || lines.for_each(|line| drop(sender.send(line))));
     let mut token = None;
     let mut left = Duration::MAX;
-    while let Ok(line) = told.recv_timeout(left) {
+    while let Ok(line) = receiver.recv_timeout(left) {
         let line = line?;
         if line.state == "held" {
             left = time_left(&line);

@@ -20,8 +20,8 @@ fn watch(socket: Option<&Path>) -> Result<(), Error> {
         println!("{} is {}", member.name, member.state);
     }
     // The stream starts with the first event after the list.
-    for told in client.watch(Some(&members.cursor), &[])? {
-        match told? {
+    for data in client.watch(Some(&members.cursor), &[])? {
+        match data? {
             StreamData::Event(event) => println!("{} {}", event.kind, event.member.name),
             StreamData::Reset(reset) => println!("{} (full member list)", reset.kind),
         }

@@ -118,7 +118,7 @@ impl<'a> Call<'a> {
         let asked = format!("{}.{:09}", asked.tv_sec, asked.tv_nsec);
         let instance = self.instance.map(|instance| instance.to_string());
         let mut parameters = vec![("deadline", deadline.as_str()), ("asked", &asked)];
-        parameters.extend(instance.as_deref().map(|life| ("instance", life)));
+        parameters.extend(instance.as_deref().map(|instance| ("instance", instance)));
         parameters.extend(self.key.as_deref().map(|key| ("key", key)));
         parameters.extend(self.redeliver.then_some(("redeliver", "true")));
         parameters.extend((!self.answers).then_some(("reply", "none")));

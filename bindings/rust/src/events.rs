@@ -57,8 +57,8 @@ pub struct Events {
     timer: ProcessLocal<OwnedFd>,
     /// When the timer fires, which is never later than the stream's deadline.
     fires: Instant,
-    bell: ProcessLocal<OwnedFd>,
-    rings: bool,
+    ready: ProcessLocal<OwnedFd>,
+    is_ready: bool,
     waker: EventsWaker,
 }
 
@@ -113,9 +113,9 @@ impl Events {
         let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
         let timer = open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
-        let bell = open(|| eventfd(0, flags))?;
+        let ready = open(|| eventfd(0, flags))?;
         let waker = open(|| eventfd(0, flags))?;
-        for descriptor in [&timer, &bell] {
+        for descriptor in [&timer, &ready] {
             let number = EventData::new_u64(0);
             epoll::add(&epoll, descriptor, number, EventFlags::IN).map_err(system)?;
         }
@@ -125,21 +125,21 @@ impl Events {
             is_watched: false,
             timer,
             fires: Instant::now(),
-            bell,
-            rings: false,
+            ready,
+            is_ready: false,
             waker: EventsWaker(Arc::new(waker)),
         };
         events.arm()?;
-        events.follow()?;
+        events.update_registrations()?;
         Ok(events)
     }
 
     /// Returns the next item if one is ready. Never blocks.
     pub fn try_next(&mut self) -> Result<Option<News>, Error> {
         self.stream.turn()?;
-        self.follow()?;
+        self.update_registrations()?;
         let news = self.stream.poll_news();
-        self.ring(self.stream.has_news());
+        self.set_ready(self.stream.has_news());
         news
     }
 
@@ -180,10 +180,10 @@ impl Events {
     }
 
     /// Updates the epoll instance and the timer to the stream's current connection and deadline.
-    fn follow(&mut self) -> Result<(), Error> {
-        if let Some(gone) = self.stream.take_gone() {
+    fn update_registrations(&mut self) -> Result<(), Error> {
+        if let Some(ended) = self.stream.take_gone() {
             // Closing does not deregister it while a child that is being spawned has a duplicate.
-            let _ = epoll::delete(&self.epoll, &gone);
+            let _ = epoll::delete(&self.epoll, &ended);
             self.is_watched = false;
         }
         if let Some(connection) = self.stream.connection().filter(|_| !self.is_watched) {
@@ -213,16 +213,16 @@ impl Events {
     }
 
     /// Keeps the descriptor readable while items are buffered.
-    fn ring(&mut self, rings: bool) {
-        if self.rings == rings {
+    fn set_ready(&mut self, is_ready: bool) {
+        if self.is_ready == is_ready {
             return;
         }
-        self.rings = rings;
+        self.is_ready = is_ready;
         // Neither can fail: the counter only alternates between 0 and 1.
-        if rings {
-            let _ = rustix::io::write(&self.bell, &1_u64.to_ne_bytes());
+        if is_ready {
+            let _ = rustix::io::write(&self.ready, &1_u64.to_ne_bytes());
         } else {
-            let _ = rustix::io::read(&self.bell, &mut [0_u8; 8][..]);
+            let _ = rustix::io::read(&self.ready, &mut [0_u8; 8][..]);
         }
     }
 }

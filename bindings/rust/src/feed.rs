@@ -15,11 +15,11 @@ use crate::sse::{Message, Parser};
 use crate::uri::{query, target};
 
 /// The first and the longest delay between attempts to connect.
-const FIRST_REST: Duration = Duration::from_millis(50);
-const LONGEST_REST: Duration = Duration::from_secs(2);
+const FIRST_BACKOFF: Duration = Duration::from_millis(50);
+const MAX_BACKOFF: Duration = Duration::from_secs(2);
 
 /// How long a connection may be silent before it is replaced. Agents send a keepalive every 15 s.
-const SILENCE: Duration = Duration::from_secs(40);
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// An item of an event stream: an event, or a change in the state of the connection.
 ///
@@ -58,14 +58,14 @@ pub(crate) struct Feed {
     /// Items that were received but not yet returned.
     news: VecDeque<Result<News, Error>>,
     /// The cursor after the last event received. The next connection resumes from here.
-    heard: Option<String>,
+    received_cursor: Option<String>,
     /// The cursor after the last event returned.
     cursor: Option<String>,
-    rest: Duration,
+    backoff: Duration,
     /// Whether an agent has ever responded. Until then, every failure is returned as an error.
     was_up: bool,
     /// Whether a failure was reported, and `News::Back` has not followed yet.
-    is_away: bool,
+    is_outage_reported: bool,
 }
 
 #[derive(Debug)]
@@ -93,17 +93,20 @@ impl Feed {
             link: Link::Down { again: now },
             parser: Parser::new(),
             news: VecDeque::new(),
-            heard: given.clone(),
+            received_cursor: given.clone(),
             cursor: given,
-            rest: FIRST_REST,
+            backoff: FIRST_BACKOFF,
             was_up: false,
-            is_away: false,
+            is_outage_reported: false,
         }
     }
 
     /// The request for the next connection.
     pub(crate) fn request(&self) -> Request<'static> {
-        let since = self.heard.iter().map(|since| ("since", since.as_str()));
+        let since = self
+            .received_cursor
+            .iter()
+            .map(|since| ("since", since.as_str()));
         let types = self.types.iter().map(|types| ("types", types.as_str()));
         let parameters: Vec<(&str, &str)> = since.chain(types).collect();
         Request::new("GET", target("/v1/events", &query(&parameters)))
@@ -128,7 +131,7 @@ impl Feed {
     pub(crate) fn deadline(&self) -> Instant {
         match &self.link {
             Link::Down { again } => *again,
-            Link::Up { last, .. } => *last + SILENCE,
+            Link::Up { last, .. } => *last + SILENCE_TIMEOUT,
         }
     }
 
@@ -154,9 +157,9 @@ impl Feed {
     /// Schedules the next attempt to connect, with exponential backoff.
     pub(crate) fn handle_full(&mut self, now: Instant) {
         self.link = Link::Down {
-            again: now + self.rest,
+            again: now + self.backoff,
         };
-        self.rest = (self.rest * 2).min(LONGEST_REST);
+        self.backoff = (self.backoff * 2).min(MAX_BACKOFF);
     }
 
     /// Processes bytes from the connection.
@@ -236,7 +239,7 @@ impl Feed {
             return self.lose(Some(error), now);
         }
         self.handle_full(now);
-        self.is_away = true;
+        self.is_outage_reported = true;
         self.news.push_back(Err(error));
     }
 
@@ -244,7 +247,7 @@ impl Feed {
     pub(crate) fn handle_timeout(&mut self, now: Instant) {
         if let Link::Up { last, .. } = &self.link {
             let silent = now.saturating_duration_since(*last);
-            if silent >= SILENCE {
+            if silent >= SILENCE_TIMEOUT {
                 self.handle_failure(Error::silent(&self.socket, silent), now);
             }
         }
@@ -259,15 +262,15 @@ impl Feed {
             }
             Some(_) => {}
             // The agent also sends IDs without an event, for events that the filter excludes.
-            None => self.cursor.clone_from(&self.heard),
+            None => self.cursor.clone_from(&self.received_cursor),
         }
         Ok(next)
     }
 
     fn take(&mut self, body: &[u8]) {
         self.was_up = true;
-        self.rest = FIRST_REST;
-        if std::mem::take(&mut self.is_away) {
+        self.backoff = FIRST_BACKOFF;
+        if std::mem::take(&mut self.is_outage_reported) {
             self.news.push_back(Ok(News::Back));
         }
         self.parser.push(body);
@@ -275,14 +278,14 @@ impl Feed {
         self.news
             .extend(messages.map(|message| Ok(News::Event(message))));
         if let Some(id) = self.parser.last_id() {
-            self.heard = Some(id.to_owned());
+            self.received_cursor = Some(id.to_owned());
         }
     }
 
     /// Schedules a reconnect, and reports `News::Lost` once per outage.
     fn lose(&mut self, error: Option<Error>, now: Instant) {
         self.handle_full(now);
-        if !std::mem::replace(&mut self.is_away, true) {
+        if !std::mem::replace(&mut self.is_outage_reported, true) {
             self.news.push_back(Ok(News::Lost(error)));
         }
     }

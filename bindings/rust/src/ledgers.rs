@@ -73,7 +73,9 @@ impl<'a> From<&'a LeftLedger> for LedgerOf<'a> {
 pub(crate) fn numbers(instance: Option<u64>, attachment: Option<u64>) -> String {
     let text = |number: Option<u64>| number.map(|number| number.to_string());
     let (instance, attachment) = (text(instance), text(attachment));
-    let instance = instance.iter().map(|life| ("instance", life.as_str()));
+    let instance = instance
+        .iter()
+        .map(|instance| ("instance", instance.as_str()));
     let attachment = attachment.iter().map(|one| ("attachment", one.as_str()));
     query(&instance.chain(attachment).collect::<Vec<_>>())
 }

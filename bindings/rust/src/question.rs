@@ -45,10 +45,10 @@ pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub const LONGEST_WAIT: Duration = Duration::from_secs(300);
 
 /// How long the agent may wait for other members, as for a leave, a verdict or a key change.
-const OTHERS: Duration = Duration::from_secs(60);
+const CLUSTER_WAIT: Duration = Duration::from_secs(60);
 
 /// How long the agent may wait for other members to store or find a ledger.
-const WRITING: Duration = Duration::from_secs(10);
+const LEDGER_WAIT: Duration = Duration::from_secs(10);
 
 const JSON: &str = "application/json";
 
@@ -68,12 +68,12 @@ pub(crate) const BYTES: &str = "application/octet-stream";
 pub struct Question<'a, T> {
     request: Request<'a>,
     takes: Duration,
-    read: fn(&Response) -> Result<T, Unread>,
+    read: fn(&Response) -> Result<T, ParseError>,
 }
 
 /// Why a response could not be parsed.
-enum Unread {
-    NoJson,
+enum ParseError {
+    NotJson,
     Json(serde_json::Error),
 }
 
@@ -91,9 +91,9 @@ impl<'a, T> Question<'a, T> {
 
     /// Parses the response. `socket` is used in error messages.
     pub fn read(&self, answer: &Response, socket: &Path) -> Result<T, Error> {
-        (self.read)(answer).map_err(|unread| match unread {
-            Unread::NoJson => Error::not_muster(socket, "its response is not JSON"),
-            Unread::Json(error) => {
+        (self.read)(answer).map_err(|error| match error {
+            ParseError::NotJson => Error::not_muster(socket, "its response is not JSON"),
+            ParseError::Json(error) => {
                 Error::unreadable(socket, format!("cannot parse its response ({error})"))
             }
         })
@@ -102,7 +102,7 @@ impl<'a, T> Question<'a, T> {
     fn new(
         method: &'static str,
         target: String,
-        read: fn(&Response) -> Result<T, Unread>,
+        read: fn(&Response) -> Result<T, ParseError>,
     ) -> Question<'a, T> {
         Question {
             request: Request::new(method, target),
@@ -119,7 +119,7 @@ impl<'a, T> Question<'a, T> {
         }
     }
 
-    fn taking(self, takes: Duration) -> Question<'a, T> {
+    fn with_agent_wait(self, takes: Duration) -> Question<'a, T> {
         Question { takes, ..self }
     }
 }
@@ -219,7 +219,7 @@ pub fn evidence(name: &str) -> Question<'static, Evidence> {
 pub fn remove(name: &str, force: bool) -> Question<'static, Removed> {
     let force = &[("force", "true")][..usize::from(force)];
     let target = target(&path("/v1/members/", name), &query(force));
-    Question::new("DELETE", target, document).taking(OTHERS)
+    Question::new("DELETE", target, document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `GET /v1/coordinator`. The agent waits up to `wait` for a coordinator.
@@ -234,7 +234,7 @@ pub fn coordinator(wait: Option<Duration>) -> Question<'static, Coordinator> {
         format!("wait=true&timeout={}", written(wait))
     });
     let question = Question::new("GET", target("/v1/coordinator", &query), document);
-    question.taking(wait.unwrap_or_default())
+    question.with_agent_wait(wait.unwrap_or_default())
 }
 
 /// `GET /v1/ring`.
@@ -279,7 +279,7 @@ pub fn remove_tag(key: &str) -> Question<'static, Option<String>> {
 /// ```
 pub fn join<S: AsRef<str>>(seeds: &[S]) -> Question<'static, ()> {
     let seeds = texts(seeds);
-    Question::new("POST", "/v1/join".to_owned(), nothing).with(&Join { seeds })
+    Question::new("POST", "/v1/join".to_owned(), ignore_body).with(&Join { seeds })
 }
 
 /// `POST /v1/leave`.
@@ -289,7 +289,7 @@ pub fn join<S: AsRef<str>>(seeds: &[S]) -> Question<'static, ()> {
 /// assert_eq!(question::leave().request().target(), "/v1/leave");
 /// ```
 pub fn leave() -> Question<'static, ()> {
-    Question::new("POST", "/v1/leave".to_owned(), nothing).taking(OTHERS)
+    Question::new("POST", "/v1/leave".to_owned(), ignore_body).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `POST /v1/recover`.
@@ -300,7 +300,7 @@ pub fn leave() -> Question<'static, ()> {
 /// ```
 pub fn recover<S: AsRef<str>>(survivors: &[S]) -> Question<'static, ()> {
     let survivors = texts(survivors);
-    Question::new("POST", "/v1/recover".to_owned(), nothing).with(&Recover { survivors })
+    Question::new("POST", "/v1/recover".to_owned(), ignore_body).with(&Recover { survivors })
 }
 
 /// `GET /v1/apps`.
@@ -320,7 +320,7 @@ pub fn apps() -> Question<'static, Apps> {
 /// assert_eq!(question::attach("web", None).request().target(), "/v1/apps/web");
 /// ```
 pub fn attach(app: &str, pid: Option<i32>) -> Question<'static, ()> {
-    let question = Question::new("POST", path("/v1/apps/", app), nothing);
+    let question = Question::new("POST", path("/v1/apps/", app), ignore_body);
     match pid {
         Some(_) => question.with(&Attach { pid }),
         None => question,
@@ -334,7 +334,7 @@ pub fn attach(app: &str, pid: Option<i32>) -> Question<'static, ()> {
 /// assert_eq!(question::end_app("web", &Default::default()).request().target(), "/v1/apps/web");
 /// ```
 pub fn end_app(app: &str, ended: &Ended) -> Question<'static, ()> {
-    Question::new("DELETE", path("/v1/apps/", app), nothing).with(ended)
+    Question::new("DELETE", path("/v1/apps/", app), ignore_body).with(ended)
 }
 
 /// `PUT /v1/apps/{app}/health`.
@@ -345,7 +345,7 @@ pub fn end_app(app: &str, ended: &Ended) -> Question<'static, ()> {
 /// ```
 pub fn report_app(app: &str, health: &str, note: &str) -> Question<'static, ()> {
     let path = path("/v1/apps/", app) + "/health";
-    Question::new("PUT", path, nothing).with(&Health {
+    Question::new("PUT", path, ignore_body).with(&Health {
         health: health.to_owned().into(),
         note: note.to_owned(),
     })
@@ -353,18 +353,18 @@ pub fn report_app(app: &str, health: &str, note: &str) -> Question<'static, ()> 
 
 /// `POST /v1/inbox/{topic}`. The response stays open, and has one line for each call.
 pub fn inbox(topic: &str) -> Question<'static, ()> {
-    Question::new("POST", path("/v1/inbox/", topic), nothing)
+    Question::new("POST", path("/v1/inbox/", topic), ignore_body)
 }
 
 /// `POST /v1/inbox/{id}/begin`.
 pub fn begin_call(id: u64) -> Question<'static, ()> {
-    Question::new("POST", format!("/v1/inbox/{id}/begin"), nothing)
+    Question::new("POST", format!("/v1/inbox/{id}/begin"), ignore_body)
 }
 
 /// `POST /v1/inbox/{id}/answer`.
 pub fn answer_call(id: u64, status: u8, body: &[u8]) -> Question<'_, ()> {
     let target = format!("/v1/inbox/{id}/answer?status={status}");
-    let question = Question::new("POST", target, nothing);
+    let question = Question::new("POST", target, ignore_body);
     Question {
         request: question.request.with_body(BYTES, body),
         ..question
@@ -384,11 +384,14 @@ pub fn write_ledger<'a>(
     copies: usize,
     instance: Option<u64>,
 ) -> Question<'a, WrittenLedger> {
-    let (copies, instance) = (copies.to_string(), instance.map(|life| life.to_string()));
+    let (copies, instance) = (
+        copies.to_string(),
+        instance.map(|instance| instance.to_string()),
+    );
     let mut parameters = vec![("copies", copies.as_str())];
-    parameters.extend(instance.as_deref().map(|life| ("instance", life)));
+    parameters.extend(instance.as_deref().map(|instance| ("instance", instance)));
     let target = target(&path("/v1/ledgers/", name), &query(&parameters));
-    let question = Question::new("PUT", target, document).taking(WRITING);
+    let question = Question::new("PUT", target, document).with_agent_wait(LEDGER_WAIT);
     Question {
         request: question.request.with_body(BYTES, body),
         ..question
@@ -402,7 +405,7 @@ pub fn write_ledger<'a>(
 /// assert_eq!(question::left_ledgers().request().target(), "/v1/ledgers?state=dead");
 /// ```
 pub fn left_ledgers() -> Question<'static, LeftLedgers> {
-    Question::new("GET", "/v1/ledgers?state=dead".to_owned(), document).taking(WRITING)
+    Question::new("GET", "/v1/ledgers?state=dead".to_owned(), document).with_agent_wait(LEDGER_WAIT)
 }
 
 /// `GET /v1/locks`.
@@ -412,7 +415,7 @@ pub fn left_ledgers() -> Question<'static, LeftLedgers> {
 /// assert_eq!(question::locks().request().target(), "/v1/locks");
 /// ```
 pub fn locks() -> Question<'static, Locks> {
-    Question::new("GET", "/v1/locks".to_owned(), document).taking(OTHERS)
+    Question::new("GET", "/v1/locks".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `GET /v1/locks/{name}`.
@@ -422,7 +425,7 @@ pub fn locks() -> Question<'static, Locks> {
 /// assert_eq!(question::held_lock("a b").request().target(), "/v1/locks/a%20b");
 /// ```
 pub fn held_lock(name: &str) -> Question<'static, Lock> {
-    Question::new("GET", path("/v1/locks/", name), document).taking(OTHERS)
+    Question::new("GET", path("/v1/locks/", name), document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `PUT /v1/locks/{name}/value`, which changes the value that the holder publishes.
@@ -434,7 +437,7 @@ pub fn held_lock(name: &str) -> Question<'static, Lock> {
 /// ```
 pub fn publish_lock<'a>(name: &str, token: u64, value: &'a str) -> Question<'a, ()> {
     let target = format!("{}/value?token={token}", path("/v1/locks/", name));
-    let question = Question::new("PUT", target, nothing).taking(OTHERS);
+    let question = Question::new("PUT", target, ignore_body).with_agent_wait(CLUSTER_WAIT);
     Question {
         request: question.request.with_body(BYTES, value.as_bytes()),
         ..question
@@ -453,7 +456,7 @@ pub fn revoke_lock(name: &str, token: Option<u64>) -> Question<'static, ()> {
     let token = token.map(|token| token.to_string());
     let parameters: Vec<(&str, &str)> = token.iter().map(|token| ("token", &**token)).collect();
     let target = target(&path("/v1/locks/", name), &query(&parameters));
-    Question::new("DELETE", target, nothing).taking(OTHERS)
+    Question::new("DELETE", target, ignore_body).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// An alias of [`revoke_lock`]. It does not acquire the lock.
@@ -469,7 +472,7 @@ pub fn take_lock(name: &str, token: Option<u64>) -> Question<'static, ()> {
 /// assert_eq!(question.request().target(), "/v1/members/m3/ledgers/web?instance=17");
 /// ```
 pub fn ledger(of: &LedgerOf<'_>) -> Question<'static, Ledger> {
-    Question::new("GET", of.target(), written_last).taking(WRITING)
+    Question::new("GET", of.target(), parse_ledger).with_agent_wait(LEDGER_WAIT)
 }
 
 /// `DELETE /v1/members/{member}/ledgers/{name}`.
@@ -480,7 +483,7 @@ pub fn ledger(of: &LedgerOf<'_>) -> Question<'static, Ledger> {
 /// assert_eq!(question.request().target(), "/v1/members/m3/ledgers/web");
 /// ```
 pub fn drop_ledger(of: &LedgerOf<'_>) -> Question<'static, ()> {
-    Question::new("DELETE", of.target(), nothing).taking(WRITING)
+    Question::new("DELETE", of.target(), ignore_body).with_agent_wait(LEDGER_WAIT)
 }
 
 /// `GET /readyz`, the readiness check. An error says why the member is not ready.
@@ -490,7 +493,7 @@ pub fn drop_ledger(of: &LedgerOf<'_>) -> Question<'static, ()> {
 /// assert_eq!(question::ready().request().target(), "/readyz");
 /// ```
 pub fn ready() -> Question<'static, ()> {
-    Question::new("GET", "/readyz".to_owned(), nothing)
+    Question::new("GET", "/readyz".to_owned(), ignore_body)
 }
 
 /// `GET /healthz`, the liveness check. An error says why the agent should be restarted.
@@ -500,7 +503,7 @@ pub fn ready() -> Question<'static, ()> {
 /// assert_eq!(question::healthy().request().target(), "/healthz");
 /// ```
 pub fn healthy() -> Question<'static, ()> {
-    Question::new("GET", "/healthz".to_owned(), nothing)
+    Question::new("GET", "/healthz".to_owned(), ignore_body)
 }
 
 fn path(folder: &str, name: &str) -> String {
@@ -529,19 +532,19 @@ fn texts<S: AsRef<str>>(texts: &[S]) -> Vec<String> {
     texts.iter().map(|text| text.as_ref().to_owned()).collect()
 }
 
-fn document<T: DeserializeOwned>(answer: &Response) -> Result<T, Unread> {
+fn document<T: DeserializeOwned>(answer: &Response) -> Result<T, ParseError> {
     if answer.media_type() != JSON {
-        return Err(Unread::NoJson);
+        return Err(ParseError::NotJson);
     }
-    answer.json().map_err(Unread::Json)
+    answer.json().map_err(ParseError::Json)
 }
 
 /// Ignores the body of a successful response.
-fn nothing(_: &Response) -> Result<(), Unread> {
+fn ignore_body(_: &Response) -> Result<(), ParseError> {
     Ok(())
 }
 
-fn written_last(answer: &Response) -> Result<Ledger, Unread> {
+fn parse_ledger(answer: &Response) -> Result<Ledger, ParseError> {
     let number = |name| answer.header(name).and_then(|value| value.parse().ok());
     Ok(Ledger {
         instance: number("muster-instance").unwrap_or_default(),
@@ -551,6 +554,6 @@ fn written_last(answer: &Response) -> Result<Ledger, Unread> {
     })
 }
 
-fn incarnation(answer: &Response) -> Result<Option<String>, Unread> {
+fn incarnation(answer: &Response) -> Result<Option<String>, ParseError> {
     Ok(answer.header("muster-incarnation").map(str::to_owned))
 }

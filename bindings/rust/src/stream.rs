@@ -16,7 +16,7 @@ pub(crate) struct Stream {
     feed: Feed,
     connection: Option<Connection>,
     /// The previous connection, kept open until its owner has deregistered it.
-    gone: Option<Connection>,
+    ended: Option<Connection>,
     buffer: Vec<u8>,
     opened_by: Generation,
 }
@@ -32,7 +32,7 @@ impl Stream {
         let mut stream = Stream {
             feed: Feed::new(socket, since, types, Instant::now()),
             connection: None,
-            gone: None,
+            ended: None,
             buffer: vec![0; READ_BYTES],
             opened_by: Generation::current(),
         };
@@ -67,7 +67,7 @@ impl Stream {
                 }
             }
             if !self.feed.is_up() {
-                self.gone = self.connection.take();
+                self.ended = self.connection.take();
             } else if is_idle {
                 break;
             }
@@ -110,7 +110,7 @@ impl Stream {
 
     /// Takes the connection that the last `turn` ended.
     pub(crate) fn take_gone(&mut self) -> Option<Connection> {
-        self.gone.take()
+        self.ended.take()
     }
 
     #[cfg(feature = "async")]

@@ -43,7 +43,7 @@ mod tests {
     use super::{percent_encoded, query, target};
 
     #[test]
-    fn anything_may_stand_in_a_path_or_a_query() {
+    fn paths_and_queries_are_percent_encoded() {
         assert_eq!(percent_encoded("a-b_c.d~1"), "a-b_c.d~1");
         assert_eq!(percent_encoded("a/b c?é"), "a%2Fb%20c%3F%C3%A9");
         let query = query(&[("tag.k&", "v=1"), ("name", "n")]);

@@ -1,7 +1,7 @@
-use super::by_names;
+use super::flags_to_toml_keys;
 
 #[test]
-fn messages_name_settings_as_the_text_of_settings_does() {
+fn flags_in_messages_become_toml_keys() {
     let cases = [
         ("choose another with --bind", "choose another with `bind`"),
         (
@@ -12,6 +12,6 @@ fn messages_name_settings_as_the_text_of_settings_does() {
         ("", ""),
     ];
     for (message, expected) in cases {
-        assert_eq!(by_names(message), expected);
+        assert_eq!(flags_to_toml_keys(message), expected);
     }
 }

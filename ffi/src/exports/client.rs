@@ -34,7 +34,7 @@ export! {
 
     /// Returns the path of the agent's socket, borrowed from the client.
     fn muster_client_socket(client: Option<&Client>) -> *const c_char {
-        client.shown.as_ptr()
+        client.socket_path.as_ptr()
     }
 
     /// Frees a client. Accepts NULL.
@@ -217,7 +217,7 @@ export! {
         timeout_ms: i64,
     ) -> Status {
         let question = question::set_tag(key.filled()?, value.required()?);
-        told(client, question.request(), timeout_ms)
+        send_and_discard(client, question.request(), timeout_ms)
     }
 
     /// Removes a tag from the local member.
@@ -226,19 +226,19 @@ export! {
         key: *const c_char,
         timeout_ms: i64,
     ) -> Status {
-        told(client, question::remove_tag(key.filled()?).request(), timeout_ms)
+        send_and_discard(client, question::remove_tag(key.filled()?).request(), timeout_ms)
     }
 
     /// Joins a cluster through the member at `seed` (`host:port`). Returns immediately: check the
     /// member list to see when the join has completed.
     fn muster_client_join(client: Option<&Client>, seed: *const c_char, timeout_ms: i64) -> Status {
-        told(client, question::join(&[seed.required()?]).request(), timeout_ms)
+        send_and_discard(client, question::join(&[seed.required()?]).request(), timeout_ms)
     }
 
     /// Makes the agent leave the cluster gracefully and stop. Returns when the other members have
     /// been notified.
     fn muster_client_leave(client: Option<&Client>, timeout_ms: i64) -> Status {
-        told(client, question::leave().request(), timeout_ms)
+        send_and_discard(client, question::leave().request(), timeout_ms)
     }
 
     /// Returns the coordinator's name, borrowed from the handle.
@@ -296,6 +296,10 @@ fn request<'a>(
 }
 
 /// Sends a request and discards the response.
-fn told(client: &Client, request: &Request<'_>, timeout_ms: i64) -> Result<(), Failure> {
+fn send_and_discard(
+    client: &Client,
+    request: &Request<'_>,
+    timeout_ms: i64,
+) -> Result<(), Failure> {
     client.ask(request, patience(timeout_ms)).map(drop)
 }

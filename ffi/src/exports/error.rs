@@ -34,7 +34,7 @@ export! {
     /// Returns a short description of a `MUSTER_STATUS_` constant, as a static string.
     fn muster_status_text(status: i32) -> *const c_char {
         let known = Status::ALL.iter().find(|known| **known as i32 == status);
-        known.map_or(c"unknown status", |known| known.words()).as_ptr()
+        known.map_or(c"unknown status", |known| known.description()).as_ptr()
     }
 
     /// Returns the version of this library, as a static string.

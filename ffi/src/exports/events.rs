@@ -2,7 +2,7 @@ use std::ffi::c_char;
 
 use crate::client::{Client, Response};
 use crate::document::{Event, EventKind, Member, Members};
-use crate::guard::{Out, export, lent};
+use crate::guard::{Out, export, lend};
 use crate::stream::Events;
 use crate::text::pointer;
 
@@ -95,7 +95,7 @@ export! {
     /// Returns the event's type as a string, such as `member-dead`. All strings of an event are
     /// borrowed from it.
     fn muster_event_type(event: Option<&Event>) -> *const c_char {
-        event.word.as_ptr()
+        event.type_name.as_ptr()
     }
 
     /// Returns the cursor from which a stream resumes after this event.
@@ -122,13 +122,13 @@ export! {
     /// Returns the affected member as it was immediately after the event, borrowed from the event.
     /// Returns NULL for a reset.
     fn muster_event_member(event: Option<&Event>) -> *const Member {
-        lent(event.member.as_ref())
+        lend(event.member.as_ref())
     }
 
     /// For a reset, returns the full current member list, borrowed from the event. Otherwise
     /// returns NULL.
     fn muster_event_members(event: Option<&Event>) -> *const Members {
-        lent(event.members.as_ref())
+        lend(event.members.as_ref())
     }
 
     /// Returns a field of the event's JSON document as a string, for example `cause`, `app`,

@@ -1,7 +1,7 @@
 use std::ffi::c_char;
 
 use crate::document::{Member, Members, State, Verdict};
-use crate::guard::{export, lent};
+use crate::guard::{export, lend};
 use crate::text::pointer;
 
 export! {
@@ -13,7 +13,7 @@ export! {
     /// Returns the member at `index`, borrowed from the list, or NULL if the index is out of range.
     /// The list is sorted by name and starts at index 0.
     fn muster_members_at(members: Option<&Members>, index: usize) -> *const Member {
-        lent(members.members.get(index))
+        lend(members.members.get(index))
     }
 
     /// Returns the member with this name, borrowed from the list, or NULL if there is none.
@@ -22,7 +22,7 @@ export! {
         name: *const c_char,
     ) -> *const Member {
         let name = name.required()?;
-        lent(members.members.iter().find(|member| member.name.as_str() == name))
+        lend(members.members.iter().find(|member| member.name.as_str() == name))
     }
 
     /// Returns the number of the list's view (the agreed member list), or 0 before the first one.
@@ -82,7 +82,7 @@ export! {
 
     /// Returns the member's state as a string, such as `alive`.
     fn muster_member_state_text(member: Option<&Member>) -> *const c_char {
-        member.state_word.as_ptr()
+        member.state_name.as_ptr()
     }
 
     /// Returns the cluster's verdict on this instance of the member.

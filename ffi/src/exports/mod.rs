@@ -16,7 +16,7 @@ use crate::attached::Attached;
 use crate::client::{Call, Client, Response};
 use crate::document::{Coordinator, Event, EventKind, Member, Members, State, Verdict};
 use crate::failure::Status;
-use crate::guard::{Error, Nothing, Opaque};
+use crate::guard::{Error, Fallback, Opaque};
 use crate::lines::Lines;
 use crate::stream::Events;
 
@@ -33,18 +33,18 @@ impl Opaque for Member {}
 impl Opaque for Members {}
 impl Opaque for Response {}
 
-impl Nothing for Status {
-    const NOTHING: Status = Status::NullArgument;
+impl Fallback for Status {
+    const FALLBACK: Status = Status::NullArgument;
 }
 
-impl Nothing for EventKind {
-    const NOTHING: EventKind = EventKind::Other;
+impl Fallback for EventKind {
+    const FALLBACK: EventKind = EventKind::Other;
 }
 
-impl Nothing for State {
-    const NOTHING: State = State::Other;
+impl Fallback for State {
+    const FALLBACK: State = State::Other;
 }
 
-impl Nothing for Verdict {
-    const NOTHING: Verdict = Verdict::None;
+impl Fallback for Verdict {
+    const FALLBACK: Verdict = Verdict::None;
 }

@@ -17,7 +17,7 @@ use sidecar::Sidecar;
 
 /// How a program is built and run.
 #[derive(Clone, Copy, Debug)]
-enum Way {
+enum Variant {
     GccSanitized,
     ClangSanitized,
     /// Built with clang, and run under valgrind.
@@ -26,11 +26,11 @@ enum Way {
     Static,
 }
 
-const WAYS: [Way; 4] = [
-    Way::GccSanitized,
-    Way::ClangSanitized,
-    Way::Valgrind,
-    Way::Static,
+const VARIANTS: [Variant; 4] = [
+    Variant::GccSanitized,
+    Variant::ClangSanitized,
+    Variant::Valgrind,
+    Variant::Static,
 ];
 
 const WARNINGS: [&str; 4] = ["-Wall", "-Wextra", "-Wpedantic", "-Werror"];
@@ -68,25 +68,25 @@ fn pkg_config(arguments: &[&str]) -> Vec<String> {
 }
 
 /// Compiles a test program or an example.
-fn build(source: &Path, way: Way, folder: &Path) -> PathBuf {
+fn build(source: &Path, variant: Variant, folder: &Path) -> PathBuf {
     let name = source.file_stem().expect("a source has a name");
     let program = folder.join(name);
     let is_cpp = source.extension().is_some_and(|is| is == "cpp");
-    let compiler = match (way, is_cpp) {
-        (Way::GccSanitized | Way::Static, false) => "gcc",
-        (Way::GccSanitized | Way::Static, true) => "g++",
-        (Way::ClangSanitized | Way::Valgrind, false) => "clang",
-        (Way::ClangSanitized | Way::Valgrind, true) => "clang++",
+    let compiler = match (variant, is_cpp) {
+        (Variant::GccSanitized | Variant::Static, false) => "gcc",
+        (Variant::GccSanitized | Variant::Static, true) => "g++",
+        (Variant::ClangSanitized | Variant::Valgrind, false) => "clang",
+        (Variant::ClangSanitized | Variant::Valgrind, true) => "clang++",
     };
     let mut command = Command::new(compiler);
     command.arg(if is_cpp { "-std=c++17" } else { "-std=c11" });
     command.args(WARNINGS).args(["-g", "-O1", "-pthread"]);
     command.arg(source).arg("-o").arg(&program);
     command.args(pkg_config(&["--cflags"]));
-    if matches!(way, Way::GccSanitized | Way::ClangSanitized) {
+    if matches!(variant, Variant::GccSanitized | Variant::ClangSanitized) {
         command.args(["-fsanitize=address", "-fno-omit-frame-pointer"]);
     }
-    if matches!(way, Way::Static) {
+    if matches!(variant, Variant::Static) {
         command.arg(prefix().join("lib/libmuster.a"));
         let private = pkg_config(&["--libs", "--static"]);
         command.args(private.iter().filter(|flag| *flag != "-lmuster"));
@@ -98,9 +98,9 @@ fn build(source: &Path, way: Way, folder: &Path) -> PathBuf {
     program
 }
 
-fn command(program: &Path, way: Way) -> Command {
-    let mut command = match way {
-        Way::Valgrind => {
+fn command(program: &Path, variant: Variant) -> Command {
+    let mut command = match variant {
+        Variant::Valgrind => {
             let mut command = Command::new("valgrind");
             command.args(["-q", "--error-exitcode=9", "--leak-check=full"]);
             // Ignore reachable memory, which the runtime keeps until the process exits.
@@ -113,82 +113,82 @@ fn command(program: &Path, way: Way) -> Command {
             command.arg("--track-fds=no").arg(program);
             command
         }
-        Way::GccSanitized | Way::ClangSanitized | Way::Static => Command::new(program),
+        Variant::GccSanitized | Variant::ClangSanitized | Variant::Static => Command::new(program),
     };
     command.env("ASAN_OPTIONS", "detect_leaks=1");
     command
 }
 
 /// Builds and runs a test program in each configuration, each time against a new agent.
-fn beside_a_sidecar(source: &str, settings: &[&str]) {
-    for way in WAYS {
+fn run_with_agent(source: &str, settings: &[&str]) {
+    for variant in VARIANTS {
         let folder = TempDir::new().expect("write temporary files");
         let sidecar = Sidecar::start(folder.path(), settings);
-        let program = build(&sources().join(source), way, folder.path());
-        run(command(&program, way).arg(&sidecar.socket));
+        let program = build(&sources().join(source), variant, folder.path());
+        run(command(&program, variant).arg(&sidecar.socket));
     }
 }
 
-fn alone(source: &str) {
-    for way in WAYS {
+fn run_without_agent(source: &str) {
+    for variant in VARIANTS {
         let folder = TempDir::new().expect("write temporary files");
-        let program = build(&sources().join(source), way, folder.path());
-        run(command(&program, way).arg(folder.path()));
+        let program = build(&sources().join(source), variant, folder.path());
+        run(command(&program, variant).arg(folder.path()));
     }
 }
 
 #[test]
-fn questions_answers_and_arguments_that_are_wrong() {
-    beside_a_sidecar("basics.c", &[]);
+fn requests_responses_and_invalid_arguments() {
+    run_with_agent("basics.c", &[]);
 }
 
 #[test]
-fn events_come_in_order_and_are_of_one_thread_and_one_process() {
-    beside_a_sidecar("events.c", &[]);
+fn event_streams_with_signals_threads_and_fork() {
+    run_with_agent("events.c", &[]);
 }
 
 #[test]
-fn a_reader_that_falls_behind_is_told() {
-    beside_a_sidecar("full.c", &["--event-buffer=16"]);
+fn a_reader_that_falls_behind_gets_a_reset() {
+    run_with_agent("full.c", &["--event-buffer=16"]);
 }
 
 #[test]
 fn a_hundred_clients_and_eight_threads() {
-    beside_a_sidecar("clients.c", &[]);
+    run_with_agent("clients.c", &[]);
 }
 
 #[test]
-fn calls_are_made_taken_and_answered_with_any_bytes() {
-    beside_a_sidecar("calls.c", &[]);
+fn calls_and_answers_carry_binary_data() {
+    run_with_agent("calls.c", &[]);
 }
 
 #[test]
 fn forked_children_do_not_keep_the_apps_inboxes_and_locks_of_a_killed_worker() {
-    beside_a_sidecar("fork.c", &[]);
+    run_with_agent("fork.c", &[]);
 }
 
 #[test]
-fn owners_of_cpp_free_and_throw() {
-    beside_a_sidecar("owners.cpp", &[]);
+fn cpp_wrappers_free_handles_and_throw() {
+    run_with_agent("owners.cpp", &[]);
 }
 
 #[test]
-fn members_inside_of_a_program_leave_die_and_keep_to_themselves() {
-    alone("agent.c");
+fn embedded_agents_leave_die_and_ignore_signals() {
+    run_without_agent("agent.c");
 }
 
 #[test]
-fn what_is_no_agent_breaks_off_or_says_no_is_one_clear_error() {
-    alone("bad.c");
+fn missing_or_faulty_agents_cause_clear_errors() {
+    run_without_agent("bad.c");
 }
 
 #[test]
-fn a_watch_goes_on_when_its_agent_is_killed_and_starts_again() {
-    for way in WAYS {
+fn an_event_stream_survives_agent_restarts() {
+    for variant in VARIANTS {
         let folder = TempDir::new().expect("write temporary files");
         let mut sidecar = Sidecar::start(folder.path(), &[]);
-        let program = build(&sources().join("restart.c"), way, folder.path());
-        let mut command = command(&program, way);
+        let program = build(&sources().join("restart.c"), variant, folder.path());
+        let mut command = command(&program, variant);
         let command = command.arg(&sidecar.socket).stdout(Stdio::piped());
         let mut child = command.spawn().expect("run the program");
         let output = child.stdout.take().expect("stdout is piped");
@@ -200,22 +200,22 @@ fn a_watch_goes_on_when_its_agent_is_killed_and_starts_again() {
         }
         assert!(
             child.wait().expect("wait for the process").success(),
-            "{way:?}"
+            "{variant:?}"
         );
     }
 }
 
 #[test]
-fn the_samples_of_c_join_watch_and_leave() {
+fn the_c_examples_join_watch_and_leave() {
     let examples = Path::new("../bindings/c/examples");
     let folder = TempDir::new().expect("write temporary files");
     let other = TempDir::new().expect("write temporary files");
-    let (way, first) = (Way::GccSanitized, Sidecar::start(folder.path(), &[]));
+    let (variant, first) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
     let second = Sidecar::start(other.path(), &["--name=n2", "--expect=2"]);
-    let program = |name: &str| build(&examples.join(name), way, folder.path());
+    let program = |name: &str| build(&examples.join(name), variant, folder.path());
     let (join, watch, leave) = (program("join.c"), program("watch.c"), program("leave.c"));
-    let mut command_of_watch = command(&watch, way);
-    let watching = command_of_watch.arg(&first.socket).stdout(Stdio::piped());
+    let mut watch_command = command(&watch, variant);
+    let watching = watch_command.arg(&first.socket).stdout(Stdio::piped());
     let mut watching = watching.spawn().expect("run the program");
     let mut lines = BufReader::new(watching.stdout.take().expect("stdout is piped")).lines();
     let mut await_line = |wanted: &str| {
@@ -226,13 +226,15 @@ fn the_samples_of_c_join_watch_and_leave() {
         assert!(found, "watch never printed {wanted:?}");
     };
     await_line("n1 is alive");
-    run(command(&join, way).arg(first.address()).arg(&second.socket));
+    run(command(&join, variant)
+        .arg(first.address())
+        .arg(&second.socket));
     await_line("member-up n2");
-    run(command(&leave, way).arg(&second.socket));
+    run(command(&leave, variant).arg(&second.socket));
     await_line("member-left n2");
     watching.kill().expect("kill the process");
     watching.wait().expect("wait for the process");
-    let refused = command(&leave, way)
+    let refused = command(&leave, variant)
         .arg("/nowhere")
         .output()
         .expect("run the program");
@@ -241,27 +243,27 @@ fn the_samples_of_c_join_watch_and_leave() {
 }
 
 #[test]
-fn the_sample_of_c_calls_all_members() {
+fn the_c_example_calls_all_members() {
     let folder = TempDir::new().expect("write temporary files");
-    let (way, sidecar) = (
-        Way::GccSanitized,
+    let (variant, sidecar) = (
+        Variant::GccSanitized,
         Sidecar::start(folder.path(), &["--name=n1"]),
     );
     let program = build(
         Path::new("../bindings/c/examples/call.c"),
-        way,
+        variant,
         folder.path(),
     );
-    let mut command = command(&program, way);
-    let said = run(command.args(["@all", "kill", "4711"]).arg(&sidecar.socket));
-    assert!(said.contains("\"reason\":\"no-consumer\""), "{said}");
+    let mut command = command(&program, variant);
+    let printed = run(command.args(["@all", "kill", "4711"]).arg(&sidecar.socket));
+    assert!(printed.contains("\"reason\":\"no-consumer\""), "{printed}");
 }
 
 #[test]
-fn the_sample_of_c_takes_over_what_was_in_hand() {
+fn the_c_example_takes_over_a_ledger() {
     let folder = TempDir::new().expect("write temporary files");
-    let (way, sidecar) = (
-        Way::GccSanitized,
+    let (variant, sidecar) = (
+        Variant::GccSanitized,
         Sidecar::start(folder.path(), &["--name=n1"]),
     );
     let client = muster_client::Client::at(&sidecar.socket);
@@ -272,21 +274,21 @@ fn the_sample_of_c_takes_over_what_was_in_hand() {
         .write_ledger("web", b"jobs 4711\0", 2, None)
         .expect("a single member needs no copies");
     let source = Path::new("../bindings/c/examples/takeover.c");
-    let program = build(source, way, folder.path());
-    let mut command = command(&program, way);
-    let said = run(command.args(["n1", "web"]).arg(&sidecar.socket));
-    assert_eq!(said, "jobs 4711\0");
+    let program = build(source, variant, folder.path());
+    let mut command = command(&program, variant);
+    let printed = run(command.args(["n1", "web"]).arg(&sidecar.socket));
+    assert_eq!(printed, "jobs 4711\0");
     let again = command.output().expect("run the program");
     assert!(String::from_utf8_lossy(&again.stderr).contains("no ledger"));
 }
 
 #[test]
-fn the_sample_of_c_has_a_lock_until_it_is_taken_away() {
+fn the_c_example_holds_a_lock_until_it_is_revoked() {
     let folder = TempDir::new().expect("write temporary files");
-    let (way, sidecar) = (Way::GccSanitized, Sidecar::start(folder.path(), &[]));
+    let (variant, sidecar) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
     let source = Path::new("../bindings/c/examples/lock.c");
-    let program = build(source, way, folder.path());
-    let mut command = command(&program, way);
+    let program = build(source, variant, folder.path());
+    let mut command = command(&program, variant);
     let holder = command.arg("a").arg(&sidecar.socket).stdout(Stdio::piped());
     let mut holder = holder.spawn().expect("run the program");
     let output = holder.stdout.take().expect("stdout is piped");
@@ -302,7 +304,7 @@ fn the_sample_of_c_has_a_lock_until_it_is_taken_away() {
 }
 
 #[test]
-fn the_example_of_the_readme_is_a_program() {
+fn the_readme_example_compiles_and_runs() {
     let readme = include_str!("../../README.md");
     let example = readme
         .split("```c\n")
@@ -312,15 +314,18 @@ fn the_example_of_the_readme_is_a_program() {
     let folder = TempDir::new().expect("write temporary files");
     let source = folder.path().join("readme.c");
     fs::write(&source, example).expect("write temporary files");
-    let program = build(&source, Way::GccSanitized, folder.path());
-    let mut command = command(&program, Way::GccSanitized);
+    let program = build(&source, Variant::GccSanitized, folder.path());
+    let mut command = command(&program, Variant::GccSanitized);
     let output = command.env("MUSTER_SOCKET", "/nowhere").output();
-    let said = String::from_utf8_lossy(&output.expect("run the program").stderr).into_owned();
-    assert!(said.contains("/nowhere: there is no such file"), "{said}");
+    let printed = String::from_utf8_lossy(&output.expect("run the program").stderr).into_owned();
+    assert!(
+        printed.contains("/nowhere: there is no such file"),
+        "{printed}"
+    );
 }
 
 #[test]
-fn the_shared_library_shows_its_own_names_under_its_version_and_no_other() {
+fn the_shared_library_exports_only_its_versioned_symbols() {
     let library = prefix().join("lib/libmuster.so");
     let names = run(Command::new("nm")
         .args(["-D", "--defined-only"])
@@ -350,7 +355,7 @@ fn the_shared_library_shows_its_own_names_under_its_version_and_no_other() {
 }
 
 #[test]
-fn the_header_is_clean_in_both_languages_of_both_compilers() {
+fn the_headers_compile_without_warnings() {
     let folder = TempDir::new().expect("write temporary files");
     for (compiler, language, standard, header) in [
         ("gcc", "c", "c11", "muster.h"),
@@ -376,7 +381,7 @@ fn the_header_is_clean_in_both_languages_of_both_compilers() {
 }
 
 #[test]
-fn cmake_finds_it() {
+fn cmake_finds_the_library() {
     let folder = TempDir::new().expect("write temporary files");
     let list = "cmake_minimum_required(VERSION 3.16)\nproject(sample C)\n\
                 find_package(muster 0.1 REQUIRED)\nadd_executable(shared watch.c)\n\

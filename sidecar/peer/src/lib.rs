@@ -12,16 +12,16 @@ pub use clock::boot_clock_offset;
 pub use signals::{SignalState, kill_with_parent, raise_with_default_action};
 
 /// The initial buffer size, which is enough for most processes' groups.
-const USUAL: usize = 32;
+const INITIAL_GROUPS: usize = 32;
 
 /// The supplementary groups that the peer had when it connected (`SO_PEERGROUPS`, Linux 4.13).
 /// Unlike `/proc`, this also works for a process in another container.
 pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {
     let socket = socket.as_fd().as_raw_fd();
-    let mut groups = vec![0_u32; USUAL];
+    let mut groups = vec![0_u32; INITIAL_GROUPS];
     loop {
-        let room = size_of_val(&*groups);
-        let mut length = libc::socklen_t::try_from(room).map_err(io::Error::other)?;
+        let capacity = size_of_val(&*groups);
+        let mut length = libc::socklen_t::try_from(capacity).map_err(io::Error::other)?;
         #[allow(unsafe_code, reason = "no crate wraps SO_PEERGROUPS")]
         // SAFETY: the kernel writes at most `length` bytes, which is the size of `groups`, and any
         // bit pattern is a valid `u32`.
@@ -40,7 +40,7 @@ pub fn groups(socket: &impl AsFd) -> io::Result<Vec<u32>> {
             return Ok(groups);
         }
         let error = io::Error::last_os_error();
-        if error.raw_os_error() != Some(libc::ERANGE) || needed <= room {
+        if error.raw_os_error() != Some(libc::ERANGE) || needed <= capacity {
             return Err(error);
         }
         groups.resize(needed.div_ceil(size_of::<u32>()), 0);
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_read_is_known() {
+    fn unread_is_zero_only_after_the_peer_has_read_everything() {
         let (mut one, mut other) = UnixStream::pair().expect("create a socket pair");
         assert_eq!(unread(&one).expect("query the socket"), 0);
         one.write_all(b"a line\n").expect("write a line");

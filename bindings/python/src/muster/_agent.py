@@ -15,7 +15,7 @@ from .errors import SettingsError, Silent
 Setting = Union[str, int, bool, "os.PathLike[str]", "list[str]", Mapping[str, str]]
 
 #: The longest single wait in the C library, in milliseconds.
-PART_MS = 50
+POLL_MS = 50
 
 
 class Agent:
@@ -56,7 +56,7 @@ class Agent:
         """Leaves the cluster gracefully, and waits for the agent to stop."""
         deadline = Deadline(timeout)
         # Use short waits, so that signal handlers can run and `kill` takes effect promptly.
-        while _lib.asked(_lib.lib.muster_agent_stop, self._owned.use(), PART_MS) != _lib.OK:
+        while _lib.asked(_lib.lib.muster_agent_stop, self._owned.use(), POLL_MS) != _lib.OK:
             if deadline.is_over:
                 raise Silent(
                     f"the agent did not stop within {timeout} s and is still leaving the cluster: "

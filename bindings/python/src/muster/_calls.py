@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import contextlib
 import os
-import socket
 import threading
 import weakref
 from typing import Any, Generator, Generic, Iterator, List, Optional, Set, Type, TypeVar
 
 from . import _lib, _questions, model
-from ._waiting import GRACE, PATIENCE, REST, Bell, Closing, Deadline, Waits, ask
+from ._waiting import GRACE, PATIENCE, RETRY_DELAY, Bell, Closing, Deadline, Waits, ask
 from .errors import Broken, Closed, MusterError, NoAgent, Refused, Silent, UsageError, WrongUse
 
 OfferT = TypeVar("OfferT", bound="Offer")
@@ -97,7 +96,7 @@ def wait(lines: Lines, deadline: Deadline, *others: int) -> None:
     """Waits until a line may be ready, one of ``others`` is readable, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
-        Deadline(min(REST, deadline.left)).wait(*others)
+        Deadline(min(RETRY_DELAY, deadline.left)).wait(*others)
     else:
         deadline.wait(descriptor, *others)
 
@@ -243,7 +242,7 @@ class Offers(Generic[OfferT]):
         #: The call that was received last.
         self.last: Optional[OfferT] = None
         self._first: Optional[OfferT] = None
-        self._is_whole = True
+        self._is_consistent = True
         self._process = os.getpid()
 
     @property
@@ -269,7 +268,7 @@ class Offers(Generic[OfferT]):
         first, self._first = self._first, None
         if first is not None:
             return first
-        if not self._is_whole or (self.last is not None and not self.last.is_over):
+        if not self._is_consistent or (self.last is not None and not self.last.is_over):
             # Closing the old connection makes the agent report `unknown` to the caller. Open the
             # new one first, or the queued calls would fail with `no-consumer`.
             if self.last is not None:
@@ -282,9 +281,9 @@ class Offers(Generic[OfferT]):
             return None
         # A signal handler may raise anywhere. The connection is then replaced, and the agent offers
         # the interrupted call again.
-        self._is_whole = False
+        self._is_consistent = False
         self.last = self._take()
-        self._is_whole = True
+        self._is_consistent = True
         return self.last
 
     def _take(self) -> Optional[OfferT]:

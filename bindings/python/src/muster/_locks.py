@@ -16,7 +16,7 @@ from .errors import Broken, MusterError, NoAgent, Refused, WrongUse
 
 #: A lock counts as lost when this fraction of its lease is left, so that the holder has time to
 #: stop.
-LAST = 1 / 3
+SHUTDOWN_FRACTION = 1 / 3
 
 #: The problem type and HTTP status for each reason in a `refused` line.
 REFUSED = {
@@ -29,7 +29,7 @@ REFUSED = {
 }
 
 #: The problem types that occur while an agent restarts. None stands for a connection error.
-RESTARTS = (None, "stopping", "not-ready")
+RESTART_PROBLEMS = (None, "stopping", "not-ready")
 
 
 class Lease:
@@ -52,9 +52,9 @@ class Lease:
         self._patience = Deadline(timeout)
         patience = _lib.seconds(timeout)
         self.deadline = Deadline(None if patience is None else patience + PATIENCE)
-        self._ask()
+        self._send_request()
 
-    def _ask(self) -> None:
+    def _send_request(self) -> None:
         name, value, app = self._wanted
         path = _questions.wanted_lock(name, self._patience.remaining, value, app)
         self.lines = Lines(self._client, path)
@@ -78,43 +78,43 @@ class Lease:
         # The client may have been closed, and the connection with it, just as the lock was granted.
         check()
 
-    def has_begun(self) -> bool:
+    def is_acquired(self) -> bool:
         """Reads the available lines, and returns whether the lock has been acquired."""
         try:
             while self.read():
                 if self.reason is not None:
                     # The lock was granted and expired while this process was suspended.
                     self.lines.end()
-                    self._ask()
+                    self._send_request()
                 elif self.token:
                     return True
         except (NoAgent, Broken, Refused) as error:
-            if not self._restarts(error):
+            if not self._is_restarting(error):
                 raise
             # Queue again when the agent is back.
-            self._ask()
+            self._send_request()
         self.deadline.check(self.lines.socket)
         return False
 
-    def _restarts(self, error: MusterError) -> bool:
+    def _is_restarting(self, error: MusterError) -> bool:
         """Whether the error may be due to an agent restart, and there is time left to wait. An
         agent was running when the client was created, so a missing one is assumed to be
         restarting."""
         problem = error.problem if isinstance(error, Refused) else None
-        return problem in RESTARTS and not self._patience.is_over
+        return problem in RESTART_PROBLEMS and not self._patience.is_over
 
     def read(self) -> bool:
         """Processes the next line. Returns False if none is ready."""
         line = self.lines.next_now()
         self._is_resuming = line is None and self.lines.is_resuming
         if line is not None:
-            _questions.read(self.lines.socket, self._take, line)
+            _questions.read(self.lines.socket, self._on_line, line)
         return line is not None
 
-    def _take(self, line: model.Json) -> None:
+    def _on_line(self, line: model.Json) -> None:
         state = line["state"]
         if state == "held":
-            self._end = line["until"] - line["lease_ms"] / 1000 * LAST
+            self._end = line["until"] - line["lease_ms"] / 1000 * SHUTDOWN_FRACTION
             self.until, self.token = line["until"], line["token"]
         elif state == "lost":
             self.lose(line["reason"])
@@ -213,11 +213,11 @@ class Lock(Held, Closing):
         self.lost: threading.Event = Lost(lease)
         try:
             with lease.waiting() as check:
-                while not lease.has_begun():
+                while not lease.is_acquired():
                     check()
                     wait(lease.lines, lease.deadline)
             reading = weakref.ref(self), lease, self.lost
-            threading.Thread(target=follow, args=reading, name="muster-lock", daemon=True).start()
+            threading.Thread(target=read_renewals, args=reading, name="muster-lock", daemon=True).start()
         except BaseException:
             lease.close()
             raise
@@ -241,7 +241,7 @@ class Lock(Held, Closing):
         self._lease.close()
 
 
-def follow(lock: "weakref.ref[Lock]", lease: Lease, lost: threading.Event) -> None:
+def read_renewals(lock: "weakref.ref[Lock]", lease: Lease, lost: threading.Event) -> None:
     """Reads the renewals until the lock is lost or garbage-collected."""
     try:
         while lease.reason is None:

@@ -10,7 +10,7 @@ from typing import Any, Callable, Optional, TypeVar
 from . import _lib
 from ._calls import Lines
 from ._questions import Question
-from ._waiting import REST, Deadline, uninterrupted
+from ._waiting import RETRY_DELAY, Deadline, uninterrupted
 from .errors import Refused
 
 T = TypeVar("T")
@@ -40,7 +40,7 @@ async def ask(
                     raise error from None
         deadline.check(socket, last)
         check()
-        await asyncio.sleep(REST)
+        await asyncio.sleep(RETRY_DELAY)
 
 
 async def _await(
@@ -90,7 +90,7 @@ async def more(lines: Lines, deadline: Deadline, ready: "asyncio.Future[None]") 
     """Waits until a line may be ready, ``ready`` is done, or the deadline passes."""
     descriptor = lines.descriptor
     if descriptor is None:
-        await asyncio.wait([ready], timeout=min(REST, deadline.left))
+        await asyncio.wait([ready], timeout=min(RETRY_DELAY, deadline.left))
     else:
         await readable(descriptor, ready, deadline.left)
 

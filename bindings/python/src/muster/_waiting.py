@@ -30,10 +30,10 @@ LEDGER_PATIENCE = 20.0
 GRACE = 2.0
 
 #: The delay before a retry when the agent cannot accept a connection, in seconds.
-REST = 0.02
+RETRY_DELAY = 0.02
 
 #: The longest timeout passed to a system call, in seconds. Longer waits are split.
-LONGEST = 86_400.0
+MAX_SINGLE_WAIT = 86_400.0
 
 
 class Closing:
@@ -137,7 +137,7 @@ def ask(
                     raise error from None
         deadline.check(socket, last)
         check()
-        time.sleep(REST)
+        time.sleep(RETRY_DELAY)
 
 
 def _await(
@@ -169,7 +169,7 @@ class Deadline:
     @property
     def left(self) -> float:
         """The seconds until the deadline, capped at what one system call may wait."""
-        return LONGEST if self._end is None else min(LONGEST, max(0.0, self._end - time.monotonic()))
+        return MAX_SINGLE_WAIT if self._end is None else min(MAX_SINGLE_WAIT, max(0.0, self._end - time.monotonic()))
 
     @property
     def remaining(self) -> Optional[float]:

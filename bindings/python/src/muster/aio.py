@@ -196,15 +196,15 @@ class Client:
         lease = Lease(self._handle, name, timeout, value, app, self._waits)
         with contextlib.closing(lease):
             with lease.waiting() as check:
-                while not lease.has_begun():
+                while not lease.is_acquired():
                     check()
                     await _more(lease, lease.deadline)
             lock = Lock(name, lease)
-            following = asyncio.create_task(_follow(lease, lock.lost))
+            renewing = asyncio.create_task(_read_renewals(lease, lock.lost))
             try:
                 yield lock
             finally:
-                following.cancel()
+                renewing.cancel()
 
     async def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
         """Lists the locks that have a holder or waiters."""
@@ -377,7 +377,7 @@ class Lock(Held):
         self.lost: asyncio.Event = Lost(lease)
 
 
-async def _follow(lease: Lease, lost: asyncio.Event) -> None:
+async def _read_renewals(lease: Lease, lost: asyncio.Event) -> None:
     try:
         while lease.reason is None:
             if not lease.read():
@@ -401,7 +401,7 @@ class Events:
         self._events = events
         self._waits = waits or Waits()
         self._waiting: "Optional[asyncio.Future[None]]" = None
-        self._at_once = 0
+        self._streak = 0
 
     async def next(self) -> model.Event:
         """Waits for the next event."""
@@ -414,9 +414,9 @@ class Events:
         while True:
             event = self._events.next_now()
             if event is not None:
-                self._at_once += 1
+                self._streak += 1
                 return event
-            self._at_once = 0
+            self._streak = 0
             self._waiting = asyncio.get_running_loop().create_future()
             try:
                 # Keep the handle alive, so that its descriptor is not reused during the wait.
@@ -444,8 +444,8 @@ class Events:
         return self
 
     async def __anext__(self) -> model.Event:
-        if self._at_once >= AT_ONCE:
-            self._at_once = 0
+        if self._streak >= AT_ONCE:
+            self._streak = 0
             await asyncio.sleep(0)
         try:
             return await self.next()
@@ -470,7 +470,7 @@ class Waking:
     def __init__(self, what: str, held: Any) -> None:
         self._owned = _lib.Owned(what, held)
         self._waiting: "Optional[asyncio.Future[None]]" = None
-        self._is_taken = False
+        self._is_in_use = False
 
     def close(self) -> None:
         """Closes the stream, and wakes a task that is waiting on it."""
@@ -478,14 +478,14 @@ class Waking:
         wake(self._waiting)
 
     @contextlib.contextmanager
-    def _turn(self) -> Generator[None, None, None]:
-        if self._is_taken:
+    def _exclusive(self) -> Generator[None, None, None]:
+        if self._is_in_use:
             raise WrongUse("another task is waiting on this object: use it from one task at a time")
-        self._is_taken = True
+        self._is_in_use = True
         try:
             yield
         finally:
-            self._is_taken = False
+            self._is_in_use = False
 
     async def _wait(self, lines: Lines, deadline: Deadline) -> None:
         self._waiting = asyncio.get_running_loop().create_future()
@@ -517,7 +517,7 @@ class Outcomes(Waking):
 
     async def next(self) -> Optional[model.Called]:
         """Waits for the next member's outcome. Returns None after the last one."""
-        with self._turn(), self._waits.reading(self.close, indefinite=False):
+        with self._exclusive(), self._waits.reading(self.close, indefinite=False):
             while True:
                 calling: Calling = self._owned.use()
                 called = calling.next_now()
@@ -606,7 +606,7 @@ class Inbox(Waking):
 
     async def next(self) -> Call:
         """Waits for the next call."""
-        with self._turn(), self._waits.reading(self.close, indefinite=True):
+        with self._exclusive(), self._waits.reading(self.close, indefinite=True):
             self._hand_over()
             while True:
                 offers: Offers[Call] = self._owned.use()

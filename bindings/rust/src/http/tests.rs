@@ -1,7 +1,7 @@
 use super::{Decoder, Request};
 
 #[test]
-fn an_answer_ends_with_its_head_where_it_has_no_body() {
+fn a_response_without_a_body_ends_after_its_head() {
     let length = "content-length: 5\r\n\r\n";
     let cases = [
         ("GET", "200 OK", length, false),
@@ -24,7 +24,7 @@ fn an_answer_ends_with_its_head_where_it_has_no_body() {
 }
 
 #[test]
-fn an_answer_is_the_same_in_whatever_pieces_it_comes() {
+fn fragmentation_does_not_affect_a_response() {
     let head = "HTTP/1.1 200 OK\r\nContent-Type: Application/JSON; charset=utf-8\r\n";
     let counted = format!("{head}content-length: 9\r\n\r\n{{\"a\":123}}");
     let chunked = format!(
@@ -49,7 +49,7 @@ fn an_answer_is_the_same_in_whatever_pieces_it_comes() {
 }
 
 #[test]
-fn an_answer_that_is_none_is_told_from_one_that_ended_early() {
+fn malformed_responses_are_distinguished_from_truncated_ones() {
     let push = |answer: &str| Decoder::new("GET").push(answer.as_bytes(), &mut Vec::new());
     let head = "HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n";
     for answer in [
@@ -75,7 +75,7 @@ fn an_answer_that_is_none_is_told_from_one_that_ended_early() {
 }
 
 #[test]
-fn a_request_has_one_line_for_each_part_of_it() {
+fn a_request_is_formatted_and_cannot_inject_headers() {
     let head = |request: Request<'_>| request.head().map(String::from_utf8);
     let with = |media_type: &'static str| Request::new("put", "/").with_body(media_type, b"x");
     let sent = head(with("text/plain; charset=utf-8")).expect("the request is valid");
@@ -103,7 +103,7 @@ fn a_request_has_one_line_for_each_part_of_it() {
 }
 
 #[test]
-fn a_request_is_shown_without_its_body_which_may_be_a_key() {
+fn debug_output_omits_the_body_which_may_be_a_key() {
     let request = Request::new("POST", "/v1/keys").with_body("text/plain", b"secret");
     assert_eq!(format!("{request:?}"), "POST /v1/keys with 6 bytes");
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{OTHERS, Question, document, path, written};
+use super::{CLUSTER_WAIT, Question, document, path, written};
 use crate::shapes::Keys;
 use crate::uri::{query, target};
 
@@ -13,7 +13,7 @@ use crate::uri::{query, target};
 /// assert_eq!(question::keys().request().target(), "/v1/keys");
 /// ```
 pub fn keys() -> Question<'static, Keys> {
-    Question::new("GET", "/v1/keys".to_owned(), document).taking(OTHERS)
+    Question::new("GET", "/v1/keys".to_owned(), document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `POST /v1/keys`. With `None`, the agent generates the key.
@@ -23,7 +23,8 @@ pub fn keys() -> Question<'static, Keys> {
 /// assert_eq!(question::add_key(None).request().target(), "/v1/keys");
 /// ```
 pub fn add_key<'a>(key: Option<&'a str>) -> Question<'a, Keys> {
-    let question = Question::new("POST", "/v1/keys".to_owned(), document).taking(OTHERS);
+    let question =
+        Question::new("POST", "/v1/keys".to_owned(), document).with_agent_wait(CLUSTER_WAIT);
     match key {
         Some(key) => Question {
             request: question.request.with_body("text/plain", key.as_bytes()),
@@ -40,7 +41,7 @@ pub fn add_key<'a>(key: Option<&'a str>) -> Question<'a, Keys> {
 /// assert_eq!(question::spread_key("1f0c").request().target(), "/v1/keys/1f0c");
 /// ```
 pub fn spread_key(id: &str) -> Question<'static, Keys> {
-    Question::new("PUT", path("/v1/keys/", id), document).taking(OTHERS)
+    Question::new("PUT", path("/v1/keys/", id), document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `PUT /v1/keys/{id}/primary`.
@@ -51,7 +52,7 @@ pub fn spread_key(id: &str) -> Question<'static, Keys> {
 /// ```
 pub fn use_key(id: &str) -> Question<'static, Keys> {
     let path = path("/v1/keys/", id) + "/primary";
-    Question::new("PUT", path, document).taking(OTHERS)
+    Question::new("PUT", path, document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `DELETE /v1/keys/{id}`. `grace` defaults to the agent's `key_grace` setting.
@@ -67,5 +68,5 @@ pub fn remove_key(id: &str, grace: Option<Duration>, force: bool) -> Question<'s
     let force = force.then_some(("force", "true"));
     let parameters: Vec<(&str, &str)> = grace.chain(force).collect();
     let target = target(&path("/v1/keys/", id), &query(&parameters));
-    Question::new("DELETE", target, document).taking(OTHERS)
+    Question::new("DELETE", target, document).with_agent_wait(CLUSTER_WAIT)
 }

@@ -17,7 +17,7 @@ fn expected() -> Vec<Message> {
 }
 
 #[test]
-fn messages_are_the_same_in_whatever_pieces_they_come() {
+fn fragmentation_does_not_affect_messages() {
     for size in 1..STREAM.len() {
         let mut parser = Parser::new();
         let mut messages = Vec::new();
@@ -30,7 +30,7 @@ fn messages_are_the_same_in_whatever_pieces_they_come() {
 }
 
 #[test]
-fn an_unfinished_message_is_not_given() {
+fn an_incomplete_message_is_not_returned() {
     let mut parser = Parser::new();
     parser.push(b"id: 1\ndata: x\n");
     assert_eq!(parser.take(), None);
@@ -39,7 +39,7 @@ fn an_unfinished_message_is_not_given() {
 }
 
 #[test]
-fn ids_count_with_and_without_data_once_the_message_is_whole() {
+fn any_complete_message_sets_the_last_id() {
     let mut parser = Parser::new();
     parser.push(b"retry: 5\nid: 1.0\n");
     assert_eq!(parser.last_id(), None);

@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 use crate::peer::{Does, Peer, block_on, json, problem};
 
-const NOBODY: &str = r#"{"view":1,"epoch":2,"cursor":"7.1","members":[],"new":{"a":[1]}}"#;
+const EMPTY_LIST: &str = r#"{"view":1,"epoch":2,"cursor":"7.1","members":[],"new":{"a":[1]}}"#;
 
 /// The timeout for a mock agent that does not respond.
 const SHORT: Duration = Duration::from_millis(100);
@@ -34,17 +34,17 @@ fn members(answers: &[Does]) -> [Result<Members, Error>; 2] {
 }
 
 #[test]
-fn an_answer_may_come_torn_in_pieces_chunked_or_as_long_as_the_connection() {
+fn a_response_may_be_fragmented_chunked_or_close_delimited() {
     let head = "HTTP/1.1 200 OK\r\ncontent-type: application/json\r\n";
-    let (left, right) = NOBODY.split_at(20);
+    let (left, right) = EMPTY_LIST.split_at(20);
     let chunked = format!(
         "{head}transfer-encoding: chunked\r\n\r\n14\r\n{left}\r\n{:x}\r\n{right}\r\n0\r\n\r\n",
         right.len()
     );
     for answer in [
-        json("200 OK", NOBODY),
+        json("200 OK", EMPTY_LIST),
         chunked,
-        format!("{head}\r\n{NOBODY}"),
+        format!("{head}\r\n{EMPTY_LIST}"),
     ] {
         for does in [Does::Says(answer.clone()), Does::Stutters(answer)] {
             for answered in members(&[does]) {
@@ -55,7 +55,7 @@ fn an_answer_may_come_torn_in_pieces_chunked_or_as_long_as_the_connection() {
 }
 
 #[test]
-fn what_is_no_answer_is_an_error_that_says_what_to_do() {
+fn a_bad_response_is_an_error_with_its_cause() {
     let says = |answer: &str| Does::Says(answer.to_owned());
     let other = json("200 OK", r#"{"version":"9.1.0"}"#);
     let page = "HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>";
@@ -104,14 +104,14 @@ fn what_is_no_answer_is_an_error_that_says_what_to_do() {
         ),
     ] {
         for answered in members(&answers) {
-            let said = answered.expect_err("the request fails").to_string();
-            assert!(said.contains(wanted), "{wanted}: {said}");
+            let message = answered.expect_err("the request fails").to_string();
+            assert!(message.contains(wanted), "{wanted}: {message}");
         }
     }
 }
 
 #[test]
-fn an_agent_that_is_silent_is_not_waited_for_for_ever() {
+fn a_silent_agent_times_out() {
     for answered in members(&[Does::Holds("HTTP/1.1 200 OK\r\n".to_owned())]) {
         let error = answered.expect_err("the response is incomplete");
         assert!(
@@ -123,7 +123,7 @@ fn an_agent_that_is_silent_is_not_waited_for_for_ever() {
 }
 
 /// A listener whose queue is full, and the connection that fills it.
-fn crowded(folder: &Path) -> (UnixListener, UnixStream) {
+fn full_listener(folder: &Path) -> (UnixListener, UnixStream) {
     let path = folder.join("a.sock");
     let listener = UnixListener::bind(&path).expect("bind the socket");
     rustix::net::listen(&listener, 0).expect("shrink the queue");
@@ -132,7 +132,7 @@ fn crowded(folder: &Path) -> (UnixListener, UnixStream) {
 }
 
 #[test]
-fn an_agent_that_has_no_room_for_one_more_connection_is_waited_for() {
+fn a_full_listen_queue_is_retried() {
     let ask = |client: &Client| client.status().map(drop);
     let ask_in_task = |client: &Client| {
         let client = AsyncClient::at(client.socket()).with_patience(client.patience());
@@ -140,7 +140,7 @@ fn an_agent_that_has_no_room_for_one_more_connection_is_waited_for() {
     };
     for ask in [ask, ask_in_task] {
         let folder = TempDir::new().expect("create a directory");
-        let (listener, first) = crowded(folder.path());
+        let (listener, first) = full_listener(folder.path());
         let client = Client::find(Some(&folder.path().join("a.sock"))).expect("find the agent");
         let nothing = client.begin(&Request::new("GET", "/"));
         assert!(nothing.expect("a full queue is not an error").is_none());
@@ -159,7 +159,7 @@ fn an_agent_that_has_no_room_for_one_more_connection_is_waited_for() {
 }
 
 #[test]
-fn a_request_may_be_longer_than_the_connection_has_room_for() {
+fn a_request_may_exceed_the_socket_buffer() {
     let names: Vec<String> = (0..200_000).map(|number| format!("n{number}")).collect();
     let done = || Does::Says("HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\n\r\n".to_owned());
     let peer = Peer::new([done(), done()]);
@@ -174,7 +174,7 @@ fn a_request_may_be_longer_than_the_connection_has_room_for() {
 }
 
 #[test]
-fn one_who_refuses_before_all_was_sent_is_understood() {
+fn a_rejection_before_the_request_is_complete_is_reported() {
     let folder = TempDir::new().expect("create a directory");
     let path = folder.path().join("a.sock");
     let listener = UnixListener::bind(&path).expect("bind the socket");
@@ -194,7 +194,7 @@ fn one_who_refuses_before_all_was_sent_is_understood() {
 }
 
 #[test]
-fn a_change_of_a_tag_gives_the_incarnation_that_has_it() {
+fn a_tag_change_returns_its_incarnation() {
     let head = "HTTP/1.1 204 No Content\r\n";
     let with = Does::Says(format!("{head}Muster-Incarnation: 17.2\r\n\r\n"));
     let peer = Peer::new([with, Does::Says(format!("{head}\r\n"))]);
@@ -219,7 +219,7 @@ fn a_change_of_a_tag_gives_the_incarnation_that_has_it() {
 }
 
 #[test]
-fn the_agent_waits_for_a_view_a_little_less_than_its_caller() {
+fn the_agent_times_out_slightly_before_the_client() {
     let cases = [
         ("", 5000, "/v1/members"),
         ("state=alive", 5000, "/v1/members?state=alive"),
@@ -248,7 +248,7 @@ fn the_agent_waits_for_a_view_a_little_less_than_its_caller() {
 }
 
 #[test]
-fn an_agent_that_is_still_to_start_can_be_waited_for() {
+fn find_within_waits_for_an_agent_to_start() {
     let folder = TempDir::new().expect("create a directory");
     let path = folder.path().join("a.sock");
     let begun = Instant::now();
@@ -276,7 +276,7 @@ fn an_agent_that_is_still_to_start_can_be_waited_for() {
 
 /// Multi-threaded runtimes need futures that are `Send`.
 #[test]
-fn what_waits_may_move_from_thread_to_thread() {
+fn futures_are_send() {
     fn check<T: Send>(_: T) {}
     let client = AsyncClient::at("/nowhere");
     check(client.members(&[]));

@@ -19,8 +19,8 @@ fn reset(cursor: &str) -> String {
     )
 }
 
-fn cursor(told: Result<StreamData, Error>) -> String {
-    match told.expect("the event is valid") {
+fn cursor(received: Result<StreamData, Error>) -> String {
+    match received.expect("the event is valid") {
         StreamData::Reset(reset) => reset.cursor,
         StreamData::Event(event) => event.cursor,
     }
@@ -50,13 +50,13 @@ fn assert_resumed(peer: Peer) {
 }
 
 #[test]
-fn nothing_is_lost_when_the_agent_breaks_off_and_comes_back() {
+fn no_event_is_lost_across_reconnects() {
     let peer = restarting();
     let events = Client::at(peer.socket())
         .watch(Some("7.0"), &[])
         .expect("connect to the agent");
-    let told: Vec<String> = events.take(3).map(cursor).collect();
-    assert_eq!(told, ["7.1", "7.2", "7.3"]);
+    let received: Vec<String> = events.take(3).map(cursor).collect();
+    assert_eq!(received, ["7.1", "7.2", "7.3"]);
     assert_resumed(peer);
 
     let peer = restarting();
@@ -73,14 +73,14 @@ fn nothing_is_lost_when_the_agent_breaks_off_and_comes_back() {
 }
 
 #[test]
-fn who_wants_to_is_told_of_the_connection_too() {
+fn news_reports_lost_and_restored_connections() {
     let peer = restarting();
     let mut events = AsyncClient::at(peer.socket())
         .watch(Some("7.0"), &[])
         .expect("connect to the agent");
-    let mut told = Vec::new();
-    while told.len() < 7 {
-        told.push(
+    let mut received = Vec::new();
+    while received.len() < 7 {
+        received.push(
             match block_on(events.news()).expect("all failures are transient") {
                 News::Event(message) => message.id.unwrap_or_default(),
                 News::Lost(error) => error.map_or("ended".to_owned(), |error| error.to_string()),
@@ -89,7 +89,7 @@ fn who_wants_to_is_told_of_the_connection_too() {
         );
     }
     assert_eq!(
-        told,
+        received,
         ["7.1", "ended", "back", "7.2", "ended", "back", "7.3"]
     );
 }
@@ -102,17 +102,17 @@ fn is_readable(events: &Events, patience: Duration) -> bool {
 
 /// An external event loop needs a descriptor that never changes and signals all pending work.
 #[test]
-fn its_descriptor_is_readable_as_long_as_there_is_something_to_take() {
+fn the_descriptor_is_readable_while_work_is_pending() {
     let peer = restarting();
     let mut events = Client::at(peer.socket())
         .watch(Some("7.0"), &[])
         .expect("connect to the agent");
     let number = std::os::fd::AsRawFd::as_raw_fd(&events.as_fd());
-    let mut told = 0;
-    while told < 3 {
+    let mut received = 0;
+    while received < 3 {
         assert!(is_readable(&events, Duration::from_secs(60)));
         if let Some(News::Event(_)) = events.try_next().expect("all failures are transient") {
-            told += 1;
+            received += 1;
         }
         assert_eq!(std::os::fd::AsRawFd::as_raw_fd(&events.as_fd()), number);
     }
@@ -126,7 +126,7 @@ fn its_descriptor_is_readable_as_long_as_there_is_something_to_take() {
 }
 
 #[test]
-fn another_thread_ends_a_wait_and_nothing_is_lost() {
+fn a_waker_interrupts_a_wait_and_keeps_the_connection() {
     let peer = Peer::new([Does::Holds(HEAD.to_owned())]);
     let mut events = Client::at(peer.socket())
         .watch(None, &[])
@@ -146,13 +146,13 @@ fn another_thread_ends_a_wait_and_nothing_is_lost() {
 }
 
 #[test]
-fn a_future_that_is_dropped_takes_no_event_along() {
+fn dropping_a_future_loses_no_event() {
     let peer = Peer::new([Does::Stutters(format!("{HEAD}{}", reset("7.1").repeat(20)))]);
     let mut events = AsyncClient::at(peer.socket())
         .watch(None, &[])
         .expect("connect to the agent");
-    let mut told = 0;
-    while told < 20 {
+    let mut received = 0;
+    while received < 20 {
         // Poll the future once, then drop it.
         let once = block_on(async {
             let mut next = std::pin::pin!(events.next());
@@ -164,13 +164,13 @@ fn a_future_that_is_dropped_takes_no_event_along() {
         });
         if let std::task::Poll::Ready(event) = once {
             cursor(event);
-            told += 1;
+            received += 1;
         }
     }
 }
 
 #[test]
-fn one_that_never_was_connected_gives_its_first_error() {
+fn a_stream_that_never_connected_returns_its_first_error() {
     let nobody = Client::at("/nowhere")
         .watch(None, &[])
         .expect_err("no agent is listening");
@@ -193,7 +193,7 @@ fn one_that_never_was_connected_gives_its_first_error() {
 }
 
 #[test]
-fn an_event_that_cannot_be_read_is_an_error_and_the_next_one_comes() {
+fn a_malformed_event_is_an_error_and_the_stream_continues() {
     let odd = format!("{HEAD}event: x\ndata: {{1}}\n\n{}", reset("1.2"));
     let peer = Peer::new([Does::Holds(odd)]);
     let mut events = Client::at(peer.socket())

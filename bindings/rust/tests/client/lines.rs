@@ -23,7 +23,7 @@ fn read(lines: &mut PendingLines) -> Result<Vec<String>, Error> {
 }
 
 #[test]
-fn lines_are_given_as_they_came_without_the_empty_ones() {
+fn lines_are_returned_verbatim_and_empty_ones_are_skipped() {
     let peer = Peer::new([
         Does::Stutters(format!("{HEAD}\n{{\"b\":1, \"a\":2}}\r\n\n{{}}\n")),
         Does::Says(problem("404 No", "no-such-member")),
@@ -37,8 +37,8 @@ fn lines_are_given_as_they_came_without_the_empty_ones() {
     };
     let mut lines = open().expect("connect to the agent");
     assert!(!lines.is_agreed());
-    let told = read(&mut lines).expect("read the lines");
-    assert_eq!(told, ["{\"b\":1, \"a\":2}", "{}"]);
+    let received = read(&mut lines).expect("read the lines");
+    assert_eq!(received, ["{\"b\":1, \"a\":2}", "{}"]);
     assert!(lines.is_agreed());
     let refused = read(&mut open().expect("connect to the agent"));
     assert!(matches!(refused, Err(Error::Refused(_))), "{refused:?}");

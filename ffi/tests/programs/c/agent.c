@@ -97,7 +97,7 @@ static void forked(muster_agent *agent, muster_client *client) {
 }
 
 /* Polls muster_agent_stop with a timeout of zero. Repeated calls must not cut the leave short. */
-static void stop_often(muster_agent *agent) {
+static void poll_stop(muster_agent *agent) {
     muster_status status = MUSTER_STATUS_TIMEOUT;
     int asked = 0;
     for (time_t start = time(NULL); status == MUSTER_STATUS_TIMEOUT && time(NULL) < start + 30;) {
@@ -168,7 +168,7 @@ int main(int argc, char **argv) {
     /* A stopped agent has left. */
     muster_agent *second = start("b", seed);
     muster_event_free(await_member(events, MUSTER_KIND_MEMBER_UP, "b"));
-    stop_often(second);
+    poll_stop(second);
     EXPECT(MUSTER_STATUS_AGENT_ENDED, muster_agent_check(second, &error));
     OK(muster_agent_stop(second, 20000, &error));
     muster_agent_free(second);

@@ -91,7 +91,7 @@ static void end(struct peer *peer) {
     "\"state\":\"frozen\",\"verdict\":null,\"view\":0,\"since\":\"2026-01-01T00:00:00.000Z\"}"
 
 /* Checks the result of listing the members when the mock sends this response. */
-static void listing(const char *answer, muster_status expected, const char *says) {
+static void check_members(const char *answer, muster_status expected, const char *message) {
     static int number;
     char name[16];
     snprintf(name, sizeof name, "p%d", number++);
@@ -103,12 +103,12 @@ static void listing(const char *answer, muster_status expected, const char *says
     muster_error *error = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
     muster_status status = muster_client_members(client, NULL, 300, &members, &error);
-    if (status != expected || (says && !strstr(muster_error_message(error), says))) {
+    if (status != expected || (message && !strstr(muster_error_message(error), message))) {
         fprintf(stderr, "%.60s: %s: %s\n", answer ? answer : "(closed)",
                 muster_status_text((int)status), muster_error_message(error));
         exit(1);
     }
-    CHECK(says == NULL || strstr(muster_error_message(error), peer.path) != NULL ||
+    CHECK(message == NULL || strstr(muster_error_message(error), peer.path) != NULL ||
           expected == MUSTER_STATUS_REFUSED);
     muster_error_free(error);
     muster_members_free(members);
@@ -117,24 +117,24 @@ static void listing(const char *answer, muster_status expected, const char *says
 }
 
 static void answers(void) {
-    listing(NULL, MUSTER_STATUS_BROKEN, "did it stop?");
-    listing("HTTP/1.1 200 OK\r\ncontent-le", MUSTER_STATUS_BROKEN, "did it stop?");
-    listing("HTTP/1.1 200 OK\r\ncontent-length: 99\r\n\r\n{\"view\":", MUSTER_STATUS_BROKEN,
+    check_members(NULL, MUSTER_STATUS_BROKEN, "did it stop?");
+    check_members("HTTP/1.1 200 OK\r\ncontent-le", MUSTER_STATUS_BROKEN, "did it stop?");
+    check_members("HTTP/1.1 200 OK\r\ncontent-length: 99\r\n\r\n{\"view\":", MUSTER_STATUS_BROKEN,
             "in the middle");
-    listing("", MUSTER_STATUS_SILENT, "did not answer within 30");
-    listing("220 mail.example ESMTP\r\n", MUSTER_STATUS_NOT_MUSTER, "not HTTP");
-    listing("HTTP/1.1 404 Not Found\r\ncontent-type: application/json\r\n\r\n{}",
+    check_members("", MUSTER_STATUS_SILENT, "did not answer within 30");
+    check_members("220 mail.example ESMTP\r\n", MUSTER_STATUS_NOT_MUSTER, "not HTTP");
+    check_members("HTTP/1.1 404 Not Found\r\ncontent-type: application/json\r\n\r\n{}",
             MUSTER_STATUS_NOT_MUSTER, "404");
-    listing("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>", MUSTER_STATUS_NOT_MUSTER,
+    check_members("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>", MUSTER_STATUS_NOT_MUSTER,
             "not JSON");
-    listing("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nxyz\r\n",
+    check_members("HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\nxyz\r\n",
             MUSTER_STATUS_NOT_MUSTER, "chunk");
-    listing(PROBLEM("404 Not Found", "no-such-route"), MUSTER_STATUS_VERSION, "9.1.0");
-    listing(JSON("{\"members\":[]}"), MUSTER_STATUS_VERSION, "9.1.0");
-    listing(JSON("{\"view\":1,"), MUSTER_STATUS_VERSION, "upgrade the older");
-    listing(PROBLEM("503 Unavailable", "stopping"), MUSTER_STATUS_REFUSED, "what to do");
+    check_members(PROBLEM("404 Not Found", "no-such-route"), MUSTER_STATUS_VERSION, "9.1.0");
+    check_members(JSON("{\"members\":[]}"), MUSTER_STATUS_VERSION, "9.1.0");
+    check_members(JSON("{\"view\":1,"), MUSTER_STATUS_VERSION, "upgrade the older");
+    check_members(PROBLEM("503 Unavailable", "stopping"), MUSTER_STATUS_REFUSED, "what to do");
     /* Unknown enum values and fields are not errors. */
-    listing(JSON("{\"view\":1,\"epoch\":1,\"cursor\":\"1.1\",\"new\":{},\"members\":[" MEMBER "]}"),
+    check_members(JSON("{\"view\":1,\"epoch\":1,\"cursor\":\"1.1\",\"new\":{},\"members\":[" MEMBER "]}"),
             MUSTER_STATUS_OK, NULL);
 }
 
@@ -212,7 +212,7 @@ static void stream(void) {
 }
 
 /* Checks the result of attaching an app when the mock sends this response. */
-static void attaching(const char *answer, muster_status expected, const char *says) {
+static void check_attach(const char *answer, muster_status expected, const char *message) {
     static int number;
     char name[16];
     snprintf(name, sizeof name, "a%d", number++);
@@ -223,7 +223,7 @@ static void attaching(const char *answer, muster_status expected, const char *sa
     muster_error *error = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
     muster_status status = muster_client_attach(client, "web", NULL, 300, &app, &error);
-    if (status != expected || !strstr(muster_error_message(error), says)) {
+    if (status != expected || !strstr(muster_error_message(error), message)) {
         fprintf(stderr, "attach: %.60s: %s: %s\n", answer, muster_status_text((int)status),
                 muster_error_message(error));
         exit(1);
@@ -234,15 +234,15 @@ static void attaching(const char *answer, muster_status expected, const char *sa
 }
 
 static void attachments(void) {
-    attaching("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>",
+    check_attach("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>",
               MUSTER_STATUS_NOT_MUSTER, "attaches no apps");
-    attaching(JSON("{\"hello\":1}\n"), MUSTER_STATUS_NOT_MUSTER, "attaches no apps");
-    attaching("HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n",
+    check_attach(JSON("{\"hello\":1}\n"), MUSTER_STATUS_NOT_MUSTER, "attaches no apps");
+    check_attach("HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n",
               MUSTER_STATUS_BROKEN, "did not keep the app");
 }
 
 /* While the listen queue is full, both a stream and an attach request keep retrying. */
-static void crowd(void) {
+static void backlog(void) {
     const char event_x[] = EVENTS
         "id: 1.1\nevent: x\ndata: {\"type\":\"x\",\"cursor\":\"1.1\",\"time\":\"t\",\"view\":1,"
         "\"epoch\":1}\n\n";
@@ -251,8 +251,8 @@ static void crowd(void) {
     listen_at(&peer, "crowd", 0);
     struct sockaddr_un address;
     address_of(peer.path, &address);
-    int crowd = socket(AF_UNIX, SOCK_STREAM, 0);
-    CHECK(connect(crowd, (struct sockaddr *)&address, sizeof address) == 0);
+    int backlog = socket(AF_UNIX, SOCK_STREAM, 0);
+    CHECK(connect(backlog, (struct sockaddr *)&address, sizeof address) == 0);
     muster_client *client = NULL;
     muster_events *events = NULL;
     muster_event *event = NULL;
@@ -266,7 +266,7 @@ static void crowd(void) {
     CHECK(muster_client_attach(client, "web", NULL, 300, &app, &error) == MUSTER_STATUS_SILENT);
     CHECK(strstr(muster_error_message(error), "within 3") != NULL);
     muster_error_free(error);
-    close(crowd);
+    close(backlog);
     CHECK(pthread_create(&peer.thread, NULL, serve, &peer) == 0);
     OK(muster_events_wait(events, 10000, &event, &error));
     CHECK(strcmp(muster_event_type(event), "x") == 0);
@@ -277,7 +277,7 @@ static void crowd(void) {
 }
 
 /* The error for a malformed event says what is wrong with it. */
-static void event(const char *answer, const char *says) {
+static void event(const char *answer, const char *message) {
     static int number;
     char name[16];
     snprintf(name, sizeof name, "e%d", number++);
@@ -291,7 +291,7 @@ static void event(const char *answer, const char *says) {
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
     muster_status status = muster_events_wait(events, 10000, &event, &error);
     CHECK(status == MUSTER_STATUS_VERSION && event == NULL);
-    CHECK(strstr(muster_error_message(error), says) != NULL);
+    CHECK(strstr(muster_error_message(error), message) != NULL);
     CHECK(strstr(muster_error_message(error), "`muster status` shows its version") != NULL);
     muster_error_free(error);
     muster_events_free(events);
@@ -306,7 +306,7 @@ int main(int argc, char **argv) {
     answers();
     stream();
     attachments();
-    crowd();
+    backlog();
     event(EVENTS "data: {1}\n\n", "cannot parse an event: it is not JSON (key must");
     event(EVENTS "data: {\"type\":\"x\"}\n\n", "the field \"cursor\" is missing or is not a string");
     return 0;

@@ -14,7 +14,7 @@ static void await(int descriptor) {
 }
 
 /* Waits for the next line. Returns NULL after the last one. */
-static muster_response *line_of(muster_lines *lines) {
+static muster_response *next_line(muster_lines *lines) {
     for (;;) {
         muster_response *line = NULL;
         muster_status status = muster_lines_next(lines, &line, NULL);
@@ -48,7 +48,7 @@ static muster_lines *open_lines(muster_client *client, const char *path, const v
     return lines;
 }
 
-static void what_is_refused(muster_client *client) {
+static void rejections(muster_client *client) {
     muster_lines *lines = NULL;
     muster_response *line = NULL;
     EXPECT(MUSTER_STATUS_NULL_ARGUMENT,
@@ -69,7 +69,7 @@ static void what_is_refused(muster_client *client) {
     muster_lines_free(lines);
 }
 
-static void a_child_makes_its_own(muster_client *client, muster_lines *lines) {
+static void forking(muster_client *client, muster_lines *lines) {
     pid_t child = fork();
     if (child == 0) {
         muster_response *line = NULL;
@@ -87,17 +87,17 @@ int main(int argc, char **argv) {
     CHECK(argc == 2);
     muster_client *client = NULL;
     OK(muster_client_open(argv[1], 0, &client, &error));
-    what_is_refused(client);
+    rejections(client);
     muster_lines *inbox = open_lines(client, "/v1/inbox/kill", NULL, 0);
     while (!muster_lines_is_agreed(inbox)) {
         muster_response *line = NULL;
         await(muster_lines_fd(inbox));
         EXPECT(MUSTER_STATUS_AGAIN, muster_lines_next(inbox, &line, &error));
     }
-    a_child_makes_its_own(client, inbox);
+    forking(client, inbox);
 
     muster_lines *outcomes = open_lines(client, "/v1/calls/n1/kill?deadline=60s", "a\0\xff", 3);
-    muster_response *offer = line_of(inbox);
+    muster_response *offer = next_line(inbox);
     const char *text = muster_response_body(offer);
     CHECK(strstr(text, "\"body_base64\":\"YQD/\"") != NULL);
     unsigned long id = strtoul(strstr(text, "\"id\":") + 5, NULL, 10);
@@ -109,12 +109,12 @@ int main(int argc, char **argv) {
     CHECK(ask(client, answer, "\0\xff", 2) == MUSTER_STATUS_OK);
     muster_response_free(offer);
 
-    muster_response *outcome = line_of(outcomes), *sum = line_of(outcomes);
+    muster_response *outcome = next_line(outcomes), *sum = next_line(outcomes);
     CHECK(strstr(muster_response_body(outcome), "\"answer_base64\":\"AP8=\"") != NULL);
     CHECK(strstr(muster_response_body(outcome), "\"status\":3") != NULL);
     CHECK(strstr(muster_response_body(sum), "\"answered\":1") != NULL);
     CHECK(muster_response_length(sum) == strlen(muster_response_body(sum)));
-    CHECK(line_of(outcomes) == NULL && line_of(outcomes) == NULL);
+    CHECK(next_line(outcomes) == NULL && next_line(outcomes) == NULL);
     muster_response_free(outcome);
     muster_response_free(sum);
     muster_lines_free(outcomes);

@@ -13,7 +13,7 @@ int main(int argc, char **argv) {
     muster_event *event = NULL;
     EXPECT(MUSTER_STATUS_TIMEOUT, muster_events_wait(events, 300, &event, &error));
     CHECK(muster_events_is_connected(events));
-    for (int life = 0; life < 2; life++) {
+    for (int round = 0; round < 2; round++) {
         printf("watching\n");
         fflush(stdout);
         event = await_kind(events, MUSTER_KIND_RESET);
