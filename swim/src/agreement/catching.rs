@@ -1,5 +1,5 @@
-//! Catching up with the agreed views: who is behind pulls the missing cuts, or the whole roster,
-//! from whoever shows that it is ahead (design: Verdicts).
+//! Catching up with the agreed views. A member that is behind pulls the missing cuts, or the whole
+//! roster, from any member that advertises a later view (design: Verdicts).
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -21,33 +21,33 @@ use crate::time::Time;
 use crate::wire::wiped::Wiped;
 use crate::wire::{Frame, LineageTag, Outlook, encode_frame};
 
-/// When to catch up.
+/// Decides when to pull, and from whom.
 #[derive(Debug, Default)]
 pub(crate) struct Catching {
     stream: Option<StreamId>,
     last: Option<Time>,
-    /// A later view than this node's that somebody showed, and who.
+    /// The last advertised view that was ahead of this node's, and the member that advertised it.
     shown: Option<(View, String)>,
-    /// Who is asked for the view that it showed.
+    /// The pull in progress, if an advertised view triggered it.
     asked: Option<Asked>,
-    /// Who showed a view that it did not have: asked again only after a while, for the others are
-    /// to have their turn.
+    /// Members that advertised a view and then did not deliver it. Each is ignored until the given
+    /// time, so that other members get asked.
     doubted: VecDeque<(String, Time)>,
-    /// Whether a voter is asked, after somebody told a roster that no voter had signed.
+    /// Whether the last pull went to a voter because a roster arrived without a valid signature.
     asks_voter: bool,
-    /// Since when no majority of the known voters is there. Looked at with each period, so that
-    /// nobody can keep it by a word now and then.
+    /// Since when no majority of the known voters has been present. It is checked every period, so
+    /// that an occasional message cannot keep a stale value in place.
     pub(crate) voters_missed: Option<Time>,
-    /// Cuts that came together and wait for their turn, and the view of the first.
+    /// Cuts that arrived in one batch and are not yet applied. The first produces the view `first`.
     pub(super) cuts: VecDeque<Signed>,
     first: View,
-    /// Which history each one showed last: the voters, and everybody while this node is in none or
-    /// alone in its own.
+    /// The history that each member last advertised. It covers all members while this node has no
+    /// history or is alone in it, and otherwise only the voters.
     tags: BTreeMap<Name, LineageTag>,
 }
 
 impl Catching {
-    /// The next one of the cuts that wait, after the view `ours`.
+    /// Takes the queued cut that follows the view `ours`, and discards those before it.
     pub(super) fn next_cut(&mut self, ours: View) -> Option<Signed> {
         while let Some(signed) = self.cuts.pop_front() {
             let view = self.first;
@@ -59,29 +59,30 @@ impl Catching {
         None
     }
 
-    /// What was shown of another lineage says nothing about this one.
+    /// Forgets the advertised view, which means nothing in another history.
     pub(crate) fn forget_shown(&mut self) {
         self.shown = None;
     }
 
-    /// Whether this voter showed last that it is in this history.
+    /// Whether `lineage` is the history that this voter last advertised.
     pub(super) fn showed(&self, lineage: Lineage, name: &Name) -> bool {
         self.tags.get(name) == Some(&LineageTag::of(lineage))
     }
 
-    /// Whether somebody is being asked, or it is too soon to ask again.
+    /// Whether a pull is in progress, or the last one was too recent to start another.
     fn rests(&self, pause: Duration, now: Time) -> bool {
         let recent = self.last.is_some_and(|last| now.since(last) < pause);
         recent && (self.stream.is_some() || pause > PATIENCE)
     }
 
-    /// Whether its word counts for nothing.
+    /// Whether this member's advertised views are currently ignored.
     fn doubts(&self, name: &str, now: Time) -> bool {
         let mut doubted = self.doubted.iter();
         doubted.any(|(known, until)| known == name && now < *until)
     }
 
-    /// The exchange with whoever was asked is over, and led to this view.
+    /// Ends a pull that left this node at the view `ours`. If it brought no progress, the source is
+    /// ignored for a while.
     fn on_asked(&mut self, ours: View, now: Time) {
         let Some(asked) = self.asked.take() else {
             return;
@@ -103,24 +104,24 @@ impl Catching {
         }
     }
 
-    /// Who knows a later view than this one.
+    /// A member that advertised a later view than `ours`, and that view.
     pub(crate) fn ahead(&self, ours: View) -> Option<(&str, View)> {
         let (view, name) = self.shown.as_ref()?;
         (*view > ours).then_some((name, *view))
     }
 }
 
-/// Somebody is asked for a view.
+/// A pull from a member that advertised a later view.
 #[derive(Debug)]
 struct Asked {
     name: String,
-    /// The one that it showed.
+    /// The view that it advertised.
     view: View,
-    /// This node's then.
+    /// This node's view when the pull started.
     ours: View,
 }
 
-/// A roster on its way.
+/// A roster that is being received in parts.
 #[derive(Debug, Default)]
 pub(crate) struct Catch {
     head: Option<Box<RosterHead>>,
@@ -129,7 +130,7 @@ pub(crate) struct Catch {
 }
 
 impl Catch {
-    /// A part of it came; false when it does not fit to what came before.
+    /// Adds a part. Returns false if it contradicts the earlier parts or exceeds a limit.
     pub(crate) fn add(
         &mut self,
         head: Box<RosterHead>,
@@ -148,7 +149,7 @@ impl Catch {
         true
     }
 
-    /// All of it has come: the roster, if it is one.
+    /// Assembles the parts. Returns `None` if they are not a valid roster.
     pub(crate) fn finish(&mut self) -> Option<Roster> {
         let Catch {
             head,
@@ -159,18 +160,18 @@ impl Catch {
     }
 }
 
-/// How long an exchange may take before another one is asked.
+/// How long a pull may take before another one can start.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// How long somebody is not asked again who did not have what it showed. Short, for it may be that
-/// it could not be reached.
+/// How long a member is ignored after it failed to deliver a view that it advertised. This is
+/// short, because the member may only have been unreachable.
 const DOUBT: Duration = Duration::from_secs(3);
 
-/// How long to rest between two exchanges with those of another history.
+/// The minimum interval between pulls from members of another history.
 const REST: Duration = Duration::from_secs(2);
 
 impl Replica {
-    /// Somebody shows what it knows of the views.
+    /// Handles the history, view and quorum age that another member advertises in a header.
     pub(crate) fn heed_outlook(
         &mut self,
         theirs: Outlook,
@@ -204,7 +205,7 @@ impl Replica {
         self.heed_view(theirs.view, from, at, cx);
     }
 
-    /// Somebody shows that it knows this view.
+    /// Pulls from a member of this history if the view that it advertises is ahead.
     fn heed_view(&mut self, view: View, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
         let ours = self.view();
         if view.0 > self.last_view() {
@@ -225,13 +226,14 @@ impl Replica {
         }
     }
 
-    /// No cluster comes beyond that, nor without this node.
+    /// The highest plausible view: within the absolute limit, and not too far ahead of this node's.
     fn last_view(&self) -> u64 {
         let ours = self.view();
         limits::VIEWS.min(ours.0.saturating_add(limits::VIEWS_AHEAD))
     }
 
-    /// While a coordinator is alone in its history it admits only who showed to be in no other.
+    /// Records the history that a member advertises. A coordinator that is alone in its history
+    /// admits only members that have shown that they are in no other.
     fn note_tag(&mut self, tag: LineageTag, from: &str, cx: &mut Context<'_>) {
         let roster = self.history.as_ref().map(super::History::roster);
         let tags = &mut self.catching.tags;
@@ -255,7 +257,7 @@ impl Replica {
         }
     }
 
-    /// Whether somebody who is there is of a history, while this node is in none.
+    /// Whether a live member advertises any history. Used while this node has none.
     pub(crate) fn knows_a_history(&self, cx: &Surroundings<'_>) -> bool {
         let present = |name: &Name| {
             let held = cx.members.get(name.as_str());
@@ -265,7 +267,7 @@ impl Replica {
         shown.any(|(name, tag)| !tag.is_none() && present(name))
     }
 
-    /// Whether a life that is no member may be of another history, to which it stays true.
+    /// Whether a member outside the view may belong to another history, which it would not leave.
     pub(crate) fn may_be_of_another_history(&self, name: &Name, cx: &Surroundings<'_>) -> bool {
         let alone = self.roster().is_none_or(is_alone);
         let shown = self.catching.tags.get(name);
@@ -273,7 +275,7 @@ impl Replica {
         alone && *name != cx.me.name && !shown.is_some_and(free)
     }
 
-    /// Asks for what is missing, unless that is under way; whether it does.
+    /// Starts a pull, unless one is in progress or was too recent. Returns whether it did.
     pub(crate) fn catch_up(
         &mut self,
         from: SocketAddr,
@@ -283,7 +285,7 @@ impl Replica {
         if self.catching.rests(pause, cx.now) {
             return false;
         }
-        // Whoever was asked before did not answer in time.
+        // Any earlier pull has timed out by now.
         let ours = self.view();
         self.catching.on_asked(ours, cx.now);
         self.catching.last = Some(cx.now);
@@ -292,7 +294,7 @@ impl Replica {
         true
     }
 
-    /// Somebody is asked on this stream, or cannot be.
+    /// Records the stream of a pull, or `None` if no stream could be opened.
     pub(crate) fn on_catch_up(&mut self, stream: Option<StreamId>) {
         self.catching.stream = stream;
         if stream.is_none() {
@@ -300,8 +302,8 @@ impl Replica {
         }
     }
 
-    /// What one is told who knows this view of that history, in frames; `None` while this node
-    /// knows none.
+    /// The frames that bring a member at `view` of `lineage` up to date. Returns `None` if this
+    /// node has no history.
     pub(crate) fn tell_views(&self, lineage: Option<Lineage>, view: View) -> Option<Vec<Wiped>> {
         let history = self.history.as_ref()?;
         Some(match history.catch_up(lineage, view) {
@@ -312,7 +314,8 @@ impl Replica {
                 let roster = history.roster();
                 let view = history.view();
                 let said = |lineage| Said::roster(lineage, view, &encode_roster(roster));
-                // Who joins could not tell whose it is. Who voted once is known to those behind.
+                // A joining member knows no voters, so a signature is of no use to it. A member
+                // that is behind may know this node as a voter, even if it no longer is one.
                 let asked = lineage == Some(history.lineage());
                 let signs = asked && self.voter != VoterId::NEVER;
                 let signature = signs.then(|| self.sign(said)).flatten();
@@ -321,7 +324,7 @@ impl Replica {
         })
     }
 
-    /// The cuts that were missing.
+    /// Queues the cuts that a pull returned.
     pub(crate) fn on_cuts(&mut self, lineage: Lineage, first: View, cuts: Vec<Signed>) {
         let ours = self.history.as_ref().map(|held| held.lineage());
         if ours != Some(lineage) {
@@ -332,7 +335,7 @@ impl Replica {
         self.agree();
     }
 
-    /// Whether a roster that somebody sent takes the place of ours.
+    /// Adopts a roster that another member sent, if it should replace this node's.
     pub(crate) fn consider(
         &mut self,
         theirs: Roster,
@@ -362,9 +365,10 @@ impl Replica {
             }
             later
         } else if our.family == their.family {
-            // Somebody rebuilt a quorum. Where one is held that was without need, and what was
-            // decided here stays; nor do views ever go back. Who was just started follows at once:
-            // two old voters that looked first would hold the old quorum again.
+            // An operator has run a recovery. If this node has a quorum, the recovery was
+            // unnecessary and the decisions made here stand. Views must not go backwards either. A
+            // node that has just started follows immediately: if two old voters waited first, they
+            // would restore the old quorum.
             let later = their > our;
             let gives_up = self.quorum(cx) != Quorum::Held && theirs.head.view > ours.head.view;
             if later && !gives_up {
@@ -384,7 +388,7 @@ impl Replica {
         }
     }
 
-    /// Whether a voter that this node knows told this later roster of its history.
+    /// Whether a later roster of this history is signed by a voter that this node knows.
     fn is_signed(&self, theirs: &Roster, signature: Option<Signature>) -> bool {
         let Some(ours) = self.roster() else {
             return true;
@@ -395,10 +399,10 @@ impl Replica {
         known.is_some_and(|signature| self.rosters.holds(&signature, said()))
     }
 
-    /// Whether a later roster of this history is taken from anybody, as by one that joins: when too
-    /// few of the voters that this node knows are there to decide anything, or when it does not
-    /// vote itself and lost sight of the quorum; but not before it had time to find others, nor
-    /// while it knows who holds the lease.
+    /// Whether to accept a later roster of this history without a known signature, as a joining
+    /// member does. That requires either that too few of the known voters are present for a quorum,
+    /// or that this node is a non-voter that has lost sight of the quorum. It is never allowed
+    /// before this node has had time to find the voters, or while it knows who holds the lease.
     fn believes_strangers(&mut self, cx: &mut Context<'_>) -> bool {
         let voting = self.voting.as_ref();
         if voting.is_some_and(|voting| voting.consensus.leader(cx.now).is_some()) {
@@ -411,9 +415,9 @@ impl Replica {
         self.has_looked(cx) && (blind || gone)
     }
 
-    /// What a stranger told may be made up, and the others know this node's key as that of a voter:
-    /// whoever votes, or would vote then, ends to for this life before it follows, so that it signs
-    /// nothing of what may be made up.
+    /// Stops voting until restart, before this node adopts a roster that it could not verify. The
+    /// roster may be forged and other members trust this node's key, so a node that votes now or
+    /// would vote in that roster must not sign anything that builds on it.
     fn give_up_vote(&mut self, theirs: &Roster) {
         let voters = &theirs.head.voters.voters;
         let named = voters.iter().any(|voter| voter.id == self.voter);
@@ -426,16 +430,16 @@ impl Replica {
         }
     }
 
-    /// Takes note of since when no majority of the voters that this node knows is there: what they
-    /// decided last may have been to have others vote, and those that are left, this node among
-    /// them, may be as far behind as it is. Nobody else decides in the history of one that votes
-    /// alone.
+    /// Tracks since when no majority of the known voters has been present. Their last decision may
+    /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
+    /// A sole voter never counts as missing, because nobody else can decide in its history.
     pub(crate) fn look_for_voters(&mut self, cx: &mut Context<'_>) {
         let others = self.others_that_vote(cx);
         let (others, there) = others.fold((0, 0), |(all, there), voter| {
             (all + 1, there + usize::from(self.is_there(voter, cx)))
         });
-        // The only voter that it knows may be itself, in a life or with a memory that is gone.
+        // The only known voter may be an earlier instance of this node, or one whose storage is
+        // lost.
         let own = usize::from(self.votes());
         let missed = 2 * (there + own) <= others + own;
         let since = self.catching.voters_missed.unwrap_or(cx.now);
@@ -448,7 +452,7 @@ impl Replica {
         voters.filter(|voter| voter.name != cx.me.name)
     }
 
-    /// Whether a voter is there, with the memory with which it votes.
+    /// Whether a voter is alive or suspect, and still has the voter id that it was appointed with.
     pub(crate) fn is_there(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
         let member = cx.members.get(voter.name.as_str());
         member.is_some_and(|member| {
@@ -461,13 +465,13 @@ impl Replica {
         })
     }
 
-    /// Whether this node has known its history for long enough to have heard of a quorum, if there
-    /// is one.
+    /// Whether this node has been in its history long enough to have heard of any quorum.
     fn has_looked(&self, cx: &Surroundings<'_>) -> bool {
         cx.now.since(self.since) > self.quorum_patience(cx)
     }
 
-    /// Asks a voter at once, who can sign what it tells; unless that was one that could not.
+    /// Pulls immediately from a voter, which can sign its roster. Does nothing if the unsigned
+    /// roster already came from such a pull.
     fn ask_voter(&mut self, cx: &mut Context<'_>) {
         if self.catching.asks_voter {
             return;
@@ -488,9 +492,11 @@ impl Replica {
         }
     }
 
-    /// Two that are alone may each give up their own history for that of the other, and find it
-    /// without a voter. Who decided alone in a history goes back to it, once it is shown all that
-    /// was decided; one of several voters does not, for it forgot what it had promised them.
+    /// Whether this node may adopt a history that it abandoned earlier.
+    ///
+    /// Two single-member clusters can each abandon their history for the other's, which leaves both
+    /// without a voter. So a sole voter may return, if the roster includes all that it had decided.
+    /// One of several voters may not, because it has forgotten its promises to the others.
     fn may_return_to(&self, theirs: &Roster) -> bool {
         let known = self.left.filter(|(left, _)| *left == theirs.head.lineage);
         let Some((_, view)) = known else {
@@ -501,7 +507,7 @@ impl Replica {
         !votes || voters.len() == 1 && theirs.head.view >= view
     }
 
-    /// An exchange is over, well or not.
+    /// Handles the end of a pull's stream, whether it succeeded or not.
     pub(crate) fn on_catch_over(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         if self.catching.stream == Some(stream) {
             self.catching.stream = None;
@@ -510,7 +516,8 @@ impl Replica {
         }
     }
 
-    /// A cut, pushed. Where it is not the next one the header tells what to ask for.
+    /// Handles a pushed cut. If it is not the next one, it is ignored: the message header triggers
+    /// a pull for anything that is missing.
     pub(crate) fn on_cut(
         &mut self,
         tag: LineageTag,
@@ -530,8 +537,8 @@ impl Replica {
         }
     }
 
-    /// Applies the next cut as somebody told it; false when it cannot be the next one, or no voter
-    /// says that it is.
+    /// Applies a cut that another member sent. Returns false if it cannot be the next cut, or if no
+    /// current voter signed it.
     pub(super) fn take_cut(&mut self, signed: &Signed, cx: &mut Context<'_>) -> bool {
         let (cut, signature) = signed;
         let Some(roster) = self.roster().filter(|roster| roster.can_follow(cut)) else {
@@ -560,7 +567,7 @@ fn cuts_frame(lineage: Lineage, first: View, cuts: Vec<Signed>) -> Wiped {
     encode_frame(&frame)
 }
 
-/// A roster in frames that each keep their limit.
+/// Splits a roster into frames that each stay within the size limit.
 fn roster_frames(roster: &Roster, signature: Option<Signature>) -> Vec<Wiped> {
     let removed: Vec<Removal> = roster.removed().cloned().collect();
     let mut parts: Vec<(Vec<Standing>, Vec<Removal>)> = roster

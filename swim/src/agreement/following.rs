@@ -1,5 +1,5 @@
-//! How a replica follows what was agreed: cuts and rosters are applied, and its member is told what
-//! they change.
+//! Applies committed cuts and whole rosters, reports the changes to the node, and tracks whether
+//! there is a quorum.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,9 +12,8 @@ use crate::members::{Instance, Rank, Status};
 use crate::time::Time;
 
 impl Replica {
-    /// How long a quorum is taken to be held after it was last heard of: word of it travels with
-    /// pings, and reaches everybody in some periods' time. A voter sees it at each renewal of the
-    /// lease.
+    /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
+    /// renewal. Other members learn of it through pings, which takes longer than a period.
     pub(crate) fn quorum_patience(&self, cx: &Surroundings<'_>) -> Duration {
         if self.votes() {
             return cx.config.lease * 3 / 2;
@@ -22,7 +21,7 @@ impl Replica {
         2 * cx.config.lease + cx.config.period * 3 / 2
     }
 
-    /// When the quorum was last known to be held. Who leads holds it.
+    /// When the quorum was last known to be held. For the lease holder, that is now.
     pub(super) fn quorum_heard(&self, cx: &Surroundings<'_>) -> Option<Time> {
         if self.leads(cx) {
             return Some(cx.now);
@@ -41,7 +40,7 @@ impl Replica {
         }
     }
 
-    /// The quorum was held at `at`.
+    /// Records that the quorum was held at `at`.
     pub(crate) fn on_quorum_heard(&mut self, at: Time, cx: &mut Context<'_>) {
         if self.quorum_heard.is_some_and(|heard| heard >= at) {
             return;
@@ -67,7 +66,7 @@ impl Replica {
         }
     }
 
-    /// Applies the next cut, which is signed.
+    /// Applies the next cut. The caller has checked or created its signature.
     pub(crate) fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut Context<'_>) {
         let (cut, signature) = signed;
         let subjects = cut.changes.iter();
@@ -86,7 +85,7 @@ impl Replica {
             self.on_turn(turn, cx);
         }
         if cut.voters.is_some() {
-            // Others are looked for now.
+            // The absence of the previous voters no longer matters.
             self.catching.voters_missed = None;
         }
         if cut.leader.is_some() {
@@ -107,7 +106,7 @@ impl Replica {
         })));
     }
 
-    /// A whole roster takes the place of what was known.
+    /// Replaces the agreed state with a whole roster.
     pub(crate) fn adopt(&mut self, roster: Roster, cx: &mut Context<'_>) {
         let recovered = self.history.as_ref().is_some_and(|history| {
             history.lineage().family == roster.head.lineage.family
@@ -118,7 +117,7 @@ impl Replica {
         let before = self.history.as_ref().map(History::kept);
         let new_lineage = before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
         if new_lineage {
-            // LongMessages and leases of another history mean nothing in this one.
+            // Consensus state and leases from another history mean nothing in this one.
             if let (Some(_), Some(old)) = (self.voting.take(), &before) {
                 self.left = Some((old.head.lineage, old.head.view));
             }
@@ -157,7 +156,7 @@ impl Replica {
         })));
     }
 
-    /// Something was agreed about a member.
+    /// Updates the coordinator's state and the pending reports after a committed change.
     fn on_turn(&mut self, turn: &Turn, cx: &mut Context<'_>) {
         self.record_turn(turn, cx);
         match turn {
@@ -168,20 +167,20 @@ impl Replica {
         }
     }
 
-    /// The member has told what the new view means: this replica goes on from there.
+    /// Continues after a new view. The node calls this once it has emitted the view's events.
     pub(crate) fn follow(&mut self, cx: &mut Context<'_>) {
         self.reconfigure(cx);
         self.answer_waiting();
     }
 
-    /// The first roster that this node holds.
+    /// Installs this node's first roster.
     pub(crate) fn begin_history(&mut self, roster: impl Into<Arc<Roster>>) {
         let mut history = History::new(roster);
         history.share(&self.rosters);
         self.history = Some(history);
     }
 
-    /// What happened between an older roster and the present one.
+    /// The changes between an older roster and the current one.
     fn turns_since(&self, before: Option<&Roster>, cx: &Surroundings<'_>) -> Vec<Turn> {
         let Some(roster) = self.roster() else {
             return Vec::new();
@@ -214,7 +213,7 @@ impl Replica {
                             Turn::Replaced(name.clone(), instance)
                         }
                         (Some(verdict), None) => Turn::Gone(name.clone(), instance, verdict),
-                        // Of a life that is no member in another history nothing was agreed.
+                        // The new history has no verdict on an instance that was never in it.
                         (None, None) if !same_family => continue,
                         (None, None) => Turn::Gone(name.clone(), instance, Verdict::Dead),
                     };
@@ -224,7 +223,8 @@ impl Replica {
         }
         for removal in roster.removed() {
             let known = before.and_then(|old| old.verdict(removal.name.as_str(), removal.instance));
-            // Who comes back was removed once; whoever learns both at once never met that life.
+            // Skip a removal if a newer instance is already known: this node learns of the removal
+            // and the return together, and never saw the removed instance.
             let held = cx.members.get(removal.name.as_str());
             let newer = held.is_some_and(|held| {
                 removal.name != cx.me.name && held.statement.record.instance > removal.instance
@@ -243,7 +243,7 @@ impl Replica {
         turns
     }
 
-    /// The newest life of this node's name that is a member or was removed.
+    /// The newest instance of this node's name that is in the view or was removed from it.
     pub(crate) fn last_condemned(&self, cx: &Surroundings<'_>) -> Option<Instance> {
         let roster = self.roster()?;
         let name = cx.me.name.as_str();
@@ -252,26 +252,26 @@ impl Replica {
         standing.max(removed.map(|removal| removal.instance))
     }
 
-    /// The newer life of this name that is a member, if there is one.
+    /// The instance of this name in the view, if it is newer than `instance`.
     pub(crate) fn heir_of(&self, name: &str, instance: Instance) -> Option<Instance> {
         let standing = self.roster()?.standing(name)?;
         (standing.instance > instance).then_some(standing.instance)
     }
 
-    /// Whether this life can never be a member any more.
+    /// Whether this instance was removed or replaced, and so can never be in the view again.
     pub(crate) fn is_condemned(&self, name: &str, instance: Instance) -> bool {
         let roster = self.roster();
         roster.is_some_and(|roster| roster.is_condemned(name, instance))
     }
 
-    /// Whether this life is a member of the view, or came after one that still is.
+    /// Whether this instance, or an older one of the same name, is in the view.
     pub(crate) fn succeeds_a_member(&self, name: &str, instance: Instance) -> bool {
         let roster = self.roster();
         let standing = roster.and_then(|roster| roster.standing(name));
         standing.is_some_and(|standing| standing.instance <= instance)
     }
 
-    /// The status in which a record counts: what is condemned is unreachable, whatever it says.
+    /// The effective status of a record. A removed instance is unreachable, whatever gossip says.
     pub(crate) fn status_under_verdict(&self, name: &str, rank: Rank) -> Status {
         let present = matches!(rank.status, Status::Alive | Status::Suspect);
         if present && self.is_condemned(name, rank.instance) {

@@ -1,16 +1,16 @@
-//! How a fresh cluster forms: one member begins its history, once enough others let it (design:
-//! Voters).
+//! Forms a new cluster: one member starts the history, once enough others agree (design: Voters).
 //!
-//! With `expect` these are as many as are expected, wherever they come from (compare Consul's
-//! bootstrap-expect). Every one of those that found each other must let the first by name do it,
-//! and each lets only one at a time. So two histories can begin only among twice as many as
-//! expected, of whom no half knows the other.
+//! With `expect`, that many members must find each other, at any addresses (compare Consul's
+//! `bootstrap-expect`). All of them must agree to the one with the first name, and each supports
+//! only one founder at a time. Two histories can therefore start only among twice the expected
+//! number, split into halves that do not know each other.
 //!
-//! Without it they are the hosts that the seeds stand for: people give all hosts the same list.
-//! More than half of those on a list are enough, and each lets only one that has the same list; so
-//! two histories never begin from one list. Lists are the same when their hosts are, and, among the
-//! hosts on them, when their words are: a name that one host cannot look up does not matter then.
-//! Whoever has no seed but itself is a list of one.
+//! Without `expect`, the participants are the hosts in the seed list, which operators give to all
+//! hosts alike. More than half of them are enough, and each supports only a founder with the same
+//! list, so one list never produces two histories. Two lists match if they resolve to the same
+//! hosts. Between hosts that are on the list, they also match if their text is the same, so it does
+//! not matter if one host cannot resolve a name. A member with no seed but itself has a list of
+//! one.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -25,32 +25,32 @@ use crate::members::{Name, NameHash, Status};
 use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 
-/// How far this node is with forming a cluster, or letting another do it.
+/// This node's progress in forming a cluster, or in supporting another founder.
 #[derive(Debug, Default)]
 pub(crate) struct Founding {
-    /// Since when it looks for others.
+    /// When this node started looking for others.
     since: Option<Time>,
     asking: Option<Ballot>,
-    /// Whom this node lets form the cluster, until when.
+    /// The founder that this node supports, and until when.
     granted: Option<(Name, Time)>,
 }
 
-/// This node asks others to let it form the cluster.
+/// One round of asking other members for permission to form the cluster.
 #[derive(Debug)]
 struct Ballot {
     seq: u32,
     asked: BTreeSet<Name>,
     granted: BTreeSet<Name>,
-    /// So many of them are enough once the round is over.
+    /// The number of grants that suffices when the round times out.
     enough: usize,
 }
 
-/// What tells lists of seeds apart: hashes.
+/// The hashes by which seed lists are compared.
 #[derive(Debug)]
 struct SeedList {
-    /// Of the hosts that it stands for.
+    /// The hash of the hosts that the list resolves to.
     hosts: u64,
-    /// Of its words, on a host that is on it.
+    /// The hash of the list's text, if this host is on the list.
     words: Option<u64>,
 }
 
@@ -72,31 +72,31 @@ impl SeedList {
     }
 }
 
-/// Who forms a cluster together.
+/// The members that form a cluster together.
 #[derive(Debug)]
 struct Founders {
-    /// Their list; none where they are only counted.
+    /// Their seed list, or `None` if they are only counted, for `expect`.
     list: Option<SeedList>,
-    /// Others of them that are there.
+    /// The other participants that are alive.
     present: BTreeSet<Name>,
-    /// How many must be, this node included.
+    /// How many are required, including this node.
     quota: usize,
 }
 
-/// How often a member looks whether those it expects are there.
+/// How often a member checks whether enough participants are present.
 const LOOK: Duration = Duration::from_millis(250);
 
-/// How long nobody else is let: longer than a round of asking.
+/// How long a grant excludes other founders. It must outlast a round of requests.
 const GRANT: Duration = Duration::from_secs(2);
 
-/// The first protocol that has [`CoordinatorMessage::Form`].
+/// The first protocol version that has [`CoordinatorMessage::Form`].
 pub(crate) const FORMS_BY_LIST: usize = 2;
 
-/// How long a cluster that runs is looked for while a seed is silent.
+/// How long to look for a running cluster while a seed does not respond.
 const SEARCH: Duration = Duration::from_secs(10);
 
 impl Replica {
-    /// Whether this node is in no history and may begin one.
+    /// Whether this node has no history and is able to start one.
     fn may_found(&self, cx: &Surroundings<'_>) -> bool {
         cx.config.parts.verdicts
             && self.history.is_none()
@@ -122,7 +122,8 @@ impl Replica {
             return self.set_timer(Timer::Found, cx.now + LOOK, cx);
         };
         if founders.quota == 1 {
-            // What stands under a seed may change: that looks again.
+            // No retry is armed in this case. A change in what the seeds resolve to triggers a new
+            // check.
             return self.found(BTreeSet::new(), cx);
         }
         self.set_timer(Timer::Found, cx.now + LOOK, cx);
@@ -132,7 +133,8 @@ impl Replica {
         }
     }
 
-    /// With whom this node would form a cluster; `None` when that cannot be told from its seeds.
+    /// The members that this node would form a cluster with, or `None` if its seeds do not
+    /// determine them.
     fn founders(&self, cx: &Surroundings<'_>) -> Option<Founders> {
         if cx.config.expect > 1 {
             return Some(Founders {
@@ -152,7 +154,7 @@ impl Replica {
         })
     }
 
-    /// Others that may vote and answer, at such addresses.
+    /// The other live members that can vote and whose address satisfies `at`.
     fn candidates(&self, at: impl Fn(SocketAddr) -> bool, cx: &Surroundings<'_>) -> BTreeSet<Name> {
         let members = cx.members.iter().map(|member| &member.statement);
         members
@@ -163,9 +165,9 @@ impl Replica {
             .collect()
     }
 
-    /// Whether it is for this node to ask. The first by name does; where they go by a list, others
-    /// do, too, when it took its time, for it may have another list. And first they look for a
-    /// cluster that runs.
+    /// Whether this node should ask now. The member with the first name asks. With a seed list,
+    /// everyone first looks for a running cluster, and the others also ask after a delay, because
+    /// the first member may have a different list.
     fn is_turn(&self, founders: &Founders, since: Time, cx: &Surroundings<'_>) -> bool {
         let first = founders.present.first();
         let first = first.is_none_or(|first| cx.me.name < *first);
@@ -201,7 +203,7 @@ impl Replica {
         });
     }
 
-    /// Whether nobody but this one was granted to form the cluster.
+    /// Whether this node has no unexpired grant to anyone but `founder`.
     fn may_grant(&self, founder: Option<&str>, cx: &Surroundings<'_>) -> bool {
         match &self.founding.granted {
             Some((name, until)) => *until <= cx.now || Some(name.as_str()) == founder,
@@ -217,8 +219,8 @@ impl Replica {
         }
     }
 
-    /// The same, from one that goes by its list. Who has that list and was told a number waits
-    /// until so many are here.
+    /// Handles a request to form a cluster by seed list. If this node has the same list but also
+    /// has `expect` set, it agrees only once that many members are present.
     pub(crate) fn on_form(
         &mut self,
         seq: u32,
@@ -231,7 +233,7 @@ impl Replica {
         let own = own.map(|hosts| SeedList::new(&hosts, cx));
         let are_here = cx.config.expect == 1 || self.founders_missing(cx) == Some(0);
         let same = are_here && own.is_some_and(|own| own.hashes().any(|own| own == list));
-        // Of two that ask each other the first by name goes on.
+        // If two members ask each other, the one with the first name continues.
         let asks = self.founding.asking.is_some();
         if same && !self.knows_a_history(cx) && !(asks && cx.me.name.as_str() < from) {
             self.let_found(seq, from, at, cx);
@@ -268,8 +270,8 @@ impl Replica {
         }
     }
 
-    /// Begins the history of the cluster, with this node as its one voter. Those that let it become
-    /// voters as soon as they are members.
+    /// Starts the cluster's history with this node as the only voter. The `partners` that agreed to
+    /// it can become voters as soon as they are admitted.
     fn found(&mut self, partners: BTreeSet<Name>, cx: &mut Context<'_>) {
         let lineage = Lineage::new(cx.me.instance, cx.rng);
         let founder = Voter {
@@ -281,25 +283,25 @@ impl Replica {
         self.agree();
     }
 
-    /// There is a history: no other one is begun.
+    /// Stops trying to form a cluster, because this node now has a history.
     pub(crate) fn stop_founding(&mut self) {
         self.founding = Founding::default();
         self.timers.cancel(&Timer::Found);
     }
 
-    /// Whether all had their time to let this node or another one begin.
+    /// Whether enough time has passed for some member to have formed a cluster.
     pub(crate) fn has_asked_in_vain(&self, cx: &Surroundings<'_>) -> bool {
         let since = self.founding.since;
         since.is_some_and(|since| cx.now.since(since) >= 2 * SEARCH + GRANT)
     }
 
-    /// Whether this node would form a cluster, and cannot tell with how many.
+    /// Whether this node could form a cluster, but cannot determine how many members that takes.
     pub(crate) fn lacks_quota(&self, cx: &Surroundings<'_>) -> bool {
         self.may_found(cx) && self.founders(cx).is_none()
     }
 
-    /// How many more members must come before a cluster forms; `None` when that is not what this
-    /// node waits for.
+    /// How many more members must appear before a cluster forms, or `None` if this node is not
+    /// waiting for that.
     pub(crate) fn founders_missing(&self, cx: &Surroundings<'_>) -> Option<usize> {
         if self.voter == VoterId::NEVER || self.history.is_some() {
             return None;

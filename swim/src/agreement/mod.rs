@@ -1,16 +1,16 @@
-//! What members decide together: who decides, what was decided, and what every member holds of it
-//! (design: Verdicts, Voters).
+//! Agreement on membership: consensus among the voters, the coordinator's decisions, and every
+//! member's copy of the result (design: Verdicts, Voters).
 //!
-//! [`Replica`] is one member's part in it, a machine without IO. It sees the rest of its member as
-//! [`Surroundings`]. It is called when a message comes, time passes or the member noticed
-//! something, and puts out what is to be sent, saved and told.
+//! [`Replica`] is one member's part in it, a state machine without I/O. The node calls it when a
+//! message arrives, a timer fires or a probe has a result, and passes the rest of its state as
+//! [`Surroundings`]. The replica returns [`Output`] values: what to send, save and report.
 //!
-//! The way of a suspicion:
+//! How a suspicion becomes a verdict:
 //!
-//! 1. A probe round failed: a report goes to the coordinator.
-//! 2. Its `Arbitration` asks witnesses, weighs what they say, and decides a `Cut`.
-//! 3. The `Consensus` among the voters commits it: it is the next view.
-//! 4. The view is pushed to every member's `History`, and repaired there.
+//! 1. A probe round fails, and the prober sends a report to the coordinator.
+//! 2. The coordinator's `Arbitration` asks witnesses, weighs their answers, and decides a `Cut`.
+//! 3. The voters commit the cut through `Consensus`, which produces the next view.
+//! 4. The cut is pushed to every member's `History`. A member that misses it pulls it later.
 
 mod arbitration;
 mod asking;

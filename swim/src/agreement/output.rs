@@ -1,4 +1,4 @@
-//! What a replica wants its member to carry out and to tell.
+//! The effects that a replica asks its node to perform.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -11,56 +11,56 @@ use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;
 
-/// One thing to carry out, in the order in which it comes.
+/// One effect. The node performs them in order.
 #[derive(Debug)]
 pub(crate) enum Output {
-    /// Send this to a member, and where that is.
+    /// Send a datagram to the member with this name and address.
     Message {
         to: (NameHash, SocketAddr),
         message: CoordinatorMessage,
     },
-    /// Send a message that is too long for a datagram, and say on which stream it is under way if
-    /// it holds up others to that voter.
+    /// Send a message that is too large for a datagram. If `holds_up` names a voter, later messages
+    /// to it must wait, so pass the stream to `Replica::on_message_under_way`.
     Send {
         to: SocketAddr,
         frame: Wiped,
         holds_up: Option<VoterId>,
     },
-    /// Ask for what is missing of the views, and say on which stream.
+    /// Pull the missing views, and pass the stream to `Replica::on_catch_up`.
     CatchUp { from: SocketAddr },
-    /// Make these changes to what is stored, and say when that is done.
+    /// Write these changes to storage, then call `Replica::handle_saved`.
     Save {
         ticket: SaveTicket,
         writes: Vec<Write>,
     },
-    /// A question has an answer.
+    /// A request has completed.
     Answered { ticket: Ticket, outcome: Outcome },
-    /// Look whether a life is there, to tell `asker`; `None`: this replica.
+    /// Probe an instance as a witness, and report to `asker`, or to this replica if that is `None`.
     Witness {
         subject: Name,
         instance: Instance,
         addr: Option<SocketAddr>,
         asker: Option<(NameHash, SocketAddr)>,
     },
-    /// Look whether a member is there, as at any time.
+    /// Start an ordinary probe of a member.
     Probe { name: Name },
     /// A cut was applied.
     Applied(Box<Applied>),
-    /// Another roster took the place of the one before.
+    /// A whole roster replaced the previous one.
     Adopted(Box<Adopted>),
-    /// Tell a voter that it has lived later than it knows: its clock was set back since.
+    /// Notify a voter that it once had a later instance number: its clock has been set back.
     LivedLater { voter: Name, life: Instance },
-    /// Tell others that this member votes no more.
+    /// Announce that this member no longer votes.
     VotesNoMore,
-    /// One more of those that vote in this member's place knows that it does.
+    /// One more of the voters that take over from this member has learned of its appointment.
     HeirKnows,
-    /// Tell the users that this member decides.
+    /// Notify local clients that this member is the coordinator.
     Decides,
-    /// This member stops deciding, and proposes a successor. That is not agreed yet.
+    /// This member stops deciding and proposes a successor, which is not committed yet.
     Resigns { heir: Name },
-    /// Tell them that no majority of the voters is known to work.
+    /// Notify local clients that no majority of the voters is known to be working.
     QuorumLost,
-    /// Tell them that one is again.
+    /// Notify local clients that the quorum is back.
     QuorumRegained,
 }
 
@@ -69,27 +69,27 @@ pub(crate) enum Output {
 pub(crate) struct Applied {
     pub(crate) cut: Arc<Cut>,
     pub(crate) signature: Signature,
-    /// The cut, encoded.
+    /// The encoded cut.
     pub(crate) bytes: Arc<[u8]>,
     pub(crate) turns: Arc<[Turn]>,
-    /// Whom its changes are about, in their order, as far as they are known.
+    /// The member that each change is about, if it is in the member table.
     pub(crate) subjects: Vec<Option<MemberId>>,
-    /// What the users saw of them.
+    /// What clients saw of those members before the cut.
     pub(crate) before: Vec<Stand>,
-    /// Whether it names the successor of this member, which resigned.
+    /// Whether the cut names the successor of this member, which has resigned.
     pub(crate) is_handover: bool,
 }
 
-/// What another roster changed.
+/// What changed when a whole roster was adopted.
 #[derive(Debug)]
 pub(crate) struct Adopted {
-    /// Whether somebody rebuilt the quorum in it.
+    /// Whether the roster results from a recovery of the quorum.
     pub(crate) recovered: bool,
-    /// Whether it is of another history.
+    /// Whether the roster belongs to another history.
     pub(crate) new_lineage: bool,
     pub(crate) turns: Vec<Turn>,
-    /// Who took leader meanwhile.
+    /// The leader of the new term, if it changed.
     pub(crate) leader: Option<Leader>,
-    /// What the users saw of all members.
+    /// What clients saw of all members before.
     pub(crate) before: Vec<Stand>,
 }

@@ -1,4 +1,5 @@
-//! What this member holds of the agreed state, and the door to all that is done with it.
+//! The state of [`Replica`], its timers and its output queue. Most of its methods are in the
+//! sibling modules, grouped by subject.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
@@ -26,32 +27,31 @@ use crate::timers::Timers;
 use crate::wire::encryption::Windows;
 use crate::wire::{CoordinatorMessage, LineageTag};
 
-/// This member's copy of what all agreed, and its part in deciding: as one that learns, as a voter,
-/// as the coordinator.
+/// This member's copy of the agreed state, and its roles as learner, voter and coordinator.
 ///
-/// After any call its member carries out what [`Replica::take_outputs`] gives, then calls
-/// [`Replica::go_on`], and so on until that says that nothing follows.
+/// After any call, the caller performs the outputs from [`Replica::take_outputs`] and then calls
+/// [`Replica::go_on`]. It repeats both until that returns false.
 #[derive(Debug)]
 pub(crate) struct Replica {
-    /// Which memory this node votes with.
+    /// This node's voter id, or [`VoterId::NEVER`] if it cannot vote.
     pub(super) voter: VoterId,
-    /// With what it signs.
+    /// The key that signs cuts, rosters and consensus messages.
     pub(super) key: Option<VoterKey>,
     pub(super) outbox: Outbox,
-    /// Which ones of the other voters it has read.
+    /// Replay windows for consensus messages: one for datagrams, one for streams.
     pub(super) messages_heard: [Windows; 2],
-    /// Since when it knows its history, or that there is one.
+    /// When this node started, or last switched to another history.
     pub(super) since: Time,
     pub(super) history: Option<History>,
-    /// Where its rosters come from.
+    /// A cache that the replicas of a simulation share.
     pub(super) rosters: Rosters,
-    /// This node's part in the present configuration, if it has one.
+    /// This node's part in the current voter configuration, if it is a voter.
     pub(super) voting: Option<Voting>,
     pub(super) saves: Saves,
-    /// What it does as the coordinator, while it is.
+    /// The coordinator's state, while this node is the coordinator.
     pub(super) term: Option<Term>,
     pub(super) founding: Founding,
-    /// Who let this node form its cluster.
+    /// The members that agreed to this node forming the cluster.
     pub(super) partners: BTreeSet<Name>,
     pub(super) hand_over: Option<HandOver>,
     pub(super) catching: Catching,
@@ -59,22 +59,24 @@ pub(crate) struct Replica {
     pub(super) asking: Asking,
     /// When the quorum was last known to be held.
     pub(super) quorum_heard: Option<Time>,
-    /// Whether the users were told that it is lost.
+    /// Whether [`Output::QuorumLost`] was emitted and still applies.
     pub(super) told_lost: bool,
-    /// In which epoch the users were told that this node decides, while it does.
+    /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
     pub(super) told_deciding: Option<Epoch>,
-    /// The first epoch of this history, if it began here.
+    /// The first epoch of this history, if this node applied the cut that started it.
     pub(super) first_epoch: Option<Epoch>,
-    /// Whether this node is to go on in another epoch.
+    /// Whether this coordinator should commit a new epoch for itself.
     pub(super) wants_epoch: bool,
-    /// Another history of this cluster's name was met.
+    /// A conflicting history under the same cluster name, if one was seen.
     pub(super) conflict: Option<Lineage>,
-    /// Members that an operator gave up to rebuild a quorum: removed when this node takes term.
+    /// Members that an operator abandoned in a recovery. They are removed when this node's term
+    /// starts.
     pub(super) given_up: Vec<Name>,
-    /// The last history that this node voted in and gave up, with its log, and how far it was.
+    /// The last history that this node voted in and then abandoned along with its log, and the view
+    /// that it had reached there.
     pub(super) left: Option<(Lineage, View)>,
     pub(super) timers: Timers<Timer>,
-    /// How many rounds of deciding were held, while something may follow for the voters.
+    /// The number of decision rounds run so far, or `None` if no consensus work is pending.
     pub(super) round: Option<usize>,
     outputs: VecDeque<Output>,
 }
@@ -119,7 +121,7 @@ impl Replica {
         if let Some(voting) = &self.voting {
             voting.consensus.check_invariants();
             let view = self.view();
-            assert!(voting.reached() <= view, "what was committed is known");
+            assert!(voting.reached() <= view, "a committed cut was not applied");
         }
         if let Some(term) = &self.term {
             term.arbitration.check_invariants();
@@ -139,7 +141,7 @@ impl Replica {
         lineage.map_or(LineageTag::NONE, LineageTag::of)
     }
 
-    /// What the member is to carry out, in this order.
+    /// Returns the queued outputs, which the caller must perform in order.
     #[must_use]
     pub(crate) fn take_outputs(&mut self) -> VecDeque<Output> {
         std::mem::take(&mut self.outputs)
@@ -149,13 +151,13 @@ impl Replica {
         self.outputs.push_back(output);
     }
 
-    /// When [`Replica::handle_timeout`] is to be called, and what for.
+    /// When [`Replica::handle_timeout`] is next due, and the name of that timer.
     pub(crate) fn poll_timeout(&self) -> Option<(Time, &'static str)> {
         let (at, timer) = self.timers.first()?;
         Some((at, timer.reason()))
     }
 
-    /// Does the first thing that is due; false when nothing is.
+    /// Handles the earliest timer that is due. Returns false if none is.
     pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(timer) = self.timers.take_due(cx.now) else {
             return false;
@@ -172,18 +174,19 @@ impl Replica {
         true
     }
 
-    /// The member was not woken in time: nobody else is to blame for that.
+    /// The node ran `late`. Shifts the deadlines, so that the delay is not blamed on the disk or on
+    /// other members.
     pub(crate) fn handle_lateness(&mut self, late: Duration, now: Time) {
         self.saves.postpone(late);
         self.timers.catch_up(now);
     }
 
-    /// Looks now whether a cluster is to be formed.
+    /// Schedules an immediate check of whether to form a cluster.
     pub(crate) fn look_for_founders(&mut self, cx: &mut Context<'_>) {
         self.set_timer(Timer::Found, cx.now, cx);
     }
 
-    /// The member ends: nothing more is decided here, and every question fails.
+    /// Shuts down: stops voting and deciding, and fails all open requests.
     pub(crate) fn end(&mut self) {
         self.timers.clear();
         self.fail_questions();
@@ -191,24 +194,23 @@ impl Replica {
         self.term = None;
     }
 
-    /// Of a member that is done nothing more is to be waited for.
+    /// Sets a timer, unless the member has stopped and must report no more deadlines.
     pub(super) fn set_timer(&mut self, timer: Timer, at: Time, cx: &Surroundings<'_>) {
         if cx.lifecycle.is_active() {
             self.timers.set(timer, at);
         }
     }
 
-    /// Sends to a member, and where that is.
     pub(super) fn send(&mut self, to: (NameHash, SocketAddr), message: CoordinatorMessage) {
         self.put_out(Output::Message { to, message });
     }
 
-    /// Where rosters and cuts come from, to be read from streams.
+    /// A handle to the cache, for decoding cuts from streams.
     pub(crate) fn rosters(&self) -> Rosters {
         self.rosters.clone()
     }
 
-    /// Takes its rosters from the same source as other nodes.
+    /// Uses the same cache as the other nodes of a simulation.
     #[cfg(feature = "sim")]
     pub(crate) fn share(&mut self, rosters: Rosters) {
         if let Some(history) = &mut self.history {
@@ -217,7 +219,7 @@ impl Replica {
         self.rosters = rosters;
     }
 
-    /// Whether it has a coordinator's books, whatever it may decide now.
+    /// Whether this node has a coordinator's state, even if it has no lease right now.
     pub(crate) fn is_at_work(&self) -> bool {
         self.term.is_some()
     }
@@ -225,7 +227,7 @@ impl Replica {
 
 #[cfg(test)]
 impl Replica {
-    /// Has this cut be the next, if it leads and nothing is under way.
+    /// Proposes a cut, if this node leads and no other proposal is in flight.
     pub(crate) fn decide(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
         let proposed = self.propose(cut, cx);
         self.agree();

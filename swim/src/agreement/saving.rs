@@ -1,4 +1,4 @@
-//! What a voter saves, and what it remembers after a restart (design: Voters).
+//! Saves a voter's state, and restores it after a restart (design: Voters).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -15,19 +15,19 @@ use crate::members::Name;
 use crate::time::Time;
 use crate::wire::is_reachable;
 
-/// What is saved, and what waits for the disk.
+/// Tracks what is stored and which saves are in progress.
 #[derive(Debug)]
 pub(crate) struct Saves {
     pub(super) durable: bool,
     pub(crate) failed: bool,
     last: u64,
-    /// All keys that are stored.
+    /// All stored keys.
     keys: BTreeSet<Vec<u8>>,
-    /// Where the other voters were, as it is stored.
+    /// The stored addresses of the other voters.
     addresses: Vec<(Name, SocketAddr)>,
-    /// Which save of which configuration's consensus waits.
+    /// For each save that consensus is waiting for, the configuration and its own ticket.
     waiting: BTreeMap<SaveTicket, (u32, u64)>,
-    /// Since when saves are under way.
+    /// When each unfinished save started.
     under_way: BTreeMap<SaveTicket, Time>,
 }
 
@@ -44,7 +44,7 @@ impl Saves {
         }
     }
 
-    /// This node was not woken for so long: it could not hear that something was saved.
+    /// Extends the deadlines by the time that this node ran late and could not see saves complete.
     pub(crate) fn postpone(&mut self, late: Duration) {
         for since in self.under_way.values_mut() {
             *since += late;
@@ -53,8 +53,8 @@ impl Saves {
 }
 
 impl Replica {
-    /// Takes up what was stored: the roster, and this node's part in its configuration. Gives the
-    /// addresses at which the other voters were.
+    /// Restores the stored roster and this node's consensus state. Returns the last known addresses
+    /// of the other voters.
     pub(crate) fn remember(
         &mut self,
         memory: &Memory,
@@ -70,12 +70,14 @@ impl Replica {
             .iter()
             .map(|(key, value)| (key.as_slice(), value.as_slice()))
             .collect();
-        let roster = stored.get(ROSTER).ok_or(damaged("the roster is missing"))?;
-        let roster = decode_roster(roster).ok_or(damaged("the roster"))?;
+        let roster = stored
+            .get(ROSTER)
+            .ok_or(damaged("the member list is missing"))?;
+        let roster = decode_roster(roster).ok_or(damaged("the member list is corrupt"))?;
         if let Some(addresses) = stored.get(ADDRESSES) {
             let addresses = postcard::from_bytes(addresses);
             let addresses: Vec<(Name, SocketAddr)> =
-                addresses.map_err(|_| damaged("the addresses of the voters"))?;
+                addresses.map_err(|_| damaged("the voter addresses are corrupt"))?;
             known.extend(addresses.iter().map(|(_, addr)| *addr));
             known.retain(|addr| is_reachable(*addr));
             self.saves.addresses = addresses;
@@ -104,23 +106,24 @@ impl Replica {
             self.consensus_settings(cx),
             cx.now,
         )
-        .map_err(|_| damaged("the log of the voters"))?;
+        .map_err(|_| damaged("the consensus log is corrupt"))?;
         debug_assert!(base <= view);
-        // What it has to say leaves with the first call.
+        // The restored consensus sends its first messages on the next timeout.
         self.timers.set(Timer::Voting, cx.now);
         self.voting = Some(Voting::new(voters, base, consensus));
         Ok(known)
     }
 
-    /// Who may vote remembers to which history it belongs before it does: those that never voted
-    /// must not begin another one when they are started without the voters.
+    /// Saves the roster of a member that could vote but does not. Otherwise such members would form
+    /// a second cluster if they restarted without the voters.
     pub(crate) fn keep_history(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_none() && self.voter != VoterId::NEVER {
             self.save_roster(cx);
         }
     }
 
-    /// Saves the roster, from which a configuration begins, and drops the log of the one before.
+    /// Saves the roster on which a configuration starts, and deletes the previous configuration's
+    /// log.
     pub(super) fn save_roster(&mut self, cx: &mut Context<'_>) {
         if !self.saves.durable {
             return;
@@ -145,7 +148,8 @@ impl Replica {
     ) {
         let addresses = self.voters_addresses(cx);
         let saves = &mut self.saves;
-        // They are worth no write of their own: something else is saved soon after they change.
+        // Addresses do not need a save of their own, because another one follows soon after a
+        // change.
         if saves.addresses != addresses {
             let value = postcard::to_allocvec(&addresses);
             writes.push(Write {
@@ -174,7 +178,8 @@ impl Replica {
         self.put_out(Output::Save { ticket, writes });
     }
 
-    /// The oldest save is overdue, or there was none for a while.
+    /// Fails the storage if the oldest save is overdue. If a voter has saved nothing for a while,
+    /// tests its disk with a write.
     pub(crate) fn on_disk_timeout(&mut self, cx: &mut Context<'_>) {
         let oldest = self.saves.under_way.values().min();
         match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
@@ -192,7 +197,7 @@ impl Replica {
         }
     }
 
-    /// Where the other voters are, as far as it is known; where they were, if not.
+    /// The addresses of the other voters: from the member table if possible, otherwise as stored.
     fn voters_addresses(&self, cx: &Surroundings<'_>) -> Vec<(Name, SocketAddr)> {
         let known = |name: Name| {
             let held = cx.members.get(name.as_str());
@@ -208,14 +213,14 @@ impl Replica {
             .collect()
     }
 
-    /// This node has no memory that others may rely on: it votes no more in this life.
+    /// Stops voting until restart, because the other voters cannot rely on this node's storage.
     fn on_memory_failed(&mut self) {
         if std::mem::replace(&mut self.saves.failed, true) {
             return;
         }
         self.timers.cancel(&Timer::Disk);
         self.term = None;
-        // Others must know, to have it replaced.
+        // Announce it, so that the coordinator replaces this voter.
         self.voter = VoterId::NEVER;
         self.put_out(Output::VotesNoMore);
         if let Some(voting) = &mut self.voting {
@@ -223,7 +228,7 @@ impl Replica {
         }
     }
 
-    /// A save is on the disk, or failed; then this node never votes again in this life.
+    /// Handles a finished save. If it failed, this node does not vote again until it restarts.
     pub(crate) fn handle_saved(&mut self, ticket: SaveTicket, done: bool, cx: &mut Context<'_>) {
         let waiting = self.saves.waiting.remove(&ticket);
         self.saves.under_way.remove(&ticket);
@@ -250,10 +255,10 @@ impl Replica {
 /// The key of the stored roster.
 pub(crate) const ROSTER: &[u8] = b"roster";
 
-/// The key of the addresses of the other voters.
+/// The key of the other voters' addresses.
 const ADDRESSES: &[u8] = b"addresses";
 
-/// What the keys of the consensus begin with.
+/// The prefix of the keys that consensus stores.
 pub(super) const CONSENSUS: &[u8] = b"log/";
 
 pub(crate) fn encode_roster(roster: &Roster) -> Vec<u8> {

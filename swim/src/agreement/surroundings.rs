@@ -1,4 +1,4 @@
-//! What a replica sees of the member that it is a part of.
+//! The parts of the node that a replica can access.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -13,60 +13,60 @@ use crate::stats::Stats;
 use crate::time::Time;
 use crate::wire::encryption::Crypto;
 
-/// What is to be seen: the replica changes none of it.
+/// The node's state that a replica reads but does not change.
 #[derive(Clone, Copy)]
 pub(crate) struct Surroundings<'a> {
     pub(crate) now: Time,
     pub(crate) config: &'a Config,
     pub(crate) cluster: &'a Name,
-    /// What this member says of itself.
+    /// This member's own record.
     pub(crate) me: &'a Record,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) members: &'a Table,
     pub(crate) seeds: &'a dyn SeedHosts,
-    /// Its local health score.
+    /// This member's local health score.
     pub(crate) health: u8,
-    /// Whether it hears nobody at all.
+    /// Whether this member hears from no other member.
     pub(crate) is_isolated: bool,
-    /// Whether its socket can send to IPv4 addresses, and to IPv6 ones.
+    /// Whether its socket can send to IPv4 and to IPv6 addresses, in that order.
     pub(crate) socket: [bool; 2],
 }
 
-/// What the seeds of a member tell of the hosts that are to form a cluster.
+/// What a member's seeds imply about the hosts that are to form a cluster.
 pub(crate) trait SeedHosts {
-    /// The hosts, as all that were given the same seeds see them: those that the seeds stand for,
-    /// and the one at `me`. `None` when a seed stands for several.
+    /// The hosts that the seeds resolve to, plus `me`. All members with the same seeds get the same
+    /// set. Returns `None` if a seed resolves to several hosts.
     fn hosts(&self, me: SocketAddr) -> Option<BTreeSet<String>>;
 
-    /// The seeds as they were named, on a host that is one of them.
+    /// The seeds as they were written, if this host is one of them.
     fn own_list(&self, me: SocketAddr) -> Option<BTreeSet<String>>;
 
-    /// Whether one has not answered.
+    /// Whether any seed has not responded.
     fn is_any_silent(&self) -> bool;
 }
 
 impl Surroundings<'_> {
-    /// Whether this member has a member's goodbye from the member itself.
+    /// Whether a member's leave message came directly from that member.
     pub(crate) fn left_directly(&self, name: &Name) -> bool {
         let held = self.members.get(name.as_str());
         let left = held.filter(|member| member.statement.status == Status::Left);
         left.is_some_and(|member| member.left_directly || *name == self.me.name)
     }
 
-    /// Whether this member can send to an address of that kind at all.
+    /// Whether this member's socket supports the address family of `to`.
     pub(crate) fn can_send(&self, to: SocketAddr) -> bool {
         to.ip().is_loopback() || self.socket[usize::from(to.is_ipv6())]
     }
 }
 
-/// The same with what a replica shares with the rest of its member.
+/// [`Surroundings`], plus the mutable state that a replica shares with the rest of the node.
 pub(crate) struct Context<'a> {
     pub(crate) around: Surroundings<'a>,
     pub(crate) rng: &'a mut Rng,
     pub(crate) stats: &'a mut Stats,
     pub(crate) rates: &'a mut RateLimiter,
     pub(crate) seal: &'a mut Crypto,
-    /// The number of the last question or ping.
+    /// The sequence number of the last request or ping.
     pub(crate) last_seq: &'a mut u32,
 }
 
@@ -84,7 +84,7 @@ impl Context<'_> {
         *self.last_seq
     }
 
-    /// Whether whoever has this share may ask once more; counts it when not.
+    /// Applies the rate limit for `share`. Returns false, and counts it, if the limit is exceeded.
     pub(crate) fn may_ask(&mut self, share: RateKey) -> bool {
         self.rates.allow(share, self.around.now, self.stats)
     }
