@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_holds_for_what_was_signed_and_by_whom() {
+    fn a_signature_is_valid_only_for_its_content_and_signer() {
         let said = Said::cut(LINEAGE, View(7), b"cut");
         let signature = key(1).sign(&said);
         assert!(signature.holds(&said));
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_names_its_reader() {
+    fn a_message_signature_covers_the_recipient_and_id() {
         let said = |to, message_id| Said::message(LINEAGE, 3, to, message_id, b"letter");
         let signature = key(1).sign(&said(key(2).id(), MESSAGE_ID));
         assert!(signature.holds(&said(key(2).id(), MESSAGE_ID)));
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn a_signature_with_a_flipped_bit_does_not_hold() {
+    fn a_signature_with_a_flipped_bit_is_invalid() {
         let said = Said::cut(LINEAGE, View(7), b"cut");
         let bytes = postcard::to_allocvec(&key(1).sign(&said)).expect("into memory");
         assert_eq!(bytes.len(), crate::limits::SIGNATURE_BYTES);
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_is_not_shown() {
+    fn debug_output_hides_the_key() {
         let shown = format!("{:?}", key(0xab));
         assert!(
             !shown.contains("171") && !shown.contains("ab, ab"),

@@ -133,7 +133,7 @@ mod tests {
 
     /// Two thirds of a lock lease outlast the longest time without a coordinator.
     #[test]
-    fn a_loan_outlasts_a_change_of_coordinator() {
+    fn a_lock_lease_outlasts_a_failover() {
         let ms = Duration::from_millis;
         for coordinators in [0, 500, 800, 1_600, 2_400, 8_000, 60_000] {
             let loan = longest_loan(ms(coordinators));

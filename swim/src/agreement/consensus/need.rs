@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn leases_are_as_long_as_the_way_and_the_delays_need() {
+    fn the_lease_adapts_to_round_trips_and_delays() {
         let mut need = Need::new(LONGEST);
         let calm = asked(&mut need, 60, ms(1), ms(0));
         assert!(calm < ms(830), "{calm:?}");
@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_never_measured_needs_the_longest() {
+    fn an_unmeasured_link_gets_the_longest_lease() {
         let mut need = Need::new(LONGEST);
         for second in 0..20 {
             need.on_ask(Ballot::default(), None, Time::ZERO + ms(1_000) * second);

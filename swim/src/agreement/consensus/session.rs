@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_overtaken_is_late_whichever_way_it_came() {
+    fn an_overtaken_message_is_late_on_either_transport() {
         let first = MessageId::FIRST + 1;
         let mut session = Session::default();
         assert_eq!(session.hear(sent(1, first + 5, true)), Order::Next);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_begins_a_session_and_ends_the_one_before() {
+    fn a_restart_replaces_the_session() {
         let first = MessageId::FIRST + 1;
         let mut session = Session::default();
         assert_eq!(session.hear(sent(5, first + 7, false)), Order::Next);
@@ -99,7 +99,7 @@ mod tests {
 
     /// Release 0.1 numbers datagrams and streams separately.
     #[test]
-    fn of_numbers_that_are_counted_apart_each_way_has_its_own_order() {
+    fn separately_numbered_transports_are_ordered_separately() {
         let mut session = Session::default();
         assert_eq!(session.hear(sent(1, 700, false)), Order::Next);
         assert_eq!(session.hear(sent(1, 3, true)), Order::Next);

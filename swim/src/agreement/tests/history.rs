@@ -33,7 +33,7 @@ fn told(history: &History, view: u64) -> String {
 }
 
 #[test]
-fn who_is_behind_is_told_just_what_is_missing() {
+fn a_member_that_is_behind_gets_only_the_missing_cuts() {
     let mut history = history();
     assert_eq!(told(&history, 0), "nothing");
     let most = limits::CUTS as u64;
@@ -60,7 +60,7 @@ fn who_is_behind_is_told_just_what_is_missing() {
 }
 
 #[test]
-fn one_of_another_lineage_is_told_all() {
+fn a_member_of_another_lineage_gets_the_whole_roster() {
     let mut history = history();
     apply(&mut history, numbered(0));
     let newer = Lineage {
@@ -80,7 +80,7 @@ fn one_of_another_lineage_is_told_all() {
 }
 
 #[test]
-fn what_is_told_leads_to_the_same_roster() {
+fn the_missing_cuts_lead_to_the_same_roster() {
     let mut history = history();
     let mut behind = genesis();
     for at in 0..5 {
@@ -99,7 +99,7 @@ fn what_is_told_leads_to_the_same_roster() {
 }
 
 #[test]
-fn large_cuts_are_kept_within_so_many_bytes() {
+fn retained_cuts_stay_within_the_byte_limit() {
     let mut history = history();
     let large = |at: u64| {
         let name = |n: usize| format!("{at:0>60}-{n:0>60}");
@@ -118,7 +118,7 @@ fn large_cuts_are_kept_within_so_many_bytes() {
 }
 
 #[test]
-fn a_cut_larger_than_all_that_is_kept_is_not_kept() {
+fn a_cut_over_the_byte_limit_is_not_retained() {
     let mut history = history();
     apply(&mut history, numbered(0));
     let name = |n: usize| format!("{n:0>128}");
@@ -131,7 +131,7 @@ fn a_cut_larger_than_all_that_is_kept_is_not_kept() {
 }
 
 #[test]
-fn a_roster_in_place_of_ours_has_no_cuts_before_it() {
+fn adopting_a_roster_discards_the_retained_cuts() {
     let mut history = history();
     for at in 0..3 {
         apply(&mut history, numbered(at));
@@ -166,7 +166,7 @@ fn convicted(of: &str, took_ms: u32) -> Change {
 }
 
 #[test]
-fn every_case_leaves_a_file_that_outlives_its_member() {
+fn a_decided_case_outlives_its_member() {
     let mut history = history();
     apply(&mut history, cut(vec![up("a", 10), up("b", 10)]));
     apply(&mut history, cut(vec![degraded("b", 10), left("a", 10)]));
@@ -187,7 +187,7 @@ fn every_case_leaves_a_file_that_outlives_its_member() {
 }
 
 #[test]
-fn only_so_many_files_are_kept_the_last_ones() {
+fn only_the_latest_cases_are_kept() {
     let mut history = history();
     let most = limits::FILES as u32;
     for at in 0..=most {

@@ -25,7 +25,7 @@ fn after(change: Change) -> (String, Vec<Turn>) {
 }
 
 #[test]
-fn every_change_does_what_it_says_and_nothing_where_it_does_not_fit() {
+fn a_change_takes_effect_only_where_it_applies() {
     const SAME: &str = "a10 b10! -c10dead";
     let of = |of: &str, instance| (name(of), Instance(instance));
     let turned = |turn: fn(Name, Instance) -> Turn, at: (Name, Instance)| vec![turn(at.0, at.1)];
@@ -93,7 +93,7 @@ fn every_change_does_what_it_says_and_nothing_where_it_does_not_fit() {
 }
 
 #[test]
-fn an_empty_cut_is_a_view_all_the_same() {
+fn an_empty_cut_still_advances_the_view() {
     let mut roster = roster_of(&["a"]);
     let before = roster.clone();
     assert_eq!(roster.apply(&Cut::default()), []);
@@ -103,7 +103,7 @@ fn an_empty_cut_is_a_view_all_the_same() {
 }
 
 #[test]
-fn a_new_office_and_new_voters_count_from_their_view() {
+fn a_new_leader_and_new_voters_take_effect_in_their_view() {
     let mut roster = roster_of(&["a", "b", "c"]);
     assert_eq!(roster.epoch(), Epoch(0));
     roster.apply(&Cut {
@@ -121,7 +121,7 @@ fn a_new_office_and_new_voters_count_from_their_view() {
 
 /// Covers instances that are older and newer than those in the roster.
 #[test]
-fn the_verdict_on_a_life_is_that_of_its_last_view() {
+fn the_verdict_on_an_instance_comes_from_the_latest_change() {
     let mut roster = roster_of(&["a", "b", "c", "d"]);
     roster.apply(&cut(vec![up("b", 20), dead("c", 10), left("d", 10)]));
     let (up, dead, left) = (Verdict::Up, Verdict::Dead, Verdict::Left);
@@ -150,7 +150,7 @@ fn the_verdict_on_a_life_is_that_of_its_last_view() {
 }
 
 #[test]
-fn only_so_many_removals_are_remembered_the_first_are_forgotten_first() {
+fn the_oldest_removals_are_forgotten_first() {
     let mut roster = genesis();
     let most = limits::REMOVALS;
     let of = |at: usize| format!("n{at:05}");

@@ -18,7 +18,7 @@ fn apply(rosters: &Rosters, roster: &mut Arc<Roster>, cut: &Cut) {
 }
 
 #[test]
-fn those_that_apply_the_same_to_the_same_hold_one_roster() {
+fn equal_histories_share_one_roster() {
     let rosters = Rosters::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     let mut second = Arc::new(roster_of(&["a", "b"]));
@@ -37,7 +37,7 @@ fn those_that_apply_the_same_to_the_same_hold_one_roster() {
 }
 
 #[test]
-fn one_that_went_astray_stays_alone() {
+fn a_diverged_history_is_not_shared() {
     let rosters = Rosters::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     let mut astray = Arc::new(roster_of(&["a", "z"]));
@@ -59,7 +59,7 @@ fn one_that_went_astray_stays_alone() {
 }
 
 #[test]
-fn what_was_told_before_is_not_decoded_again() {
+fn a_cached_batch_is_not_decoded_again() {
     let rosters = Rosters::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut first);
@@ -119,7 +119,7 @@ fn roster_with(next: &Cut) -> Roster {
 }
 
 #[test]
-fn what_stands_for_a_signature_is_that_of_one_voter_under_one_thing() {
+fn a_simulated_signature_is_valid_only_for_its_content_and_signer() {
     let rosters = Rosters::shared();
     let (said, other) = (
         Said::cut(LINEAGE, View(7), b"cut"),

@@ -364,7 +364,7 @@ fn formed() -> Three {
 }
 
 #[test]
-fn three_that_have_the_same_seeds_form_one_history() {
+fn three_members_with_the_same_seeds_form_one_history() {
     let three = formed();
     let marks: Vec<_> = three.members.iter().map(|one| one.replica.mark()).collect();
     assert!(marks[0].is_some());
@@ -379,7 +379,7 @@ fn three_that_have_the_same_seeds_form_one_history() {
 }
 
 #[test]
-fn when_the_coordinator_is_cut_off_another_one_decides_and_has_it_removed() {
+fn a_cut_off_coordinator_is_replaced_and_removed() {
     let mut three = formed();
     let old = three.coordinator().expect("there is a coordinator");
     let epoch = three.members[old].replica.epoch();
@@ -410,7 +410,7 @@ fn when_the_coordinator_is_cut_off_another_one_decides_and_has_it_removed() {
 /// The voter once ran with a clock that was ahead. Its messages now count as older than those from
 /// that time, until it is notified.
 #[test]
-fn a_voter_whose_clock_was_set_back_hears_that_it_lived_later() {
+fn a_voter_whose_clock_was_set_back_learns_of_its_later_instance() {
     let mut three = formed();
     let old = three.coordinator().expect("there is a coordinator");
     three.cut_off.insert(old);

@@ -48,7 +48,7 @@ fn chosen(target: usize, text: &str) -> String {
 }
 
 #[test]
-fn as_many_vote_as_suit_the_size() {
+fn the_number_of_voters_follows_the_cluster_size() {
     let sizes = [(0, 1), (1, 1), (2, 1), (3, 3), (4, 3), (5, 5), (65_536, 5)];
     for (members, voters) in sizes {
         assert_eq!(suitable_voters(members), voters, "{members} members");
@@ -56,7 +56,7 @@ fn as_many_vote_as_suit_the_size() {
 }
 
 #[test]
-fn voters_are_chosen_as_the_table_says() {
+fn voters_are_chosen_by_presence_zone_and_seniority() {
     let cases = [
         // The number of voters.
         (3, "", "", "nobody"),
@@ -204,7 +204,7 @@ fn voters_are_chosen_as_the_table_says() {
 
 /// The order of the candidates does not matter, and choosing again gives the same voters.
 #[test]
-fn the_choice_does_not_depend_on_the_order_and_stays() {
+fn the_choice_is_stable_and_independent_of_order() {
     let text = "a[x]1v* b[x]2v c[x]3v d[y]4 e[y]5 f[z]6 g7 h[x]8~ i[y]9";
     for target in [1, 3, 5, 7] {
         let first = chosen(target, text);

@@ -4,7 +4,7 @@ use super::bench::{Bench, Condition, at, ms, name, number};
 use crate::event::Silence;
 
 #[test]
-fn one_that_reports_everybody_convicts_nobody_and_costs_little() {
+fn an_observer_that_reports_everybody_convicts_nobody_and_costs_little() {
     let mut bench = Bench::new(50, 5);
     for round in 0..600 {
         bench.report(
@@ -36,7 +36,7 @@ fn one_that_reports_everybody_convicts_nobody_and_costs_little() {
 }
 
 #[test]
-fn a_burst_of_one_accuser_opens_few_cases() {
+fn a_burst_from_one_accuser_opens_few_cases() {
     let mut bench = Bench::new(100, 5);
     // No witness answers, so that no case is cleared in the meantime.
     for number in 0..100 {
@@ -54,7 +54,7 @@ fn a_burst_of_one_accuser_opens_few_cases() {
 }
 
 #[test]
-fn one_faulty_observer_convicts_nobody_however_heavy() {
+fn one_faulty_observer_convicts_nobody_whatever_its_weight() {
     let mut bench = Bench::new(10, 3);
     // No witness answers.
     for number in 0..10 {
@@ -85,7 +85,7 @@ fn a_starved_accuser_among_three_counts_little() {
 }
 
 #[test]
-fn one_that_hears_nothing_accuses_its_buddies_and_is_removed_alone() {
+fn a_deaf_member_that_accuses_its_buddies_is_removed_alone() {
     for spread in [0, 20, 300, 1000] {
         let mut bench = Bench::new(12, 3);
         bench.set(6, Condition::Deaf);
@@ -101,7 +101,7 @@ fn one_that_hears_nothing_accuses_its_buddies_and_is_removed_alone() {
 }
 
 #[test]
-fn three_deaf_among_ten_take_nobody_with_them() {
+fn three_deaf_members_of_ten_get_nobody_else_removed() {
     let mut bench = Bench::new(10, 3);
     for deaf in [4, 6, 8] {
         bench.set(deaf, Condition::Deaf);
@@ -122,7 +122,7 @@ fn three_deaf_among_ten_take_nobody_with_them() {
 }
 
 #[test]
-fn a_refuted_accuser_is_heard_when_this_coordinator_finds_the_same() {
+fn a_refuted_accuser_counts_if_the_coordinator_confirms_it() {
     let mut bench = Bench::new(50, 5);
     bench.report(at(0), 7, 20, Silence::CutOff);
     bench.run(at(1_000));
@@ -137,7 +137,7 @@ fn a_refuted_accuser_is_heard_when_this_coordinator_finds_the_same() {
 }
 
 #[test]
-fn a_refuted_accuser_is_heard_when_another_one_joins() {
+fn a_refuted_accuser_counts_if_a_second_accuser_confirms_it() {
     let mut bench = Bench::new(50, 5);
     bench.report(at(0), 7, 20, Silence::CutOff);
     bench.run(at(1_000));
@@ -173,7 +173,7 @@ fn a_refuted_accuser_is_trusted_again_after_a_minute() {
 }
 
 #[test]
-fn those_that_tell_the_truth_of_a_pause_are_not_refuted() {
+fn accusers_of_a_real_pause_stay_trusted() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(2_000)));
     bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
@@ -191,7 +191,7 @@ fn those_that_tell_the_truth_of_a_pause_are_not_refuted() {
 }
 
 #[test]
-fn nobody_is_judged_by_its_own_word_and_this_coordinator_by_none() {
+fn reports_about_oneself_or_the_coordinator_are_ignored() {
     let mut bench = Bench::new(10, 3);
     bench.report(at(0), 4, 4, Silence::Refused);
     bench.report(at(0), 4, 0, Silence::Refused);

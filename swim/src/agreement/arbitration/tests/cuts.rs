@@ -30,7 +30,7 @@ fn ten_killed_at_once_are_one_or_two_cuts_within_half_a_second() {
 }
 
 #[test]
-fn ten_that_stood_side_by_side_and_were_killed_are_few_cuts_too() {
+fn ten_killed_ring_neighbours_are_one_or_two_cuts() {
     let mut bench = Bench::new(100, 5);
     for subject in 40..50 {
         bench.set(subject, Condition::Killed);
@@ -66,7 +66,7 @@ fn ten_cut_off_hosts_are_one_or_two_cuts_within_three_seconds() {
 }
 
 #[test]
-fn a_lone_conviction_leaves_at_once() {
+fn a_lone_conviction_is_not_held() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.report(at(0), 19, 20, Silence::Refused);
@@ -88,7 +88,7 @@ fn a_lone_cut_off_host_waits_for_nobody() {
 }
 
 #[test]
-fn a_cut_off_host_waits_for_a_inquiry_that_rests_on_one_word() {
+fn a_cut_off_host_waits_for_an_inquiry_with_a_single_report() {
     let mut bench = Bench::new(50, 5);
     for (subject, when) in [(20, at(0)), (40, at(400))] {
         bench.set(subject, Condition::CutOff);
@@ -122,7 +122,7 @@ fn after_a_first_removal_the_next_inquiry_is_waited_for() {
 }
 
 #[test]
-fn what_was_heard_for_long_is_held_no_longer_than_two_seconds_after_its_first_report() {
+fn a_hold_ends_two_seconds_after_the_first_report() {
     let mut bench = Bench::new(50, 5);
     for (subject, when) in [(30, at(0)), (10, at(1_200))] {
         bench.set(subject, Condition::CutOff);
@@ -155,7 +155,7 @@ fn refusals_wait_no_longer_than_300_ms_for_others() {
 }
 
 #[test]
-fn what_is_cut_off_waits_no_longer_than_a_second_for_others() {
+fn a_cut_off_host_waits_no_longer_than_a_second_for_others() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
     bench.report(at(0), 29, 30, Silence::CutOff);
@@ -177,7 +177,7 @@ fn what_is_cut_off_waits_no_longer_than_a_second_for_others() {
 }
 
 #[test]
-fn two_that_are_killed_together_leave_together() {
+fn two_members_killed_together_are_removed_together() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.set(40, Condition::Killed);

@@ -21,7 +21,7 @@ fn gray(bench: &mut Bench, until_ms: u64) {
 }
 
 #[test]
-fn a_member_that_half_of_them_reach_is_degraded_and_then_removed_once() {
+fn a_half_reachable_member_is_degraded_and_then_removed_once() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 60_000);
     bench.run(at(90_000));
@@ -39,7 +39,7 @@ fn a_member_that_half_of_them_reach_is_degraded_and_then_removed_once() {
 }
 
 #[test]
-fn a_member_that_was_degraded_for_a_while_is_restored_when_it_is_calm() {
+fn a_degraded_member_is_restored_after_it_recovers() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 5_000);
     bench.run(at(60_000));
@@ -53,7 +53,7 @@ fn a_member_that_was_degraded_for_a_while_is_restored_when_it_is_calm() {
 }
 
 #[test]
-fn a_dispute_of_a_moment_is_none() {
+fn a_brief_dispute_degrades_nobody() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 700);
     bench.run(at(60_000));
@@ -97,7 +97,7 @@ fn a_degraded_member_that_pauses_is_not_convicted_for_that() {
 }
 
 #[test]
-fn refutations_do_not_hide_that_half_of_them_do_not_reach_it() {
+fn refutations_do_not_protect_a_half_reachable_member() {
     let mut bench = Bench::new(50, 5);
     gray(&mut bench, 60_000);
     for round in 0..60 {
@@ -131,7 +131,7 @@ fn a_degraded_member_is_asked_about_at_a_bounded_rate() {
 }
 
 #[test]
-fn who_took_over_restores_what_was_degraded_before() {
+fn a_new_coordinator_restores_a_member_that_was_degraded_earlier() {
     let mut bench = Bench::new(50, 5);
     bench.degraded_in_view(20);
     bench.degraded_in_view(20);
@@ -143,7 +143,7 @@ fn who_took_over_restores_what_was_degraded_before() {
 }
 
 #[test]
-fn what_was_ruled_in_one_term_and_committed_in_the_next_is_taken_back() {
+fn a_degradation_committed_in_the_next_term_is_still_restored() {
     // The new term starts before the commit, with or without a case of its own for the member.
     for accusers in 0..3 {
         let mut bench = Bench::new(50, 5);
@@ -160,7 +160,7 @@ fn what_was_ruled_in_one_term_and_committed_in_the_next_is_taken_back() {
 }
 
 #[test]
-fn what_the_view_says_is_restored_is_looked_at_no_more() {
+fn a_committed_restoration_closes_the_case() {
     let mut bench = Bench::new(50, 5);
     bench.degraded_in_view(20);
     bench.run(at(3_000));
@@ -171,7 +171,7 @@ fn what_the_view_says_is_restored_is_looked_at_no_more() {
 }
 
 #[test]
-fn that_a_member_is_degraded_outlives_a_moment_without_a_lease() {
+fn a_ruling_of_degraded_survives_a_lease_gap() {
     let begin = || {
         let mut bench = Bench::new(50, 5);
         bench.set(20, Condition::Gray);

@@ -17,7 +17,7 @@ fn cut_off(bench: &mut Bench, gone: &[usize]) {
 }
 
 #[test]
-fn half_of_the_cluster_is_removed_while_three_of_five_voters_say_so() {
+fn half_of_the_cluster_is_removed_if_three_of_five_voters_confirm_it() {
     let mut bench = Bench::new(20, 5);
     let gone: Vec<usize> = [3, 4].into_iter().chain(10..20).collect();
     cut_off(&mut bench, &gone);
@@ -39,7 +39,7 @@ fn half_of_the_cluster_is_not_removed_by_two_of_five_voters() {
 }
 
 #[test]
-fn large_clusters_lose_half_and_go_on() {
+fn a_large_cluster_can_remove_half_of_its_members() {
     let mut bench = Bench::new(200, 5);
     let gone: Vec<usize> = (0..200).filter(|at| at % 2 == 1).collect();
     cut_off(&mut bench, &gone);
@@ -50,7 +50,7 @@ fn large_clusters_lose_half_and_go_on() {
 }
 
 #[test]
-fn a_minority_after_the_other_is_more_than_one() {
+fn removals_within_a_minute_add_up() {
     // Four of nine can be removed at once, but not a fifth within the same minute.
     let mut bench = Bench::new(9, 3);
     cut_off(&mut bench, &[5, 6, 7, 8]);
@@ -73,7 +73,7 @@ fn a_minority_after_the_other_is_more_than_one() {
 }
 
 #[test]
-fn the_voters_are_asked_and_their_witness_frees_what_is_held() {
+fn confirmation_by_the_voters_releases_a_held_conviction() {
     let mut bench = Bench::new(9, 3);
     cut_off(&mut bench, &[5, 6, 7, 8]);
     bench.run(at(10_000));
@@ -86,7 +86,7 @@ fn the_voters_are_asked_and_their_witness_frees_what_is_held() {
 }
 
 #[test]
-fn who_is_back_does_not_count_as_removed() {
+fn readmitted_members_do_not_count_as_removed() {
     let mut bench = Bench::new(9, 3);
     cut_off(&mut bench, &[5, 6, 7, 8]);
     bench.run(at(10_000));

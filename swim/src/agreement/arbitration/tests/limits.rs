@@ -64,7 +64,7 @@ fn witnesses_observers_and_testimonies_have_maxima() {
 }
 
 #[test]
-fn a_large_cut_is_told_in_parts() {
+fn too_many_rulings_are_split_into_several_cuts() {
     let mut arbitration = Bench::new(10, 5).arbitration;
     let restored = |number| Ruling::Restore {
         name: name(number),

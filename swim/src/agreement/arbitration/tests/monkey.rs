@@ -340,7 +340,7 @@ proptest! {
     })]
 
     #[test]
-    fn nothing_that_comes_in_breaks_a_arbitration(
+    fn no_input_breaks_the_arbitration(
         steps in prop::collection::vec(any_step(), 1..200),
         helpful in any::<bool>(),
     ) {

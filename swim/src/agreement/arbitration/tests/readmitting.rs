@@ -27,7 +27,7 @@ fn each_removal_makes_the_wait_longer() {
 }
 
 #[test]
-fn an_hour_of_calm_forgets_the_removals() {
+fn an_hour_in_the_view_resets_the_removal_count() {
     let table = [
         (0, 10, 1),
         (1, 10, 2),
@@ -42,7 +42,7 @@ fn an_hour_of_calm_forgets_the_removals() {
 }
 
 #[test]
-fn who_answers_all_the_time_is_readmitted_when_the_wait_is_over() {
+fn a_reachable_candidate_is_readmitted_after_the_wait() {
     for (removals, seconds) in [(1, 5), (2, 30), (3, 120), (4, 300)] {
         let mut bench = Bench::new(50, 5);
         bench.candidate(20, removals);
@@ -57,7 +57,7 @@ fn who_answers_all_the_time_is_readmitted_when_the_wait_is_over() {
 }
 
 #[test]
-fn a_lapse_begins_the_wait_anew() {
+fn an_outage_restarts_the_wait() {
     let mut bench = Bench::new(50, 5);
     bench.candidate(20, 2);
     bench.set_at(at(14_000), 20, Condition::Deaf);
@@ -69,7 +69,7 @@ fn a_lapse_begins_the_wait_anew() {
 }
 
 #[test]
-fn a_link_that_flaps_each_20_s_comes_back_once_only() {
+fn a_member_whose_link_flaps_every_20_s_is_readmitted_only_once() {
     let mut bench = Bench::new(50, 5);
     let flaps: Vec<u64> = (0..20).collect();
     for flap in &flaps {
@@ -120,7 +120,7 @@ fn one_faulty_observer_keeps_nobody_out() {
 }
 
 #[test]
-fn without_witnesses_a_report_begins_the_wait_anew() {
+fn without_witnesses_a_report_restarts_the_wait() {
     let mut bench = Bench::new(50, 5);
     assert!(
         bench
@@ -143,7 +143,7 @@ fn without_witnesses_a_report_begins_the_wait_anew() {
 }
 
 #[test]
-fn a_candidate_that_nobody_reaches_and_that_is_silent_is_forgotten() {
+fn a_silent_unreachable_candidate_is_forgotten() {
     let mut bench = Bench::new(50, 5);
     bench.candidate(20, 1);
     bench.set_at(at(1_500), 20, Condition::CutOff);
@@ -158,7 +158,7 @@ fn a_candidate_that_nobody_reaches_and_that_is_silent_is_forgotten() {
 }
 
 #[test]
-fn a_candidate_that_nobody_tells_about_is_not_readmitted() {
+fn a_candidate_is_not_readmitted_if_no_witness_answers() {
     let mut bench = Bench::new(10, 3);
     for witness in 0..10 {
         bench.set(witness, Condition::Mute);
@@ -172,7 +172,7 @@ fn a_candidate_that_nobody_tells_about_is_not_readmitted() {
 }
 
 #[test]
-fn few_are_asked_about_a_candidate_and_seldom() {
+fn a_candidate_is_probed_at_a_bounded_rate() {
     let mut bench = Bench::new(50, 5);
     bench.candidate(20, 4);
     for second in 1..300 {
@@ -186,7 +186,7 @@ fn few_are_asked_about_a_candidate_and_seldom() {
 }
 
 #[test]
-fn a_newer_life_of_a_candidate_waits_from_its_own_beginning() {
+fn a_newer_instance_of_a_candidate_restarts_the_wait() {
     let mut bench = Bench::new(50, 5);
     bench.candidate(20, 1);
     bench.run(at(4_000));

@@ -33,7 +33,7 @@ fn a_killed_process_does_not_wait_for_a_mute_witness() {
 }
 
 #[test]
-fn the_file_says_who_found_what_and_when() {
+fn the_evidence_records_who_found_what_and_when() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Killed);
     bench.set(23, Condition::Mute);
@@ -93,7 +93,7 @@ fn a_cut_off_host_is_convicted_by_the_rounds_of_witnesses() {
 }
 
 #[test]
-fn witnesses_that_tell_nothing_are_given_up_and_others_named() {
+fn silent_witnesses_are_replaced() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
     for witness in bench.buddies(&name(30)) {
@@ -124,7 +124,7 @@ fn the_voters_are_asked_when_all_witnesses_are_gone() {
 }
 
 #[test]
-fn the_file_of_a_long_case_still_says_who_began_it() {
+fn the_evidence_of_a_long_case_keeps_the_first_report() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.report(at(0), 19, 20, Silence::Stalled);
@@ -147,7 +147,7 @@ fn the_file_of_a_long_case_still_says_who_began_it() {
 }
 
 #[test]
-fn a_stalled_process_that_goes_on_is_acquitted() {
+fn a_stalled_process_that_resumes_is_acquitted() {
     for pause in [1_000, 3_000] {
         for refutes in [true, false] {
             let mut bench = Bench::new(50, 5);
@@ -176,7 +176,7 @@ fn a_refutation_ends_the_wait_for_a_stalled_process() {
 }
 
 #[test]
-fn a_process_that_stays_stalled_is_convicted_by_second_answers() {
+fn a_process_that_stays_stalled_is_convicted_by_a_second_inquiry() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
@@ -191,7 +191,7 @@ fn a_process_that_stays_stalled_is_convicted_by_second_answers() {
 }
 
 #[test]
-fn patience_with_a_stalled_process_outlives_a_moment_without_a_lease() {
+fn the_stall_timeout_survives_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
@@ -202,7 +202,7 @@ fn patience_with_a_stalled_process_outlives_a_moment_without_a_lease() {
 }
 
 #[test]
-fn what_was_decided_or_held_is_heard_again_after_a_moment_without_a_lease() {
+fn a_pending_conviction_is_rechecked_after_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::Killed);
@@ -218,7 +218,7 @@ fn what_was_decided_or_held_is_heard_again_after_a_moment_without_a_lease() {
 }
 
 #[test]
-fn who_was_given_up_before_a_moment_without_a_lease_is_not_waited_for_after_it() {
+fn a_timed_out_witness_is_not_awaited_after_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::CutOff);
@@ -233,7 +233,7 @@ fn who_was_given_up_before_a_moment_without_a_lease_is_not_waited_for_after_it()
 }
 
 #[test]
-fn who_has_time_left_before_a_moment_without_a_lease_has_it_after_it() {
+fn a_witness_keeps_its_deadline_across_a_lease_gap() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
     bench.set(21, Condition::Mute);
@@ -247,7 +247,7 @@ fn who_has_time_left_before_a_moment_without_a_lease_has_it_after_it() {
 }
 
 #[test]
-fn words_are_told_in_the_order_in_which_they_came() {
+fn testimonies_are_listed_in_order_of_arrival() {
     // Witnesses probe a degraded member before anyone accuses it.
     let mut bench = Bench::new(50, 5);
     bench.set(21, Condition::Mute);
@@ -268,7 +268,7 @@ fn words_are_told_in_the_order_in_which_they_came() {
 }
 
 #[test]
-fn pauses_that_follow_each_other_are_none_long_one() {
+fn repeated_short_pauses_do_not_add_up() {
     // It stalls for 2 s in every 2.5 s, and only one refutation arrives.
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(2_000)));
@@ -283,7 +283,7 @@ fn pauses_that_follow_each_other_are_none_long_one() {
 }
 
 #[test]
-fn a_stalled_process_that_is_killed_then_is_convicted_at_once() {
+fn a_stalled_process_that_is_killed_is_convicted_immediately() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
@@ -296,7 +296,7 @@ fn a_stalled_process_that_is_killed_then_is_convicted_at_once() {
 }
 
 #[test]
-fn nobody_is_convicted_in_the_inquiry_in_which_it_spoke_for_itself() {
+fn a_refutation_prevents_a_conviction_in_the_same_inquiry() {
     let mut bench = Bench::new(50, 5);
     bench.set(20, Condition::CutOff);
     bench.report(at(0), 19, 20, Silence::CutOff);
@@ -309,7 +309,7 @@ fn nobody_is_convicted_in_the_inquiry_in_which_it_spoke_for_itself() {
 }
 
 #[test]
-fn a_refutation_takes_back_a_conviction_that_is_held() {
+fn a_refutation_cancels_a_held_conviction() {
     let mut bench = Bench::new(50, 5);
     // Another case, whose witnesses are slow, holds the conviction.
     bench.set(40, Condition::CutOff);
@@ -336,7 +336,7 @@ fn an_accuser_is_refuted_by_the_subject_without_witnesses() {
 }
 
 #[test]
-fn a_newer_life_and_a_goodbye_end_a_case() {
+fn a_newer_instance_or_a_leave_closes_a_case() {
     let mut bench = Bench::new(50, 5);
     for witness in 0..50 {
         bench.set(witness, Condition::Mute);
@@ -352,7 +352,7 @@ fn a_newer_life_and_a_goodbye_end_a_case() {
 }
 
 #[test]
-fn what_is_said_of_another_life_does_not_count() {
+fn reports_about_another_instance_do_not_count() {
     let mut bench = Bench::new(10, 3);
     bench.set(4, Condition::Mute);
     bench.report(at(0), 3, 4, Silence::Refused);
@@ -389,7 +389,7 @@ fn a_witness_that_is_gone_is_not_waited_for() {
 }
 
 #[test]
-fn a_ruling_that_is_never_committed_is_looked_at_again() {
+fn a_ruling_that_is_never_committed_is_rechecked() {
     let mut bench = Bench::new(50, 5);
     bench.commits = false;
     bench.set(20, Condition::Killed);
@@ -405,7 +405,7 @@ fn a_ruling_that_is_never_committed_is_looked_at_again() {
 }
 
 #[test]
-fn among_two_members_the_own_finding_decides() {
+fn with_two_members_the_coordinators_probe_decides() {
     let mut bench = Bench::new(2, 1);
     bench.set(1, Condition::Killed);
     bench.report(at(0), 0, 1, Silence::Refused);

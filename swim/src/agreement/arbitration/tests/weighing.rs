@@ -8,7 +8,7 @@ use crate::agreement::arbitration::weigh::{
 use crate::event::Silence;
 
 #[test]
-fn a_word_counts_by_what_speaks_against_its_observer() {
+fn weight_depends_on_health_accusations_and_refutations() {
     let secs = |secs| Some(Duration::from_secs(secs));
     let table = [
         // health, accused, refuted, weight
@@ -63,7 +63,7 @@ fn tally(unreached: u32, by: usize, reached: u32) -> Tally {
 }
 
 #[test]
-fn what_all_words_say() {
+fn the_outcome_follows_the_weighted_share_of_failures() {
     let table = [
         // unreached, by, reached, outcome
         (0, 0, 0, Outcome::Unclear),
@@ -99,7 +99,7 @@ fn accusers_alone_do_not_find_a_host_cut_off() {
 }
 
 #[test]
-fn among_two_the_own_finding_decides() {
+fn with_two_members_only_the_coordinators_finding_counts() {
     for members in [0, 1, 2] {
         let mut tally = tally(100, 1, 0);
         assert_eq!(judge(&tally, members), Outcome::Unreached);
@@ -112,7 +112,7 @@ fn among_two_the_own_finding_decides() {
 }
 
 #[test]
-fn the_silence_that_most_say_and_the_more_patient_of_two() {
+fn the_heaviest_failure_kind_wins_and_ties_go_to_the_longer_wait() {
     let table = [
         // stalled, cut off, refused, patience
         (1, 0, 0, Patience::Stalled),

@@ -68,7 +68,7 @@ fn messages_of_another_configuration_are_refused() {
 }
 
 #[test]
-fn a_voter_that_restarts_in_a_configuration_that_has_ended_tells_of_it_and_no_more() {
+fn a_voter_that_restarts_in_an_ended_configuration_only_replays_its_log() {
     let mut table = Table::new(3);
     let leader = table.elect();
     let last = last_cut(2, 3);
@@ -85,7 +85,7 @@ fn a_voter_that_restarts_in_a_configuration_that_has_ended_tells_of_it_and_no_mo
 }
 
 #[test]
-fn a_voter_of_an_older_configuration_brings_nobody_back_into_it() {
+fn a_stale_voter_cannot_revive_an_ended_configuration() {
     let mut table = Table::new(3);
     let leader = table.elect();
     let last = last_cut(2, 3);
@@ -101,7 +101,7 @@ fn a_voter_of_an_older_configuration_brings_nobody_back_into_it() {
 }
 
 #[test]
-fn one_that_votes_alone_commits_at_once_and_after_it_was_saved() {
+fn a_sole_voter_commits_as_soon_as_it_has_saved() {
     let mut table = Table::new(1);
     assert_eq!(table.leader(), Some(1));
     table.propose(1, cut(1));

@@ -22,7 +22,7 @@ fn take_the_lead(table: &mut Table, number: u64) -> Epoch {
 }
 
 #[test]
-fn one_of_them_leads_and_all_commit_what_it_proposes() {
+fn one_voter_leads_and_all_commit_its_proposals() {
     for count in [3, 5, 7] {
         let mut table = Table::new(count);
         let leader = table.elect();
@@ -46,7 +46,7 @@ fn one_of_them_leads_and_all_commit_what_it_proposes() {
 }
 
 #[test]
-fn each_that_leads_takes_office_in_an_epoch_of_its_own() {
+fn every_leader_gets_its_own_epoch() {
     let mut table = Table::new(5);
     let mut epochs = BTreeSet::new();
     for _ in 0..8 {
@@ -110,7 +110,7 @@ fn nothing_committed_is_lost_with_a_minority_of_the_disks() {
 }
 
 #[test]
-fn what_is_not_saved_is_neither_said_nor_committed() {
+fn unsaved_state_is_neither_sent_nor_committed() {
     let mut table = Table::new(3);
     let leader = table.elect();
     for number in table.numbers() {
@@ -135,7 +135,7 @@ fn what_is_not_saved_is_neither_said_nor_committed() {
 }
 
 #[test]
-fn whoever_failed_to_save_is_silent_for_ever() {
+fn a_voter_stays_silent_after_a_failed_save() {
     let mut table = Table::new(3);
     let leader = table.elect();
     table.consensus(leader).handle_save_failed();
@@ -151,7 +151,7 @@ fn whoever_failed_to_save_is_silent_for_ever() {
 }
 
 #[test]
-fn a_voter_that_was_off_for_long_learns_what_it_missed() {
+fn a_voter_catches_up_after_a_long_outage() {
     let mut table = Table::new(3);
     let leader = table.elect();
     let off = table
@@ -169,7 +169,7 @@ fn a_voter_that_was_off_for_long_learns_what_it_missed() {
 }
 
 #[test]
-fn a_voter_that_is_not_among_them_has_no_part() {
+fn a_voter_outside_the_configuration_cannot_join_it() {
     let settings = ConsensusSettings {
         lease: LEASE,
         durable: true,

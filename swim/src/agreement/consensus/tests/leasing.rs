@@ -42,7 +42,7 @@ fn campaign_among(table: &mut Table, number: u64, side: &[u64]) {
 }
 
 #[test]
-fn a_grant_keeps_others_away_until_it_ends() {
+fn a_grant_blocks_other_candidates_until_it_expires() {
     let now = Time::from_nanos(1_000_000_000);
     let (end, promised) = (now + LEASE, ballot(5, 2));
     let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
@@ -89,7 +89,7 @@ fn a_grant_ends_with_the_process_that_it_was_given_to() {
 }
 
 #[test]
-fn shorter_leases_end_no_longer_one_early() {
+fn a_shorter_grant_does_not_cut_an_earlier_one_short() {
     let now = Time::from_nanos(1_000_000_000);
     let promised = ballot(5, 2);
     let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
@@ -102,7 +102,7 @@ fn shorter_leases_end_no_longer_one_early() {
 }
 
 #[test]
-fn the_others_elect_at_once_when_the_process_that_leads_is_gone() {
+fn an_election_starts_immediately_when_the_leaders_process_exits() {
     for count in [3, 5] {
         let mut table = Table::new(count);
         let old = table.elect();
@@ -119,7 +119,7 @@ fn the_others_elect_at_once_when_the_process_that_leads_is_gone() {
 
 /// Such a candidate may be unable to receive answers, and its requests would block all elections.
 #[test]
-fn who_holds_no_lease_is_granted_it_once_and_then_others_have_their_turn() {
+fn a_candidate_gets_one_grant_and_then_others_have_their_turn() {
     let now = Time::from_nanos(1_000_000_000);
     let mut leases = Leases::new(LEASE, 3, Duration::ZERO, now);
     let mut ask = |held, at| leases.on_ask((ballot(5, 2), LIFE), held, at);
@@ -143,7 +143,7 @@ fn who_holds_no_lease_is_granted_it_once_and_then_others_have_their_turn() {
 
 /// Each voter starts timing when it first sees the ballot.
 #[test]
-fn voters_that_count_apart_grant_a_lease_at_one_time_all_the_same() {
+fn grants_overlap_even_if_the_voters_are_out_of_phase() {
     let (now, step) = (Time::from_nanos(1_000_000_000), LEASE / 16);
     for late in (0..32).flat_map(|second| (0..32).map(move |third| [0, second, third])) {
         let new = |from| (from, Leases::new(LEASE, 7, Duration::ZERO, now));
@@ -180,7 +180,7 @@ fn a_leader_that_hears_nobody_is_replaced() {
 /// It still grants to the promised voter, so that two restarts in quick succession do not cost a
 /// coordinator its lease.
 #[test]
-fn whoever_may_have_granted_in_a_former_life_prefers_nobody_else() {
+fn a_restarted_voter_supports_only_the_voter_that_it_promised() {
     let now = Time::from_nanos(1_000_000_000);
     let promised = ballot(5, 2);
     let mut leases = Leases::new(LEASE, 3, LEASE, now);
@@ -199,7 +199,7 @@ fn whoever_may_have_granted_in_a_former_life_prefers_nobody_else() {
 }
 
 #[test]
-fn a_lease_counts_from_when_it_was_asked_for_and_lasts_as_long_as_the_shortest_grant() {
+fn a_lease_counts_from_its_request_and_lasts_as_long_as_the_shortest_grant() {
     let now = Time::from_nanos(1_000_000_000);
     let mut leases = Leases::new(LEASE, 5, Duration::ZERO, now);
     let round = leases.ask(1, ballot(5, 1), now);
@@ -219,7 +219,7 @@ fn a_lease_counts_from_when_it_was_asked_for_and_lasts_as_long_as_the_shortest_g
 
 /// Withholding the promise is what prevents two leaders when election messages are delayed.
 #[test]
-fn a_voter_promises_nothing_while_its_grant_to_another_one_lasts() {
+fn a_voter_promises_no_other_candidate_while_its_grant_lasts() {
     let mut table = Table::new(3);
     // Voter 1 campaigns. Its messages to 2 are held back, and 3 receives none.
     table.separate(&[1], &[3]);
@@ -276,7 +276,7 @@ fn voters_that_restart_let_an_old_lease_run_out() {
 }
 
 #[test]
-fn voters_that_are_set_to_leases_of_different_length_let_nobody_decide_beside_another() {
+fn different_lease_settings_do_not_let_two_decide() {
     for after in 0..40 {
         let mut table = Table::new(3);
         for number in [1, 2] {
@@ -321,7 +321,7 @@ fn led_again(cut: &Cut) -> Table {
 }
 
 #[test]
-fn what_another_one_may_have_decided_is_taken_before_the_next_one_decides() {
+fn a_new_leader_decides_only_after_its_inherited_cuts_are_committed() {
     // This includes a configuration's last cut, because the next configuration may have a leader.
     for cut in [cut(9), last_cut(2, 3)] {
         let mut table = led_again(&cut);
@@ -353,7 +353,7 @@ fn what_another_one_may_have_decided_is_taken_before_the_next_one_decides() {
 }
 
 #[test]
-fn what_waits_for_the_disk_is_not_known_yet() {
+fn a_new_leader_decides_only_after_its_inherited_cuts_are_saved() {
     let mut table = led_again(&cut(9));
     let up: Vec<u64> = table
         .numbers()
@@ -379,7 +379,7 @@ fn what_waits_for_the_disk_is_not_known_yet() {
 }
 
 #[test]
-fn one_that_is_outbid_by_a_voter_goes_on_with_a_higher_ballot() {
+fn an_outbid_leader_continues_with_a_higher_ballot() {
     let mut table = Table::new(3);
     assert_eq!(table.elect(), 3);
     table.run_for(LEASE);
@@ -428,7 +428,7 @@ fn watch_requests(table: &mut Table, deaf: u64, lost: usize) -> Rc<RefCell<Vec<u
 }
 
 #[test]
-fn a_quiet_lease_is_asked_for_twice_in_its_time() {
+fn an_idle_leader_renews_twice_per_lease() {
     let mut table = Table::new(5);
     table.elect();
     table.run_for(2 * LEASE);
@@ -442,7 +442,7 @@ fn a_quiet_lease_is_asked_for_twice_in_its_time() {
 }
 
 #[test]
-fn a_request_is_repeated_soon_to_whom_it_was_lost() {
+fn a_lost_request_is_resent_only_to_its_recipient() {
     let mut table = Table::new(5);
     let leader = table.elect();
     table.run_for(2 * LEASE);
@@ -462,7 +462,7 @@ fn a_request_is_repeated_soon_to_whom_it_was_lost() {
 /// The next leader has not seen the old leader's requests itself. It leads as early as it may,
 /// which is immediately if the old process is known to have exited.
 #[test]
-fn whoever_leads_next_knows_when_all_is_back_that_was_lent() {
+fn the_next_leader_knows_when_all_lock_leases_expire() {
     for after in 0..40 {
         let mut table = Table::new(3);
         let old = table.elect();

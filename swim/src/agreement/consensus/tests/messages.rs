@@ -176,7 +176,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn whatever_a_voter_is_told_it_does_not_panic(
+    fn no_message_makes_a_voter_panic(
         at in 1..4u64,
         messages in prop::collection::vec((0..5u64, message(), 0..900u64), 1..60),
     ) {
@@ -208,7 +208,7 @@ proptest! {
 }
 
 #[test]
-fn what_no_correct_voter_writes_is_refused() {
+fn invalid_messages_are_refused() {
     let mut table = Table::new(3);
     let now = table.now;
     let mine = Ballot::with(1, 2, 0, 1);

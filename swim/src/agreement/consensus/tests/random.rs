@@ -151,7 +151,7 @@ impl Table {
 /// voters that could outbid each other forever; and an outbid leader that must raise its ballot
 /// while another voter has just restarted.
 #[test]
-fn seeds_that_found_something_stay_green() {
+fn regression_seeds_pass() {
     for seed in [35_257, 39_972, 433_952, 637_882, 686_999, 748_418, 905_420] {
         run(seed);
     }
@@ -162,7 +162,7 @@ fn seeds_that_found_something_stay_green() {
     clippy::disallowed_methods,
     reason = "a test may be told which seeds to run"
 )]
-fn however_late_messages_come_the_agreed_order_holds() {
+fn the_agreed_order_survives_random_delays() {
     let seeds = env::var("MUSTER_SIM_SEED").unwrap_or_else(|_| "0..300".to_owned());
     let (first, end) = seeds.split_once("..").unwrap_or((&seeds, ""));
     let first: u64 = first.parse().expect("a seed is a number");

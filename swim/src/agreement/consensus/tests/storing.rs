@@ -103,7 +103,7 @@ fn take(log: &mut Log, step: &Step, next: &mut u64) {
 
 proptest! {
     #[test]
-    fn what_was_noted_and_saved_gives_the_same_log(steps in prop::collection::vec(step(), 1..60)) {
+    fn the_saved_changes_reproduce_the_log(steps in prop::collection::vec(step(), 1..60)) {
         let (mut log, mut disk, mut next) = (Log::default(), Disk::new(), 0);
         for step in &steps {
             take(&mut log, step, &mut next);
@@ -125,7 +125,7 @@ proptest! {
     }
 
     #[test]
-    fn what_is_damaged_is_an_error_and_no_panic(
+    fn corrupt_storage_causes_no_panic(
         key in prop::collection::vec(any::<u8>(), 0..12),
         value in prop::collection::vec(any::<u8>(), 0..40),
         known in 0..6usize,
@@ -140,7 +140,7 @@ proptest! {
 }
 
 #[test]
-fn a_log_with_a_gap_or_more_decided_than_there_is_is_refused() {
+fn a_log_with_missing_entries_is_refused() {
     let mut log = Log::default();
     log.append_entries(vec![cut(1), cut(2)]).expect("in memory");
     log.set_decided_idx(2).expect("in memory");
