@@ -1,7 +1,7 @@
 //! False messages that a holder of the cluster key can send about a member. Tests use them to check
 //! that the member survives.
 
-use crate::agreement::{Change, Cut, Finding, Lineage, Said, View, VoterKey};
+use crate::agreement::{Change, Cut, Finding, Lineage, SignedHash, View, VoterKey};
 use crate::event::Silence;
 use crate::members::{Incarnation, Instance, Name, Status};
 use crate::wire::{CoordinatorMessage, Message, Update};
@@ -75,7 +75,7 @@ pub(crate) fn slander<'a>(
     };
     // The liar has no voter's key, so it signs with a key of its own.
     let (view, cut) = (view.next(), removal.encoded().to_vec());
-    let signature = VoterKey::from_seed(&[66; 32]).sign(&Said::cut(lineage, view, &cut));
+    let signature = VoterKey::from_seed(&[66; 32]).sign(&SignedHash::cut(lineage, view, &cut));
     let cut = CoordinatorMessage::Cut {
         view,
         cut,

@@ -25,7 +25,7 @@ pub(crate) enum Outcome {
 
 /// Requests that have no result yet.
 #[derive(Debug, Default)]
-pub(crate) struct Asking {
+pub(crate) struct Requests {
     last: u64,
     open: BTreeMap<Ticket, Open>,
 }
@@ -42,19 +42,19 @@ struct Open {
 }
 
 /// The interval at which an unanswered request is resent.
-const AGAIN: Duration = Duration::from_millis(200);
+const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long a request may take before it fails.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Replica {
     pub(crate) fn next_ticket(&mut self) -> Ticket {
-        self.asking.last += 1;
-        Ticket(self.asking.last)
+        self.requests.last += 1;
+        Ticket(self.requests.last)
     }
 
     fn answer(&mut self, ticket: Ticket, outcome: Outcome) {
-        self.put_out(Output::Answered { ticket, outcome });
+        self.emit(Output::Answered { ticket, outcome });
     }
 
     pub(crate) fn ask(&mut self, question: Question, cx: &mut Context<'_>) -> Ticket {
@@ -63,7 +63,7 @@ impl Replica {
             self.answer(ticket, Outcome::Failed(AskError::Stopped));
             return ticket;
         }
-        let full = self.asking.open.len() >= limits::QUESTIONS;
+        let full = self.requests.open.len() >= limits::QUESTIONS;
         if full || self.quorum(cx) != Quorum::Held {
             self.answer(ticket, Outcome::Failed(AskError::NoCoordinator));
             return ticket;
@@ -77,16 +77,16 @@ impl Replica {
             since: cx.now,
             answer: None,
         };
-        self.asking.open.insert(ticket, open);
-        self.put_question(ticket, cx);
-        self.set_timer(Timer::Ask, cx.now + AGAIN, cx);
+        self.requests.open.insert(ticket, open);
+        self.send_question(ticket, cx);
+        self.set_timer(Timer::Ask, cx.now + RESEND_INTERVAL, cx);
         ticket
     }
 
     /// Sends a request to the coordinator, or handles it locally if that is this node.
-    fn put_question(&mut self, ticket: Ticket, cx: &mut Context<'_>) {
+    fn send_question(&mut self, ticket: Ticket, cx: &mut Context<'_>) {
         let tag = self.tag();
-        let Some(open) = self.asking.open.get_mut(&ticket) else {
+        let Some(open) = self.requests.open.get_mut(&ticket) else {
             return;
         };
         if open.tag != tag {
@@ -102,7 +102,7 @@ impl Replica {
         if coordinator == cx.me.name {
             let me = cx.me.name.clone();
             if let Some(reply) = self.reply_to(&question, &me, cx) {
-                self.on_told(seq, reply);
+                self.on_reply(seq, reply);
             }
         } else {
             self.send_to(&coordinator, CoordinatorMessage::Ask { seq, question }, cx);
@@ -110,21 +110,21 @@ impl Replica {
     }
 
     pub(crate) fn on_ask_timeout(&mut self, cx: &mut Context<'_>) {
-        let open = &self.asking.open;
+        let open = &self.requests.open;
         let tickets: Vec<(Ticket, Time)> = open
             .iter()
             .map(|(ticket, open)| (*ticket, open.since))
             .collect();
         for (ticket, since) in tickets {
-            if cx.now.since(since) < PATIENCE {
-                self.put_question(ticket, cx);
+            if cx.now.since(since) < TIMEOUT {
+                self.send_question(ticket, cx);
             } else {
-                self.asking.open.remove(&ticket);
+                self.requests.open.remove(&ticket);
                 self.answer(ticket, Outcome::Failed(AskError::Unanswered));
             }
         }
-        if !self.asking.open.is_empty() {
-            self.set_timer(Timer::Ask, cx.now + AGAIN, cx);
+        if !self.requests.open.is_empty() {
+            self.set_timer(Timer::Ask, cx.now + RESEND_INTERVAL, cx);
         }
     }
 
@@ -166,9 +166,9 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_told(&mut self, seq: u32, reply: Reply) {
+    pub(crate) fn on_reply(&mut self, seq: u32, reply: Reply) {
         let (holder, tag) = (self.leader_name(), self.tag());
-        let mut open = self.asking.open.iter_mut();
+        let mut open = self.requests.open.iter_mut();
         let is_it = |open: &Open| open.seq == seq && open.tag == tag;
         let Some((&ticket, open)) = open.find(|(_, open)| is_it(open)) else {
             return;
@@ -196,7 +196,7 @@ impl Replica {
             Reply::NotCoordinator => None,
         };
         if let Some(error) = failed {
-            self.asking.open.remove(&ticket);
+            self.requests.open.remove(&ticket);
             return self.answer(ticket, Outcome::Failed(error));
         }
         self.answer_waiting();
@@ -210,7 +210,7 @@ impl Replica {
             Outcome::Failed(_) => false,
         };
         let ready: Vec<(Ticket, Outcome)> = self
-            .asking
+            .requests
             .open
             .iter()
             .filter(|(_, open)| open.tag == tag)
@@ -218,7 +218,7 @@ impl Replica {
             .filter(|(_, answer)| !waits(answer))
             .collect();
         for (ticket, answer) in ready {
-            self.asking.open.remove(&ticket);
+            self.requests.open.remove(&ticket);
             // Report this node's own view, which may be later than the one in the reply.
             let answer = match answer {
                 Outcome::Current(wanted) => Outcome::Current(view.max(wanted)),
@@ -230,7 +230,7 @@ impl Replica {
 
     /// Fails all open requests, because this node is stopping.
     pub(crate) fn fail_questions(&mut self) {
-        for ticket in std::mem::take(&mut self.asking.open).into_keys() {
+        for ticket in std::mem::take(&mut self.requests.open).into_keys() {
             self.answer(ticket, Outcome::Failed(AskError::Stopped));
         }
     }

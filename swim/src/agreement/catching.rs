@@ -10,8 +10,8 @@ use super::report::Quorum;
 use super::saving::encode_roster;
 use super::surroundings::{Context, Surroundings};
 use super::{
-    CatchUp, Cut, Lineage, Meeting, Output, Removal, Replica, Roster, RosterHead, Said, Signature,
-    Signed, Standing, Timer, View, Voter, VoterId, is_alone, meet,
+    CatchUp, Cut, Lineage, Meeting, Output, Removal, Replica, Roster, RosterHead, Signature,
+    Signed, SignedHash, Standing, Timer, View, Voter, VoterId, is_alone, meet,
 };
 use crate::limits;
 use crate::members::{Name, Status};
@@ -23,21 +23,21 @@ use crate::wire::{Frame, LineageTag, Outlook, encode_frame};
 
 /// Decides when to pull, and from whom.
 #[derive(Debug, Default)]
-pub(crate) struct Catching {
+pub(crate) struct CatchUpState {
     stream: Option<StreamId>,
     last: Option<Time>,
     /// The last advertised view that was ahead of this node's, and the member that advertised it.
     shown: Option<(View, String)>,
     /// The pull in progress, if an advertised view triggered it.
-    asked: Option<Asked>,
+    asked: Option<Pull>,
     /// Members that advertised a view and then did not deliver it. Each is ignored until the given
     /// time, so that other members get asked.
-    doubted: VecDeque<(String, Time)>,
+    ignored: VecDeque<(String, Time)>,
     /// Whether the last pull went to a voter because a roster arrived without a valid signature.
     asks_voter: bool,
     /// Since when no majority of the known voters has been present. It is checked every period, so
     /// that an occasional message cannot keep a stale value in place.
-    pub(crate) voters_missed: Option<Time>,
+    pub(crate) voters_missing_since: Option<Time>,
     /// Cuts that arrived in one batch and are not yet applied. The first produces the view `first`.
     pub(super) cuts: VecDeque<Signed>,
     first: View,
@@ -46,7 +46,7 @@ pub(crate) struct Catching {
     tags: BTreeMap<Name, LineageTag>,
 }
 
-impl Catching {
+impl CatchUpState {
     /// Takes the queued cut that follows the view `ours`, and discards those before it.
     pub(super) fn next_cut(&mut self, ours: View) -> Option<Signed> {
         while let Some(signed) = self.cuts.pop_front() {
@@ -60,30 +60,30 @@ impl Catching {
     }
 
     /// Forgets the advertised view, which means nothing in another history.
-    pub(crate) fn forget_shown(&mut self) {
+    pub(crate) fn forget_advertised(&mut self) {
         self.shown = None;
     }
 
     /// Whether `lineage` is the history that this voter last advertised.
-    pub(super) fn showed(&self, lineage: Lineage, name: &Name) -> bool {
+    pub(super) fn advertised(&self, lineage: Lineage, name: &Name) -> bool {
         self.tags.get(name) == Some(&LineageTag::of(lineage))
     }
 
     /// Whether a pull is in progress, or the last one was too recent to start another.
-    fn rests(&self, pause: Duration, now: Time) -> bool {
+    fn is_throttled(&self, pause: Duration, now: Time) -> bool {
         let recent = self.last.is_some_and(|last| now.since(last) < pause);
-        recent && (self.stream.is_some() || pause > PATIENCE)
+        recent && (self.stream.is_some() || pause > PULL_TIMEOUT)
     }
 
     /// Whether this member's advertised views are currently ignored.
-    fn doubts(&self, name: &str, now: Time) -> bool {
-        let mut doubted = self.doubted.iter();
-        doubted.any(|(known, until)| known == name && now < *until)
+    fn ignores(&self, name: &str, now: Time) -> bool {
+        let mut ignored = self.ignored.iter();
+        ignored.any(|(known, until)| known == name && now < *until)
     }
 
     /// Ends a pull that left this node at the view `ours`. If it brought no progress, the source is
     /// ignored for a while.
-    fn on_asked(&mut self, ours: View, now: Time) {
+    fn finish_pull(&mut self, ours: View, now: Time) {
         let Some(asked) = self.asked.take() else {
             return;
         };
@@ -97,10 +97,10 @@ impl Catching {
         {
             self.shown = None;
         }
-        self.doubted.retain(|(name, _)| *name != asked.name);
-        self.doubted.push_back((asked.name, now + DOUBT));
-        if self.doubted.len() > limits::DOUBTED {
-            self.doubted.pop_front();
+        self.ignored.retain(|(name, _)| *name != asked.name);
+        self.ignored.push_back((asked.name, now + IGNORE_FOR));
+        if self.ignored.len() > limits::DOUBTED {
+            self.ignored.pop_front();
         }
     }
 
@@ -113,7 +113,7 @@ impl Catching {
 
 /// A pull from a member that advertised a later view.
 #[derive(Debug)]
-struct Asked {
+struct Pull {
     name: String,
     /// The view that it advertised.
     view: View,
@@ -123,13 +123,13 @@ struct Asked {
 
 /// A roster that is being received in parts.
 #[derive(Debug, Default)]
-pub(crate) struct Catch {
+pub(crate) struct RosterParts {
     head: Option<Box<RosterHead>>,
     standings: Vec<Standing>,
     removed: Vec<Removal>,
 }
 
-impl Catch {
+impl RosterParts {
     /// Adds a part. Returns false if it contradicts the earlier parts or exceeds a limit.
     pub(crate) fn add(
         &mut self,
@@ -151,7 +151,7 @@ impl Catch {
 
     /// Assembles the parts. Returns `None` if they are not a valid roster.
     pub(crate) fn finish(&mut self) -> Option<Roster> {
-        let Catch {
+        let RosterParts {
             head,
             standings,
             removed,
@@ -161,18 +161,18 @@ impl Catch {
 }
 
 /// How long a pull may take before another one can start.
-const PATIENCE: Duration = Duration::from_secs(1);
+const PULL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a member is ignored after it failed to deliver a view that it advertised. This is
 /// short, because the member may only have been unreachable.
-const DOUBT: Duration = Duration::from_secs(3);
+const IGNORE_FOR: Duration = Duration::from_secs(3);
 
 /// The minimum interval between pulls from members of another history.
-const REST: Duration = Duration::from_secs(2);
+const FOREIGN_PULL_INTERVAL: Duration = Duration::from_secs(2);
 
 impl Replica {
     /// Handles the history, view and quorum age that another member advertises in a header.
-    pub(crate) fn heed_outlook(
+    pub(crate) fn on_outlook(
         &mut self,
         theirs: Outlook,
         from: &str,
@@ -189,9 +189,9 @@ impl Replica {
         }
         if theirs.lineage != self.tag() {
             let pause = if self.history.is_some() {
-                REST
+                FOREIGN_PULL_INTERVAL
             } else {
-                PATIENCE
+                PULL_TIMEOUT
             };
             self.catch_up(at, pause, cx);
             return;
@@ -202,32 +202,32 @@ impl Replica {
             let heard = Time::from_nanos(cx.now.as_nanos().saturating_sub(nanos));
             self.on_quorum_heard(heard, cx);
         }
-        self.heed_view(theirs.view, from, at, cx);
+        self.on_advertised_view(theirs.view, from, at, cx);
     }
 
     /// Pulls from a member of this history if the view that it advertises is ahead.
-    fn heed_view(&mut self, view: View, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
+    fn on_advertised_view(&mut self, view: View, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
         let ours = self.view();
-        if view.0 > self.last_view() {
+        if view.0 > self.max_plausible_view() {
             cx.stats.dropped.absurd += 1;
             return;
         }
-        self.note_heir(from, view);
-        if view <= ours || self.catching.doubts(from, cx.now) {
+        self.note_successor_view(from, view);
+        if view <= ours || self.catch_up_state.ignores(from, cx.now) {
             return;
         }
-        self.catching.shown = Some((view, from.to_owned()));
-        if !self.catching.rests(PATIENCE, cx.now)
+        self.catch_up_state.shown = Some((view, from.to_owned()));
+        if !self.catch_up_state.is_throttled(PULL_TIMEOUT, cx.now)
             && cx.may_ask(RateKey::Views(at.ip()))
-            && self.catch_up(at, PATIENCE, cx)
+            && self.catch_up(at, PULL_TIMEOUT, cx)
         {
             let name = from.to_owned();
-            self.catching.asked = Some(Asked { name, view, ours });
+            self.catch_up_state.asked = Some(Pull { name, view, ours });
         }
     }
 
     /// The highest plausible view: within the absolute limit, and not too far ahead of this node's.
-    fn last_view(&self) -> u64 {
+    fn max_plausible_view(&self) -> u64 {
         let ours = self.view();
         limits::VIEWS.min(ours.0.saturating_add(limits::VIEWS_AHEAD))
     }
@@ -236,7 +236,7 @@ impl Replica {
     /// admits only members that have shown that they are in no other.
     fn note_tag(&mut self, tag: LineageTag, from: &str, cx: &mut Context<'_>) {
         let roster = self.history.as_ref().map(super::History::roster);
-        let tags = &mut self.catching.tags;
+        let tags = &mut self.catch_up_state.tags;
         if let Some(roster) = roster.filter(|roster| !is_alone(roster)) {
             let voters = &roster.head.voters.voters;
             tags.retain(|name, _| voters.iter().any(|voter| voter.name == *name));
@@ -253,7 +253,7 @@ impl Replica {
             && room
             && tags.insert(name.clone(), tag) != Some(tag)
         {
-            self.note_for_leader(&name, cx);
+            self.schedule_review(&name, cx);
         }
     }
 
@@ -263,14 +263,14 @@ impl Replica {
             let held = cx.members.get(name.as_str());
             held.is_some_and(|held| held.statement.status == Status::Alive)
         };
-        let mut shown = self.catching.tags.iter();
+        let mut shown = self.catch_up_state.tags.iter();
         shown.any(|(name, tag)| !tag.is_none() && present(name))
     }
 
     /// Whether a member outside the view may belong to another history, which it would not leave.
     pub(crate) fn may_be_of_another_history(&self, name: &Name, cx: &Surroundings<'_>) -> bool {
         let alone = self.roster().is_none_or(is_alone);
-        let shown = self.catching.tags.get(name);
+        let shown = self.catch_up_state.tags.get(name);
         let free = |tag: &LineageTag| tag.is_none() || *tag == self.tag();
         alone && *name != cx.me.name && !shown.is_some_and(free)
     }
@@ -282,29 +282,33 @@ impl Replica {
         pause: Duration,
         cx: &mut Context<'_>,
     ) -> bool {
-        if self.catching.rests(pause, cx.now) {
+        if self.catch_up_state.is_throttled(pause, cx.now) {
             return false;
         }
         // Any earlier pull has timed out by now.
         let ours = self.view();
-        self.catching.on_asked(ours, cx.now);
-        self.catching.last = Some(cx.now);
-        self.catching.asks_voter = false;
-        self.put_out(Output::CatchUp { from });
+        self.catch_up_state.finish_pull(ours, cx.now);
+        self.catch_up_state.last = Some(cx.now);
+        self.catch_up_state.asks_voter = false;
+        self.emit(Output::CatchUp { from });
         true
     }
 
     /// Records the stream of a pull, or `None` if no stream could be opened.
-    pub(crate) fn on_catch_up(&mut self, stream: Option<StreamId>) {
-        self.catching.stream = stream;
+    pub(crate) fn on_catch_up_opened(&mut self, stream: Option<StreamId>) {
+        self.catch_up_state.stream = stream;
         if stream.is_none() {
-            self.catching.asked = None;
+            self.catch_up_state.asked = None;
         }
     }
 
     /// The frames that bring a member at `view` of `lineage` up to date. Returns `None` if this
     /// node has no history.
-    pub(crate) fn tell_views(&self, lineage: Option<Lineage>, view: View) -> Option<Vec<Wiped>> {
+    pub(crate) fn catch_up_frames(
+        &self,
+        lineage: Option<Lineage>,
+        view: View,
+    ) -> Option<Vec<Wiped>> {
         let history = self.history.as_ref()?;
         Some(match history.catch_up(lineage, view) {
             CatchUp::Nothing | CatchUp::Cuts(_) if lineage != Some(history.lineage()) => Vec::new(),
@@ -313,12 +317,13 @@ impl Replica {
             CatchUp::Roster => {
                 let roster = history.roster();
                 let view = history.view();
-                let said = |lineage| Said::roster(lineage, view, &encode_roster(roster));
+                let signed_hash =
+                    |lineage| SignedHash::roster(lineage, view, &encode_roster(roster));
                 // A joining member knows no voters, so a signature is of no use to it. A member
                 // that is behind may know this node as a voter, even if it no longer is one.
                 let asked = lineage == Some(history.lineage());
                 let signs = asked && self.voter != VoterId::NEVER;
-                let signature = signs.then(|| self.sign(said)).flatten();
+                let signature = signs.then(|| self.sign(signed_hash)).flatten();
                 roster_frames(roster, signature)
             }
         })
@@ -330,9 +335,9 @@ impl Replica {
         if ours != Some(lineage) {
             return;
         }
-        self.catching.cuts = cuts.into();
-        self.catching.first = first;
-        self.agree();
+        self.catch_up_state.cuts = cuts.into();
+        self.catch_up_state.first = first;
+        self.schedule_work();
     }
 
     /// Adopts a roster that another member sent, if it should replace this node's.
@@ -344,24 +349,24 @@ impl Replica {
     ) {
         let Some(ours) = self.roster() else {
             self.adopt(theirs, cx);
-            return self.agree();
+            return self.schedule_work();
         };
         let (our, their) = (ours.head.lineage, theirs.head.lineage);
         if our != their && !self.may_return_to(&theirs) {
             return;
         }
-        if our.family == their.family && theirs.head.view.0 > self.last_view() {
+        if our.family == their.family && theirs.head.view.0 > self.max_plausible_view() {
             cx.stats.dropped.absurd += 1;
             return;
         }
         let takes = if our == their {
             let later = theirs.head.view > ours.head.view;
             if later && !self.is_signed(&theirs, signature) {
-                if !self.believes_strangers(cx) {
+                if !self.accepts_unsigned_roster(cx) {
                     cx.stats.dropped.forged += 1;
                     return self.ask_voter(cx);
                 }
-                self.give_up_vote(&theirs);
+                self.stop_voting(&theirs);
             }
             later
         } else if our.family == their.family {
@@ -380,11 +385,11 @@ impl Replica {
             if meeting == Meeting::Conflict {
                 self.conflict = Some(their);
             }
-            meeting == Meeting::GivesWay
+            meeting == Meeting::Yields
         };
         if takes {
             self.adopt(theirs, cx);
-            self.agree();
+            self.schedule_work();
         }
     }
 
@@ -394,23 +399,23 @@ impl Replica {
             return true;
         };
         let (lineage, view) = (theirs.head.lineage, theirs.head.view);
-        let said = || Said::roster(lineage, view, &encode_roster(theirs));
-        let known = signature.filter(|signature| signature.is_of(&ours.head.voters.voters));
-        known.is_some_and(|signature| self.rosters.holds(&signature, said()))
+        let signed_hash = || SignedHash::roster(lineage, view, &encode_roster(theirs));
+        let known = signature.filter(|signature| signature.is_from(&ours.head.voters.voters));
+        known.is_some_and(|signature| self.rosters.verify(&signature, signed_hash()))
     }
 
     /// Whether to accept a later roster of this history without a known signature, as a joining
     /// member does. That requires either that too few of the known voters are present for a quorum,
     /// or that this node is a non-voter that has lost sight of the quorum. It is never allowed
     /// before this node has had time to find the voters, or while it knows who holds the lease.
-    fn believes_strangers(&mut self, cx: &mut Context<'_>) -> bool {
+    fn accepts_unsigned_roster(&mut self, cx: &mut Context<'_>) -> bool {
         let voting = self.voting.as_ref();
         if voting.is_some_and(|voting| voting.consensus.leader(cx.now).is_some()) {
             return false;
         }
         let blind = self.voting.is_none() && self.quorum(cx) != Quorum::Held;
-        self.look_for_voters(cx);
-        let missed = self.catching.voters_missed;
+        self.check_voter_presence(cx);
+        let missed = self.catch_up_state.voters_missing_since;
         let gone = missed.is_some_and(|since| cx.now.since(since) > self.quorum_patience(cx));
         self.has_looked(cx) && (blind || gone)
     }
@@ -418,7 +423,7 @@ impl Replica {
     /// Stops voting until restart, before this node adopts a roster that it could not verify. The
     /// roster may be forged and other members trust this node's key, so a node that votes now or
     /// would vote in that roster must not sign anything that builds on it.
-    fn give_up_vote(&mut self, theirs: &Roster) {
+    fn stop_voting(&mut self, theirs: &Roster) {
         let voters = &theirs.head.voters.voters;
         let named = voters.iter().any(|voter| voter.id == self.voter);
         if self.voting.is_some() || named {
@@ -426,34 +431,34 @@ impl Replica {
             self.term = None;
             self.voting = None;
             self.timers.cancel(&Timer::Voting);
-            self.put_out(Output::VotesNoMore);
+            self.emit(Output::StoppedVoting);
         }
     }
 
     /// Tracks since when no majority of the known voters has been present. Their last decision may
     /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
     /// A sole voter never counts as missing, because nobody else can decide in its history.
-    pub(crate) fn look_for_voters(&mut self, cx: &mut Context<'_>) {
-        let others = self.others_that_vote(cx);
-        let (others, there) = others.fold((0, 0), |(all, there), voter| {
-            (all + 1, there + usize::from(self.is_there(voter, cx)))
+    pub(crate) fn check_voter_presence(&mut self, cx: &mut Context<'_>) {
+        let others = self.peer_voters(cx);
+        let (others, present) = others.fold((0, 0), |(all, present), voter| {
+            (all + 1, present + usize::from(self.is_present(voter, cx)))
         });
         // The only known voter may be an earlier instance of this node, or one whose storage is
         // lost.
         let own = usize::from(self.votes());
-        let missed = 2 * (there + own) <= others + own;
-        let since = self.catching.voters_missed.unwrap_or(cx.now);
-        self.catching.voters_missed = missed.then_some(since);
+        let missed = 2 * (present + own) <= others + own;
+        let since = self.catch_up_state.voters_missing_since.unwrap_or(cx.now);
+        self.catch_up_state.voters_missing_since = missed.then_some(since);
     }
 
-    pub(crate) fn others_that_vote(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
+    pub(crate) fn peer_voters(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
         let roster = self.roster().into_iter();
         let voters = roster.flat_map(|roster| &roster.head.voters.voters);
         voters.filter(|voter| voter.name != cx.me.name)
     }
 
     /// Whether a voter is alive or suspect, and still has the voter id that it was appointed with.
-    pub(crate) fn is_there(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn is_present(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
         let member = cx.members.get(voter.name.as_str());
         member.is_some_and(|member| {
             let held = &member.statement;
@@ -473,22 +478,22 @@ impl Replica {
     /// Pulls immediately from a voter, which can sign its roster. Does nothing if the unsigned
     /// roster already came from such a pull.
     fn ask_voter(&mut self, cx: &mut Context<'_>) {
-        if self.catching.asks_voter {
+        if self.catch_up_state.asks_voter {
             return;
         }
-        let there = self
-            .others_that_vote(cx)
-            .filter(|voter| self.is_there(voter, cx));
-        let mut voters: Vec<Name> = there.map(|voter| voter.name.clone()).collect();
+        let present = self
+            .peer_voters(cx)
+            .filter(|voter| self.is_present(voter, cx));
+        let mut voters: Vec<Name> = present.map(|voter| voter.name.clone()).collect();
         if voters.is_empty() {
             return;
         }
         let name = voters.swap_remove(cx.rng.below(voters.len()));
         if let Some(member) = cx.members.get(name.as_str()) {
             let addr = member.statement.record.addr;
-            self.catching.stream = None;
+            self.catch_up_state.stream = None;
             self.catch_up(addr, Duration::ZERO, cx);
-            self.catching.asks_voter = true;
+            self.catch_up_state.asks_voter = true;
         }
     }
 
@@ -508,11 +513,11 @@ impl Replica {
     }
 
     /// Handles the end of a pull's stream, whether it succeeded or not.
-    pub(crate) fn on_catch_over(&mut self, stream: StreamId, cx: &mut Context<'_>) {
-        if self.catching.stream == Some(stream) {
-            self.catching.stream = None;
+    pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+        if self.catch_up_state.stream == Some(stream) {
+            self.catch_up_state.stream = None;
             let ours = self.view();
-            self.catching.on_asked(ours, cx.now);
+            self.catch_up_state.finish_pull(ours, cx.now);
         }
     }
 
@@ -531,7 +536,7 @@ impl Replica {
         match postcard::take_from_bytes::<Cut>(bytes) {
             Ok((cut, [])) => {
                 self.take_cut(&(Arc::new(cut), signature), cx);
-                self.agree();
+                self.schedule_work();
             }
             Ok(_) | Err(_) => cx.stats.dropped.malformed += 1,
         }
@@ -547,9 +552,9 @@ impl Replica {
         };
         let (lineage, view) = (roster.head.lineage, roster.head.view.next());
         let bytes = self.rosters.encoding(cut);
-        let is_voters = signature.is_of(&roster.head.voters.voters);
-        let said = Said::cut(lineage, view, &bytes);
-        if !is_voters || !self.rosters.holds(signature, said) {
+        let is_voters = signature.is_from(&roster.head.voters.voters);
+        let signed_hash = SignedHash::cut(lineage, view, &bytes);
+        if !is_voters || !self.rosters.verify(signature, signed_hash) {
             cx.stats.dropped.forged += 1;
             return false;
         }

@@ -8,21 +8,21 @@ use crate::limits;
 use crate::members::{Instance, Name, Status};
 
 /// The space that is left in a cut.
-struct Room {
+struct Capacity {
     changes: usize,
     bytes: usize,
 }
 
-impl Room {
-    fn new() -> Room {
-        Room {
+impl Capacity {
+    fn new() -> Capacity {
+        Capacity {
             changes: limits::CUT_CHANGES,
             bytes: limits::CUT_BYTES,
         }
     }
 
-    fn takes(&mut self, change: &Change) -> bool {
-        let bytes = weight(change);
+    fn reserve(&mut self, change: &Change) -> bool {
+        let bytes = encoded_size_bound(change);
         let fits = self.changes > 0 && self.bytes >= bytes;
         if fits {
             self.changes -= 1;
@@ -33,7 +33,7 @@ impl Room {
 }
 
 /// An upper bound on the encoded size of a change.
-pub(crate) fn weight(change: &Change) -> usize {
+pub(crate) fn encoded_size_bound(change: &Change) -> usize {
     let evidence = match change {
         Change::Dead { evidence, .. } | Change::Degraded { evidence, .. } => {
             let operator = match &evidence.reason {
@@ -60,22 +60,22 @@ impl Replica {
         }
         let voters = self.next_voters(cx)?;
         Some(Cut {
-            leader: self.heir_as_leader(&voters, cx),
+            leader: self.successor_as_leader(&voters, cx),
             voters: Some(voters),
             ..Cut::default()
         })
     }
 
     fn next_changes(&mut self, cx: &mut Context<'_>) -> Vec<Change> {
-        let mut room = Room::new();
-        let mut changes = self.urgent_changes(&mut room, cx);
-        self.ruled_changes(&mut changes, &mut room, cx);
-        self.admissions(&mut changes, &mut room, cx);
+        let mut capacity = Capacity::new();
+        let mut changes = self.urgent_changes(&mut capacity, cx);
+        self.ruled_changes(&mut changes, &mut capacity, cx);
+        self.admissions(&mut changes, &mut capacity, cx);
         changes
     }
 
     /// Leaves, restarts, readmissions and requested removals.
-    fn urgent_changes(&mut self, room: &mut Room, cx: &mut Context<'_>) -> Vec<Change> {
+    fn urgent_changes(&mut self, capacity: &mut Capacity, cx: &mut Context<'_>) -> Vec<Change> {
         let mut changes = Vec::new();
         while let Some(term) = &mut self.term
             && let Some((name, change)) = term.urgent.pop_first()
@@ -83,7 +83,7 @@ impl Replica {
             if !self.still_holds(&change, cx) {
                 continue;
             }
-            if !room.takes(&change) {
+            if !capacity.reserve(&change) {
                 if let Some(term) = &mut self.term {
                     term.urgent.insert(name, change);
                 }
@@ -95,7 +95,12 @@ impl Replica {
     }
 
     /// Adds the next batch of rulings. A batch is split only if it does not fit into one cut.
-    fn ruled_changes(&mut self, changes: &mut Vec<Change>, room: &mut Room, cx: &mut Context<'_>) {
+    fn ruled_changes(
+        &mut self,
+        changes: &mut Vec<Change>,
+        capacity: &mut Capacity,
+        cx: &mut Context<'_>,
+    ) {
         let term = self.term.as_mut();
         let rulings = term.and_then(|term| term.rulings.pop_front());
         let mut rest = Vec::new();
@@ -104,7 +109,7 @@ impl Replica {
             let Some(change) = change.filter(|change| self.still_holds(change, cx)) else {
                 continue;
             };
-            if room.takes(&change) {
+            if capacity.reserve(&change) {
                 changes.push(change);
             } else {
                 rest.push(ruling);
@@ -118,7 +123,12 @@ impl Replica {
     }
 
     /// Adds new members, once their batching window has ended.
-    fn admissions(&mut self, changes: &mut Vec<Change>, room: &mut Room, cx: &mut Context<'_>) {
+    fn admissions(
+        &mut self,
+        changes: &mut Vec<Change>,
+        capacity: &mut Capacity,
+        cx: &mut Context<'_>,
+    ) {
         let window = self.term.as_ref().and_then(|term| term.window);
         if window.is_none_or(|window| window.until > cx.now) {
             return;
@@ -136,7 +146,7 @@ impl Replica {
             if !self.still_holds(&change, cx) {
                 continue;
             }
-            if !room.takes(&change) {
+            if !capacity.reserve(&change) {
                 if let Some(term) = &mut self.term {
                     term.newcomers.insert(name, instance);
                 }
@@ -150,7 +160,7 @@ impl Replica {
         Some(match ruling {
             // Its leave message arrived only through other members, and witnesses found it gone.
             Ruling::Convict { name, instance, .. }
-                if self.said_to_have_left(name, *instance, cx) =>
+                if self.has_relayed_leave(name, *instance, cx) =>
             {
                 Change::Left {
                     name: name.clone(),
@@ -183,7 +193,7 @@ impl Replica {
         })
     }
 
-    fn said_to_have_left(&self, name: &Name, instance: Instance, cx: &Surroundings<'_>) -> bool {
+    fn has_relayed_leave(&self, name: &Name, instance: Instance, cx: &Surroundings<'_>) -> bool {
         let held = cx.members.get(name.as_str());
         let held = held.map(|member| &member.statement);
         held.is_some_and(|held| held.status == Status::Left && held.record.instance == instance)

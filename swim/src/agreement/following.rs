@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::report::Quorum;
-use super::stands::Stand;
+use super::stands::VisibleState;
 use super::surroundings::{Context, Surroundings};
-use super::{Adopted, Applied, History, Output, Replica, Roster, Signed, Timer, Turn, Verdict};
+use super::{
+    Adopted, Applied, History, Output, Replica, Roster, Signed, Timer, Transition, Verdict,
+};
 use crate::members::{Instance, Rank, Status};
 use crate::time::Time;
 
@@ -51,8 +53,8 @@ impl Replica {
         }
         let ends = at + self.quorum_patience(cx);
         self.set_timer(Timer::Quorum, ends + Duration::from_nanos(1), cx);
-        if std::mem::take(&mut self.told_lost) {
-            self.put_out(Output::QuorumRegained);
+        if std::mem::take(&mut self.announced_lost) {
+            self.emit(Output::QuorumRegained);
         }
     }
 
@@ -60,9 +62,9 @@ impl Replica {
         if self.leads(cx) {
             return self.on_quorum_heard(cx.now, cx);
         }
-        if self.quorum(cx) == Quorum::Lost && !self.told_lost {
-            self.told_lost = true;
-            self.put_out(Output::QuorumLost);
+        if self.quorum(cx) == Quorum::Lost && !self.announced_lost {
+            self.announced_lost = true;
+            self.emit(Output::QuorumLost);
         }
     }
 
@@ -72,35 +74,39 @@ impl Replica {
         let subjects = cut.changes.iter();
         let ids = subjects.map(|change| change.subject().0.as_str());
         let ids = cx.members.ids(ids);
-        let before = ids.iter().flatten().map(|id| self.stand(*id, cx)).collect();
+        let before = ids
+            .iter()
+            .flatten()
+            .map(|id| self.visible_state(*id, cx))
+            .collect();
         let Some(history) = &mut self.history else {
             return;
         };
         let is_first = history.roster().head.leader.is_none();
-        let turns = history.apply((Arc::clone(cut), *signature), bytes, cx.now);
+        let transitions = history.apply((Arc::clone(cut), *signature), bytes, cx.now);
         if let Some(leader) = cut.leader.as_ref().filter(|_| is_first) {
             self.first_epoch = Some(leader.epoch);
         }
-        for turn in turns.iter() {
-            self.on_turn(turn, cx);
+        for transition in transitions.iter() {
+            self.on_transition(transition, cx);
         }
         if cut.voters.is_some() {
             // The absence of the previous voters no longer matters.
-            self.catching.voters_missed = None;
+            self.catch_up_state.voters_missing_since = None;
         }
         if cut.leader.is_some() {
-            self.on_decider_heard(cx);
+            self.on_coordinator_heard(cx);
         }
         let has_resigned = self
             .term
             .as_ref()
             .is_some_and(|term| term.resigned.is_some());
-        self.put_out(Output::Applied(Box::new(Applied {
+        self.emit(Output::Applied(Box::new(Applied {
             is_handover: has_resigned && cut.leader.is_some(),
             cut: Arc::clone(cut),
             signature: *signature,
             bytes: Arc::clone(bytes),
-            turns,
+            transitions,
             subjects: ids.to_vec(),
             before,
         })));
@@ -113,8 +119,8 @@ impl Replica {
                 && history.lineage().generation < roster.head.lineage.generation
         });
         let members = cx.members.with_ids();
-        let stands: Vec<Stand> = members.map(|(id, _)| self.stand(id, cx)).collect();
-        let before = self.history.as_ref().map(History::kept);
+        let stands: Vec<VisibleState> = members.map(|(id, _)| self.visible_state(id, cx)).collect();
+        let before = self.history.as_ref().map(History::snapshot);
         let new_lineage = before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
         if new_lineage {
             // Consensus state and leases from another history mean nothing in this one.
@@ -125,45 +131,45 @@ impl Replica {
             self.quorum_heard = None;
             self.since = cx.now;
             self.conflict = None;
-            self.given_up.clear();
-            self.catching.forget_shown();
+            self.abandoned.clear();
+            self.catch_up_state.forget_advertised();
         }
         match &mut self.history {
             Some(history) => history.replace(roster),
             None => self.begin_history(roster),
         }
-        self.catching.voters_missed = None;
+        self.catch_up_state.voters_missing_since = None;
         self.stop_founding();
         if recovered {
-            self.told_lost = false;
+            self.announced_lost = false;
         }
-        let turns = self.turns_since(before.as_deref(), cx);
-        for turn in &turns {
-            self.on_turn(turn, cx);
+        let transitions = self.transitions_since(before.as_deref(), cx);
+        for transition in &transitions {
+            self.on_transition(transition, cx);
         }
         let leader = self.roster().and_then(|new| new.head.leader.clone());
         let old_leader = before.and_then(|old| old.head.leader.clone());
         let leader = leader.filter(|leader| Some(leader) != old_leader.as_ref());
         if leader.is_some() {
-            self.on_decider_heard(cx);
+            self.on_coordinator_heard(cx);
         }
-        self.put_out(Output::Adopted(Box::new(Adopted {
+        self.emit(Output::Adopted(Box::new(Adopted {
             recovered,
             new_lineage,
-            turns,
+            transitions,
             leader,
             before: stands,
         })));
     }
 
     /// Updates the coordinator's state and the pending reports after a committed change.
-    fn on_turn(&mut self, turn: &Turn, cx: &mut Context<'_>) {
-        self.record_turn(turn, cx);
-        match turn {
-            Turn::Replaced(name, instance) | Turn::Gone(name, instance, _) => {
+    fn on_transition(&mut self, transition: &Transition, cx: &mut Context<'_>) {
+        self.record_transition(transition, cx);
+        match transition {
+            Transition::Replaced(name, instance) | Transition::Gone(name, instance, _) => {
                 self.forget_report(name, *instance);
             }
-            Turn::Up(..) | Turn::Degraded(..) | Turn::Restored(..) => {}
+            Transition::Up(..) | Transition::Degraded(..) | Transition::Restored(..) => {}
         }
     }
 
@@ -181,43 +187,43 @@ impl Replica {
     }
 
     /// The changes between an older roster and the current one.
-    fn turns_since(&self, before: Option<&Roster>, cx: &Surroundings<'_>) -> Vec<Turn> {
+    fn transitions_since(&self, before: Option<&Roster>, cx: &Surroundings<'_>) -> Vec<Transition> {
         let Some(roster) = self.roster() else {
             return Vec::new();
         };
         let same_family =
             before.is_some_and(|old| old.head.lineage.family == roster.head.lineage.family);
-        let mut turns = Vec::new();
+        let mut transitions = Vec::new();
         for old in before.into_iter().flat_map(Roster::standings) {
             let (name, instance) = (&old.name, old.instance);
             match roster.standing(name.as_str()) {
                 Some(new) if new.instance == instance => {
                     if new.degraded != old.degraded {
-                        let turn = if new.degraded {
-                            Turn::Degraded
+                        let transition = if new.degraded {
+                            Transition::Degraded
                         } else {
-                            Turn::Restored
+                            Transition::Restored
                         };
-                        turns.push(turn(name.clone(), instance));
+                        transitions.push(transition(name.clone(), instance));
                     }
                 }
                 Some(new) if new.instance < instance => {}
                 new => {
                     let verdict = roster.verdict(name.as_str(), instance);
                     let verdict = verdict.map(|(verdict, _)| verdict);
-                    let turn = match (verdict, new) {
+                    let transition = match (verdict, new) {
                         (Some(Verdict::Left), _) => {
-                            Turn::Gone(name.clone(), instance, Verdict::Left)
+                            Transition::Gone(name.clone(), instance, Verdict::Left)
                         }
                         (Some(Verdict::Dead | Verdict::Up) | None, Some(_)) => {
-                            Turn::Replaced(name.clone(), instance)
+                            Transition::Replaced(name.clone(), instance)
                         }
-                        (Some(verdict), None) => Turn::Gone(name.clone(), instance, verdict),
+                        (Some(verdict), None) => Transition::Gone(name.clone(), instance, verdict),
                         // The new history has no verdict on an instance that was never in it.
                         (None, None) if !same_family => continue,
-                        (None, None) => Turn::Gone(name.clone(), instance, Verdict::Dead),
+                        (None, None) => Transition::Gone(name.clone(), instance, Verdict::Dead),
                     };
-                    turns.push(turn);
+                    transitions.push(transition);
                 }
             }
         }
@@ -231,20 +237,20 @@ impl Replica {
             });
             if known.is_none() && !newer {
                 let (name, instance) = (removal.name.clone(), removal.instance);
-                turns.push(Turn::Gone(name, instance, removal.verdict));
+                transitions.push(Transition::Gone(name, instance, removal.verdict));
             }
         }
         for new in roster.standings() {
             let old = before.and_then(|old| old.standing(new.name.as_str()));
             if old.is_none_or(|old| old.instance != new.instance) {
-                turns.push(Turn::Up(new.name.clone(), new.instance));
+                transitions.push(Transition::Up(new.name.clone(), new.instance));
             }
         }
-        turns
+        transitions
     }
 
     /// The newest instance of this node's name that is in the view or was removed from it.
-    pub(crate) fn last_condemned(&self, cx: &Surroundings<'_>) -> Option<Instance> {
+    pub(crate) fn newest_agreed_instance(&self, cx: &Surroundings<'_>) -> Option<Instance> {
         let roster = self.roster()?;
         let name = cx.me.name.as_str();
         let standing = roster.standing(name).map(|standing| standing.instance);
@@ -253,7 +259,7 @@ impl Replica {
     }
 
     /// The instance of this name in the view, if it is newer than `instance`.
-    pub(crate) fn heir_of(&self, name: &str, instance: Instance) -> Option<Instance> {
+    pub(crate) fn newer_instance(&self, name: &str, instance: Instance) -> Option<Instance> {
         let standing = self.roster()?.standing(name)?;
         (standing.instance > instance).then_some(standing.instance)
     }

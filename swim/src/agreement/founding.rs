@@ -30,14 +30,14 @@ use crate::wire::CoordinatorMessage;
 pub(crate) struct Founding {
     /// When this node started looking for others.
     since: Option<Time>,
-    asking: Option<Ballot>,
+    asking: Option<GrantRound>,
     /// The founder that this node supports, and until when.
     granted: Option<(Name, Time)>,
 }
 
 /// One round of asking other members for permission to form the cluster.
 #[derive(Debug)]
-struct Ballot {
+struct GrantRound {
     seq: u32,
     asked: BTreeSet<Name>,
     granted: BTreeSet<Name>,
@@ -51,7 +51,7 @@ struct SeedList {
     /// The hash of the hosts that the list resolves to.
     hosts: u64,
     /// The hash of the list's text, if this host is on the list.
-    words: Option<u64>,
+    text: Option<u64>,
 }
 
 impl SeedList {
@@ -62,13 +62,13 @@ impl SeedList {
         };
         SeedList {
             hosts: hash(hosts),
-            words: cx.seeds.own_list(cx.me.addr).as_ref().map(hash),
+            text: cx.seeds.own_list(cx.me.addr).as_ref().map(hash),
         }
     }
 
     fn hashes(&self) -> impl Iterator<Item = u64> {
-        let words = self.words.filter(|words| *words != self.hosts);
-        [self.hosts].into_iter().chain(words)
+        let text = self.text.filter(|text| *text != self.hosts);
+        [self.hosts].into_iter().chain(text)
     }
 }
 
@@ -84,7 +84,7 @@ struct Founders {
 }
 
 /// How often a member checks whether enough participants are present.
-const LOOK: Duration = Duration::from_millis(250);
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// How long a grant excludes other founders. It must outlast a round of requests.
 const GRANT: Duration = Duration::from_secs(2);
@@ -111,22 +111,22 @@ impl Replica {
             return;
         }
         let since = *self.founding.since.get_or_insert(cx.now);
-        let ballot = self.founding.asking.take();
+        let round = self.founding.asking.take();
         if !self.may_found(cx) {
-            return self.set_timer(Timer::Found, cx.now + LOOK, cx);
+            return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         }
-        if let Some(ballot) = ballot.filter(|ballot| ballot.granted.len() >= ballot.enough) {
-            return self.found(ballot.granted, cx);
+        if let Some(round) = round.filter(|round| round.granted.len() >= round.enough) {
+            return self.found(round.granted, cx);
         }
         let Some(founders) = self.founders(cx) else {
-            return self.set_timer(Timer::Found, cx.now + LOOK, cx);
+            return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         };
         if founders.quota == 1 {
             // No retry is armed in this case. A change in what the seeds resolve to triggers a new
             // check.
             return self.found(BTreeSet::new(), cx);
         }
-        self.set_timer(Timer::Found, cx.now + LOOK, cx);
+        self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         let enough = founders.present.len() + 1 >= founders.quota;
         if enough && self.is_turn(&founders, since, cx) && self.may_grant(None, cx) {
             self.ask_founders(founders, cx);
@@ -195,7 +195,7 @@ impl Replica {
             Some(_) => founders.quota - 1,
             None => founders.present.len(),
         };
-        self.founding.asking = Some(Ballot {
+        self.founding.asking = Some(GrantRound {
             seq,
             asked: founders.present,
             granted: BTreeSet::new(),
@@ -215,7 +215,7 @@ impl Replica {
         let candidates = self.candidates(|_| true, cx);
         let first = candidates.first().map(Name::as_str) == Some(from);
         if first && from < cx.me.name.as_str() {
-            self.let_found(seq, from, at, cx);
+            self.grant_founder(seq, from, at, cx);
         }
     }
 
@@ -236,11 +236,11 @@ impl Replica {
         // If two members ask each other, the one with the first name continues.
         let asks = self.founding.asking.is_some();
         if same && !self.knows_a_history(cx) && !(asks && cx.me.name.as_str() < from) {
-            self.let_found(seq, from, at, cx);
+            self.grant_founder(seq, from, at, cx);
         }
     }
 
-    fn let_found(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
+    fn grant_founder(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
         let Ok(founder) = Name::new(from) else {
             return;
         };
@@ -257,15 +257,15 @@ impl Replica {
 
     pub(crate) fn on_grant(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
         let may_found = self.may_found(cx);
-        let Some(ballot) = &mut self.founding.asking else {
+        let Some(round) = &mut self.founding.asking else {
             return;
         };
-        let Some(name) = ballot.asked.get(from).filter(|_| ballot.seq == seq) else {
+        let Some(name) = round.asked.get(from).filter(|_| round.seq == seq) else {
             return;
         };
-        ballot.granted.insert(name.clone());
-        if ballot.granted == ballot.asked && may_found {
-            let partners = std::mem::take(&mut ballot.granted);
+        round.granted.insert(name.clone());
+        if round.granted == round.asked && may_found {
+            let partners = std::mem::take(&mut round.granted);
             self.found(partners, cx);
         }
     }
@@ -280,7 +280,7 @@ impl Replica {
         };
         self.adopt(Roster::genesis(lineage, founder), cx);
         self.partners = partners;
-        self.agree();
+        self.schedule_work();
     }
 
     /// Stops trying to form a cluster, because this node now has a history.
@@ -290,7 +290,7 @@ impl Replica {
     }
 
     /// Whether enough time has passed for some member to have formed a cluster.
-    pub(crate) fn has_asked_in_vain(&self, cx: &Surroundings<'_>) -> bool {
+    pub(crate) fn formation_timed_out(&self, cx: &Surroundings<'_>) -> bool {
         let since = self.founding.since;
         since.is_some_and(|since| cx.now.since(since) >= 2 * SEARCH + GRANT)
     }

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use super::cut::{Change, Cut, Lineage, View};
 use super::evidence::Evidence;
-use super::roster::{Roster, Turn};
-use super::rosters::Rosters;
+use super::roster::{Roster, Transition};
+use super::rosters::RosterCache;
 use super::signing::Signature;
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -17,17 +17,17 @@ use crate::time::Time;
 #[derive(Clone, Debug)]
 pub(crate) struct History {
     roster: Arc<Roster>,
-    rosters: Rosters,
+    rosters: RosterCache,
     /// Recent cuts with their encoded sizes, oldest first. The last one produced the roster.
     cuts: VecDeque<(Signed, usize)>,
     bytes: usize,
     /// Recently decided cases, oldest first. They outlive the members that they are about.
-    files: VecDeque<File>,
+    files: VecDeque<DecidedCase>,
 }
 
 /// The record of a decided case.
 #[derive(Clone, Debug)]
-pub(crate) struct File {
+pub(crate) struct DecidedCase {
     pub(crate) name: Name,
     pub(crate) instance: Instance,
     pub(crate) view: View,
@@ -55,7 +55,7 @@ impl History {
     pub(crate) fn new(roster: impl Into<Arc<Roster>>) -> History {
         History {
             roster: roster.into(),
-            rosters: Rosters::default(),
+            rosters: RosterCache::default(),
             cuts: VecDeque::new(),
             bytes: 0,
             files: VecDeque::new(),
@@ -63,7 +63,7 @@ impl History {
     }
 
     /// Uses the same cache as other histories.
-    pub(crate) fn share(&mut self, rosters: &Rosters) {
+    pub(crate) fn share(&mut self, rosters: &RosterCache) {
         self.rosters = rosters.clone();
         self.rosters.share(&mut self.roster);
     }
@@ -89,13 +89,13 @@ impl History {
     }
 
     /// The recently decided cases about a member, newest first.
-    pub(crate) fn files<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a File> {
+    pub(crate) fn files<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a DecidedCase> {
         let files = self.files.iter().rev();
         files.filter(move |file| file.name.as_str() == name)
     }
 
     /// A snapshot of the current roster, which later changes do not affect.
-    pub(crate) fn kept(&self) -> Arc<Roster> {
+    pub(crate) fn snapshot(&self) -> Arc<Roster> {
         Arc::clone(&self.roster)
     }
 
@@ -105,8 +105,8 @@ impl History {
         (cut, signature): Signed,
         bytes: &Arc<[u8]>,
         now: Time,
-    ) -> Arc<[Turn]> {
-        let (cut, turns) = self.rosters.apply(&mut self.roster, cut, bytes);
+    ) -> Arc<[Transition]> {
+        let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
         let view = self.view();
         for change in &cut.changes {
             let (evidence, removed) = match change {
@@ -115,7 +115,7 @@ impl History {
                 Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => continue,
             };
             let (name, instance) = change.subject();
-            self.files.push_back(File {
+            self.files.push_back(DecidedCase {
                 name: name.clone(),
                 instance,
                 view,
@@ -135,7 +135,7 @@ impl History {
             };
             self.bytes -= bytes;
         }
-        turns
+        transitions
     }
 
     /// What a member at `view` of `lineage` needs in order to catch up.

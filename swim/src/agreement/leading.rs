@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::prospects::Prospects;
-use super::seats::Content;
+use super::seats::VotersChecked;
 use super::surroundings::{Context, Surroundings};
 use super::{
     Arbitration, Change, Cut, Epoch, Evidence, Finding, Order, Output, ProbePlan, Reason, Replica,
-    Report, Ruling, Timer, Turn, Verdict,
+    Report, Ruling, Timer, Transition, Verdict,
 };
 use crate::event::Silence;
 use crate::members::{Instance, Name, Status};
@@ -23,18 +23,18 @@ pub(crate) struct Term {
     pub(crate) arbitration: Arbitration,
     pub(crate) since: Time,
     /// When all lock leases granted by earlier coordinators have expired.
-    pub(crate) former_loans_end: Time,
+    pub(crate) earlier_locks_end: Time,
     pub(crate) epoch: Epoch,
     /// When it resigned in favour of a successor, because it is about to stop.
     pub(crate) resigned: Option<Time>,
     /// Since when it has had no lease, and so has decided nothing.
-    pub(crate) rests_since: Option<Time>,
+    pub(crate) paused_since: Option<Time>,
     /// Members whose state has changed and needs a review.
     pub(crate) review: BTreeSet<Name>,
     /// Members that are reviewed periodically: those in the view that are not present, and present
     /// ones that are waiting to enter it.
     pub(crate) absent: BTreeSet<Name>,
-    pub(crate) next_look: Time,
+    pub(crate) next_review: Time,
     /// Changes to commit without delay. Only the latest one per member is kept.
     pub(crate) urgent: BTreeMap<Name, Change>,
     /// New members that are waiting to be admitted in one batch.
@@ -51,7 +51,7 @@ pub(crate) struct Term {
     /// Since when there have been more voters than the cluster's size calls for.
     pub(crate) surplus_since: Option<Time>,
     /// The last finding that the voters need no change.
-    pub(crate) content: Content,
+    pub(crate) voters_checked: VotersChecked,
 }
 
 /// The time window in which new members are collected into one batch.
@@ -64,26 +64,26 @@ pub(crate) struct Window {
 }
 
 /// How long a new member waits for others to be admitted with it (design: Dissemination).
-const GATHER: Duration = Duration::from_millis(50);
+const BATCH_WINDOW: Duration = Duration::from_millis(50);
 
 /// The window is extended up to this while many members keep arriving, because every view is sent
 /// to all members.
-const GATHER_CROWD: Duration = Duration::from_secs(1);
+const BATCH_WINDOW_MAX: Duration = Duration::from_secs(1);
 
 /// How often absent members are reviewed.
-pub(crate) const LOOK: Duration = Duration::from_secs(2);
+pub(crate) const REVIEW_INTERVAL: Duration = Duration::from_secs(2);
 
 /// How long a new coordinator waits for a member that it knows only by name.
-const UNHEARD_OF: Duration = Duration::from_secs(30);
+const UNKNOWN_MEMBER_WAIT: Duration = Duration::from_secs(30);
 
 /// The number of witnesses in addition to the buddies (design: Verdicts).
 const RANDOM_WITNESSES: usize = 2;
 
 impl Replica {
     /// Does the coordinator's pending work. Returns true if it proposed a cut.
-    pub(crate) fn govern(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn coordinate(&mut self, cx: &mut Context<'_>) -> bool {
         if !self.leads(cx) {
-            self.rest(cx);
+            self.pause_term(cx);
             return false;
         }
         let idle = self.voting.as_ref().is_some_and(|voting| voting.is_idle());
@@ -92,14 +92,14 @@ impl Replica {
             self.wants_epoch = false;
             return self.take_the_lead(cx);
         }
-        if !self.go_on_leading(cx) && self.is_leader(cx) {
+        if !self.continue_term(cx) && self.is_leader(cx) {
             self.begin_term(cx);
         }
         self.review_members(cx);
         self.run_arbitration(cx);
         let cut = if idle { self.next_cut(cx) } else { None };
         let proposed = cut.is_some_and(|cut| self.propose(cut, cx));
-        self.arm_governing(cx);
+        self.arm_coordinator_timer(cx);
         proposed
     }
 
@@ -109,11 +109,16 @@ impl Replica {
     }
 
     /// Monitors a member that the view marks as degraded, until it is restored or removed.
-    pub(crate) fn take_up(&mut self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
+    pub(crate) fn monitor_degraded(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        cx: &mut Context<'_>,
+    ) {
         if *name == cx.me.name {
             // A majority of the voters can reach the coordinator, so it is not degraded.
             let name = name.clone();
-            return self.say(Change::Restored { name, instance });
+            return self.queue_urgent(Change::Restored { name, instance });
         }
         if let Some(term) = &mut self.term {
             term.arbitration.on_degraded(name, instance, cx.now);
@@ -121,7 +126,7 @@ impl Replica {
     }
 
     /// Schedules a review of a member whose state has changed, if this node is the coordinator.
-    pub(crate) fn note_for_leader(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(crate) fn schedule_review(&mut self, name: &Name, cx: &mut Context<'_>) {
         if let Some(term) = &mut self.term {
             term.review.insert(name.clone());
             self.set_timer(Timer::Govern, cx.now, cx);
@@ -129,36 +134,39 @@ impl Replica {
     }
 
     /// Updates the coordinator's state after a committed change.
-    pub(crate) fn record_turn(&mut self, turn: &Turn, cx: &mut Context<'_>) {
+    pub(crate) fn record_transition(&mut self, transition: &Transition, cx: &mut Context<'_>) {
         let members = self.roster().map(|roster| roster.standings().len());
         let Some(term) = &mut self.term else {
             return;
         };
-        match turn {
-            Turn::Up(name, _) => {
+        match transition {
+            Transition::Up(name, _) => {
                 if members == Some(2) {
                     // The history now has a second member. Members that were held back because they
                     // might belong to another history need not wait for the next review.
-                    term.next_look = cx.now;
+                    term.next_review = cx.now;
                 }
                 term.newcomers.remove(name);
                 term.stopped.remove(name);
                 term.admitted.insert(name.clone(), cx.now);
                 term.arbitration.on_admitted(name, cx.now);
             }
-            Turn::Gone(name, instance, Verdict::Dead) => {
+            Transition::Gone(name, instance, Verdict::Dead) => {
                 term.admitted.remove(name);
                 term.prospects.forget(name);
                 term.arbitration.on_removed(name, *instance, cx.now);
             }
-            Turn::Replaced(name, _) | Turn::Gone(name, _, Verdict::Left | Verdict::Up) => {
+            Transition::Replaced(name, _)
+            | Transition::Gone(name, _, Verdict::Left | Verdict::Up) => {
                 term.admitted.remove(name);
                 term.prospects.forget(name);
                 term.stopped.insert(name.clone(), cx.now);
                 term.arbitration.on_gone(name, cx.now);
             }
-            Turn::Degraded(name, instance) => self.take_up(name, *instance, cx),
-            Turn::Restored(name, instance) => term.arbitration.on_restored(name, *instance, cx.now),
+            Transition::Degraded(name, instance) => self.monitor_degraded(name, *instance, cx),
+            Transition::Restored(name, instance) => {
+                term.arbitration.on_restored(name, *instance, cx.now)
+            }
         }
     }
 
@@ -170,7 +178,7 @@ impl Replica {
         }
     }
 
-    fn arm_governing(&mut self, cx: &mut Context<'_>) {
+    fn arm_coordinator_timer(&mut self, cx: &mut Context<'_>) {
         let Some(term) = &self.term else {
             return;
         };
@@ -178,8 +186,8 @@ impl Replica {
         let voting = self.voting.as_ref();
         let idle = voting.is_some_and(|voting| voting.is_idle());
         let window = term.window.filter(|_| idle).map(|window| window.until);
-        let absent = (!term.absent.is_empty()).then_some(term.next_look);
-        let voters = term.content.until.filter(|_| idle);
+        let absent = (!term.absent.is_empty()).then_some(term.next_review);
+        let voters = term.voters_checked.until.filter(|_| idle);
         let arbitration = term.arbitration.poll_timeout();
         let next = [window, absent, voters, arbitration]
             .into_iter()
@@ -196,8 +204,8 @@ impl Replica {
             return;
         };
         let mut names = std::mem::take(&mut term.review);
-        if term.next_look <= cx.now {
-            term.next_look = cx.now + LOOK;
+        if term.next_review <= cx.now {
+            term.next_review = cx.now + REVIEW_INTERVAL;
             names.extend(term.absent.iter().cloned());
         }
         for name in names {
@@ -223,7 +231,7 @@ impl Replica {
         let condemned =
             held.is_some_and(|(_, instance, _)| roster.is_condemned(name.as_str(), instance));
         let since = self.term.as_ref().map_or(cx.now, |term| term.since);
-        let unheard_of = cx.now.since(since) >= UNHEARD_OF;
+        let unheard_of = cx.now.since(since) >= UNKNOWN_MEMBER_WAIT;
         let mut absent = false;
         match (held, standing) {
             (Some((Status::Alive | Status::Suspect, instance, _)), Some(standing))
@@ -248,7 +256,7 @@ impl Replica {
             (Some((Status::Left, instance, _)), Some(standing))
                 if standing.instance <= instance && by_itself =>
             {
-                self.say(Change::Left {
+                self.queue_urgent(Change::Left {
                     name: name.clone(),
                     instance: standing.instance,
                 });
@@ -263,7 +271,7 @@ impl Replica {
                     let silence = Silence::CutOff;
                     self.on_report(name, standing.instance, &me, silence, 0, cx);
                 } else if instance == standing.instance {
-                    self.put_out(Output::Probe { name: name.clone() });
+                    self.emit(Output::Probe { name: name.clone() });
                 }
             }
             (None, Some(standing)) => {
@@ -308,7 +316,7 @@ impl Replica {
         };
         if *name == cx.me.name {
             // A majority of the voters can reach the coordinator, so it needs no checks.
-            return self.say(Change::Up {
+            return self.queue_urgent(Change::Up {
                 name: name.clone(),
                 instance,
                 removals,
@@ -326,7 +334,7 @@ impl Replica {
             return;
         }
         if replaces {
-            return self.say(Change::Up {
+            return self.queue_urgent(Change::Up {
                 name: name.clone(),
                 instance,
                 removals: 0,
@@ -340,14 +348,14 @@ impl Replica {
                 window.fresh += 1;
                 if window.fresh > crowd.max(8) {
                     window.fresh = 0;
-                    let longest = window.first + GATHER_CROWD;
-                    window.until = (cx.now + 2 * GATHER).min(longest).max(window.until);
+                    let longest = window.first + BATCH_WINDOW_MAX;
+                    window.until = (cx.now + 2 * BATCH_WINDOW).min(longest).max(window.until);
                 }
             }
             None => {
                 term.window = Some(Window {
                     first: cx.now,
-                    until: cx.now + GATHER,
+                    until: cx.now + BATCH_WINDOW,
                     fresh: 1,
                 });
             }
@@ -355,7 +363,7 @@ impl Replica {
     }
 
     /// Queues a change for the next cut.
-    fn say(&mut self, change: Change) {
+    fn queue_urgent(&mut self, change: Change) {
         if let Some(term) = &mut self.term {
             let name = change.subject().0.clone();
             term.urgent.insert(name, change);
@@ -478,7 +486,7 @@ impl Replica {
                 }
                 Order::Readmit { name, instance } => {
                     let removals = self.removals(&name);
-                    self.say(Change::Up {
+                    self.queue_urgent(Change::Up {
                         name,
                         instance,
                         removals,
@@ -504,7 +512,7 @@ impl Replica {
         let held = cx.members.get(subject.as_str());
         let addr = held.map(|member| member.statement.record.addr);
         if *witness == cx.me.name {
-            return self.put_out(Output::Witness {
+            return self.emit(Output::Witness {
                 subject: subject.clone(),
                 instance,
                 addr,
@@ -549,7 +557,7 @@ impl Replica {
             testimonies: Vec::new(),
             took_ms: 0,
         });
-        self.say(Change::Dead {
+        self.queue_urgent(Change::Dead {
             name: name.clone(),
             instance,
             removals: before.saturating_add(1),

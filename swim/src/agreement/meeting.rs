@@ -7,7 +7,7 @@ use crate::members::Name;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Meeting {
     /// This history is abandoned for the other.
-    GivesWay,
+    Yields,
     /// This history stays, and the other is abandoned.
     Stays,
     /// Both stay, as separate clusters.
@@ -21,10 +21,10 @@ pub(crate) enum Meeting {
 /// without their storage.
 pub(crate) fn meet(ours: &Roster, theirs: &Roster) -> Meeting {
     match (is_alone(ours), is_alone(theirs)) {
-        (true, true) if theirs.head.lineage < ours.head.lineage => Meeting::GivesWay,
-        (true, false) => Meeting::GivesWay,
+        (true, true) if theirs.head.lineage < ours.head.lineage => Meeting::Yields,
+        (true, false) => Meeting::Yields,
         (_, true) => Meeting::Stays,
-        (false, false) if had_voters(theirs, ours) => Meeting::GivesWay,
+        (false, false) if had_voters(theirs, ours) => Meeting::Yields,
         (false, false) if had_voters(ours, theirs) => Meeting::Stays,
         (false, false) => Meeting::Conflict,
     }

@@ -52,19 +52,19 @@ mod tests;
 #[cfg(feature = "sim")]
 pub(crate) use arbitration::readmission_wait;
 pub(crate) use arbitration::{
-    Arbitration, Order, ProbePlan, Report, Ruling, TELL_FIRST, removals_after,
+    Arbitration, FIRST_REPORTERS, Order, ProbePlan, Report, Ruling, removals_after,
 };
 pub(crate) use asking::Outcome;
-pub(crate) use catching::Catch;
+pub(crate) use catching::RosterParts;
 #[cfg(feature = "sim")]
 pub(crate) use consensus::SHORTEST_LEASE;
 pub(crate) use consensus::{
-    Consensus, ConsensusSettings, LOAN_RENEWAL, Outgoing, VoterNumber, longest_loan,
+    Consensus, ConsensusSettings, LOCK_RENEWAL, Outgoing, VoterNumber, longest_lock_lease,
 };
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Epoch, Lineage, Verdict, View, VoterId};
 #[cfg(test)]
-pub(crate) use cutting::weight;
+pub(crate) use cutting::encoded_size_bound;
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use founding::FORMS_BY_LIST;
 pub(crate) use history::{CatchUp, History, Signed};
@@ -76,19 +76,19 @@ pub use report::{
     Ticket, Write,
 };
 pub use roster::Standing;
-pub(crate) use roster::{Removal, Roster, RosterHead, Turn};
-pub(crate) use rosters::Rosters;
+pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
+pub(crate) use rosters::RosterCache;
 #[cfg(test)]
 pub(crate) use saving::{ROSTER, encode_roster};
 pub use signing::VoterKey;
 #[cfg(test)]
 pub(crate) use signing::key_of;
-pub(crate) use signing::{MessageId, Said, Signature};
-pub(crate) use stands::{Stand, state_under};
+pub(crate) use signing::{MessageId, Signature, SignedHash};
+pub(crate) use stands::{VisibleState, state_with_verdict};
 pub(crate) use surroundings::{Context, SeedHosts, Surroundings};
 #[cfg(feature = "sim")]
 pub(crate) use telling::VoterLog;
-pub(crate) use term::Lends;
+pub(crate) use term::LockLimits;
 use timers::Timer;
 pub(crate) use voters::{
     Candidate, Presence, choose as choose_voters, suitable as suitable_voters,

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::surroundings::Context;
-use super::{MessageId, Outgoing, Output, Replica, Said, VoterId};
+use super::{MessageId, Outgoing, Output, Replica, SignedHash, VoterId};
 use crate::limits;
 use crate::members::NameHash;
 use crate::stream::StreamId;
@@ -19,21 +19,21 @@ pub(crate) struct Outbox {
     /// The number of the last message.
     last: u64,
     /// For each voter, the stream of a log message in flight, and the messages queued behind it.
-    under_way: BTreeMap<VoterId, (StreamId, VecDeque<Outgoing>)>,
+    in_flight: BTreeMap<VoterId, (StreamId, VecDeque<Outgoing>)>,
 }
 
 impl Outbox {
     pub(crate) fn new() -> Outbox {
         Outbox {
             last: MessageId::FIRST,
-            under_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
     /// Queues a message that has to wait, or drops it if the queue is full. Returns the message if
     /// it can be sent now.
-    fn put_off(&mut self, to: VoterId, message: Outgoing) -> Option<Outgoing> {
-        match self.under_way.get_mut(&to) {
+    fn defer(&mut self, to: VoterId, message: Outgoing) -> Option<Outgoing> {
+        match self.in_flight.get_mut(&to) {
             Some((_, waiting)) if message.is_ordered => {
                 if waiting.len() < limits::MESSAGES_WAITING {
                     waiting.push_back(message);
@@ -61,7 +61,7 @@ impl Replica {
         };
         let addr = member.statement.record.addr;
         let (to, name) = (voter.id, NameHash::of(voter.name.as_str()));
-        let Some(message) = self.outbox.put_off(to, message) else {
+        let Some(message) = self.outbox.defer(to, message) else {
             return;
         };
         let by_stream = message.bytes.len() > limits::DATAGRAM_CONSENSUS_BYTES;
@@ -71,8 +71,9 @@ impl Replica {
             number: self.outbox.last,
             by_stream,
         };
-        let said = |lineage| Said::message(lineage, configuration, to, message_id, &message.bytes);
-        let Some(signature) = self.sign(said) else {
+        let signed_hash =
+            |lineage| SignedHash::message(lineage, configuration, to, message_id, &message.bytes);
+        let Some(signature) = self.sign(signed_hash) else {
             return;
         };
         let bytes = message.bytes;
@@ -94,27 +95,27 @@ impl Replica {
             bytes,
             signature,
         };
-        self.put_out(Output::Send {
+        self.emit(Output::Send {
             to: addr,
             frame: encode_frame(&frame),
-            holds_up: message.is_ordered.then_some(to),
+            blocks: message.is_ordered.then_some(to),
         });
     }
 
     /// Records that a log message is in flight on `stream`. Later ones to that voter wait for it.
-    pub(crate) fn on_message_under_way(&mut self, to: VoterId, stream: StreamId) {
-        let under_way = (stream, VecDeque::new());
-        self.outbox.under_way.insert(to, under_way);
+    pub(crate) fn on_stream_message_opened(&mut self, to: VoterId, stream: StreamId) {
+        let in_flight = (stream, VecDeque::new());
+        self.outbox.in_flight.insert(to, in_flight);
     }
 
     /// Sends the messages that waited for a stream, once it has been read or has failed.
-    pub(crate) fn on_message_over(&mut self, stream: StreamId, cx: &mut Context<'_>) {
-        let under_way = self.outbox.under_way.iter();
-        let to = under_way
+    pub(crate) fn on_stream_message_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+        let in_flight = self.outbox.in_flight.iter();
+        let to = in_flight
             .clone()
             .find(|(_, (of, _))| *of == stream)
             .map(|(to, _)| *to);
-        let waited = to.and_then(|to| self.outbox.under_way.remove(&to));
+        let waited = to.and_then(|to| self.outbox.in_flight.remove(&to));
         let configuration = self.voting.as_ref().map(|of| of.configuration);
         if let (Some((_, waited)), Some(configuration)) = (waited, configuration) {
             for message in waited {
@@ -125,6 +126,6 @@ impl Replica {
 
     /// Discards queued messages, which mean nothing in a new voter configuration.
     pub(crate) fn empty_outbox(&mut self) {
-        self.outbox.under_way.clear();
+        self.outbox.in_flight.clear();
     }
 }

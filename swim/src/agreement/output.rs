@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::asking::Outcome;
 use super::report::{SaveTicket, Ticket, Write};
-use super::stands::Stand;
-use super::{Cut, Leader, Signature, Turn, VoterId};
+use super::stands::VisibleState;
+use super::{Cut, Leader, Signature, Transition, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;
@@ -19,14 +19,14 @@ pub(crate) enum Output {
         to: (NameHash, SocketAddr),
         message: CoordinatorMessage,
     },
-    /// Send a message that is too large for a datagram. If `holds_up` names a voter, later messages
-    /// to it must wait, so pass the stream to `Replica::on_message_under_way`.
+    /// Send a message that is too large for a datagram. If `blocks` names a voter, later messages
+    /// to it must wait, so pass the stream to `Replica::on_stream_message_opened`.
     Send {
         to: SocketAddr,
         frame: Wiped,
-        holds_up: Option<VoterId>,
+        blocks: Option<VoterId>,
     },
-    /// Pull the missing views, and pass the stream to `Replica::on_catch_up`.
+    /// Pull the missing views, and pass the stream to `Replica::on_catch_up_opened`.
     CatchUp { from: SocketAddr },
     /// Write these changes to storage, then call `Replica::handle_saved`.
     Save {
@@ -49,15 +49,15 @@ pub(crate) enum Output {
     /// A whole roster replaced the previous one.
     Adopted(Box<Adopted>),
     /// Notify a voter that it once had a later instance number: its clock has been set back.
-    LivedLater { voter: Name, life: Instance },
+    LaterInstance { voter: Name, instance: Instance },
     /// Announce that this member no longer votes.
-    VotesNoMore,
+    StoppedVoting,
     /// One more of the voters that take over from this member has learned of its appointment.
-    HeirKnows,
+    SuccessorInformed,
     /// Notify local clients that this member is the coordinator.
     Decides,
     /// This member stops deciding and proposes a successor, which is not committed yet.
-    Resigns { heir: Name },
+    Resigns { successor: Name },
     /// Notify local clients that no majority of the voters is known to be working.
     QuorumLost,
     /// Notify local clients that the quorum is back.
@@ -71,11 +71,11 @@ pub(crate) struct Applied {
     pub(crate) signature: Signature,
     /// The encoded cut.
     pub(crate) bytes: Arc<[u8]>,
-    pub(crate) turns: Arc<[Turn]>,
+    pub(crate) transitions: Arc<[Transition]>,
     /// The member that each change is about, if it is in the member table.
     pub(crate) subjects: Vec<Option<MemberId>>,
     /// What clients saw of those members before the cut.
-    pub(crate) before: Vec<Stand>,
+    pub(crate) before: Vec<VisibleState>,
     /// Whether the cut names the successor of this member, which has resigned.
     pub(crate) is_handover: bool,
 }
@@ -87,9 +87,9 @@ pub(crate) struct Adopted {
     pub(crate) recovered: bool,
     /// Whether the roster belongs to another history.
     pub(crate) new_lineage: bool,
-    pub(crate) turns: Vec<Turn>,
+    pub(crate) transitions: Vec<Transition>,
     /// The leader of the new term, if it changed.
     pub(crate) leader: Option<Leader>,
     /// What clients saw of all members before.
-    pub(crate) before: Vec<Stand>,
+    pub(crate) before: Vec<VisibleState>,
 }

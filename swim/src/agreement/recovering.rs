@@ -38,8 +38,8 @@ impl Replica {
             id: self.voter,
         }];
         // Even if this node knows of no coordinator, there may have been one.
-        let lives = cx.members.iter().map(|held| held.statement.record.instance);
-        let latest = lives.max().unwrap_or(cx.me.instance);
+        let instances = cx.members.iter().map(|held| held.statement.record.instance);
+        let latest = instances.max().unwrap_or(cx.me.instance);
         let leader = head.leader.get_or_insert(Leader {
             epoch: Epoch::first(latest),
             coordinator: cx.me.name.clone(),
@@ -51,13 +51,13 @@ impl Replica {
         // The other members are removed on the operator's authority, because a lone survivor has no
         // witnesses to confirm their failure.
         let standings = roster.standings().iter();
-        let given_up = standings.map(|standing| &standing.name);
-        let given_up = given_up.filter(|name| !survivors.contains(name));
-        let given_up = given_up.filter(|name| **name != cx.me.name);
-        let given_up = given_up.cloned().collect();
+        let abandoned = standings.map(|standing| &standing.name);
+        let abandoned = abandoned.filter(|name| !survivors.contains(name));
+        let abandoned = abandoned.filter(|name| **name != cx.me.name);
+        let abandoned = abandoned.cloned().collect();
         self.adopt(roster, cx);
-        self.given_up = given_up;
-        self.agree();
+        self.abandoned = abandoned;
+        self.schedule_work();
         Ok(())
     }
 
@@ -79,7 +79,7 @@ impl Replica {
         let ours = roster.head.lineage.family;
         let other = self.conflict.filter(|other| other.family != ours);
         let votes = |voter: &&Voter| {
-            if other.is_some_and(|other| self.catching.showed(other, &voter.name)) {
+            if other.is_some_and(|other| self.catch_up_state.advertised(other, &voter.name)) {
                 return false;
             }
             let member = cx.members.get(voter.name.as_str());
@@ -93,7 +93,7 @@ impl Replica {
         if alive > voters / 2 || self.quorum(cx) == Quorum::Held {
             return Err(RecoverError::QuorumHeld { alive, voters });
         }
-        if let Some((name, view)) = self.catching.ahead(self.view()) {
+        if let Some((name, view)) = self.catch_up_state.ahead(self.view()) {
             let name = name.to_owned();
             return Err(RecoverError::Behind { name, view });
         }

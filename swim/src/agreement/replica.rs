@@ -5,22 +5,22 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::asking::Asking;
-use super::catching::Catching;
+use super::asking::Requests;
+use super::catching::CatchUpState;
 use super::founding::Founding;
-use super::heirs::HandOver;
+use super::heirs::Handover;
 use super::leading::Term;
 use super::outbox::Outbox;
 use super::output::Output;
 use super::report::Memory;
-use super::reporting::Reporting;
+use super::reporting::PendingReports;
 use super::saving::Saves;
 use super::surroundings::{Context, Surroundings};
 use super::timers::Timer;
 use super::voting::Voting;
 #[cfg(test)]
 use super::{Cut, Signature};
-use super::{Epoch, History, Lineage, Roster, Rosters, View, VoterId, VoterKey};
+use super::{Epoch, History, Lineage, Roster, RosterCache, View, VoterId, VoterKey};
 use crate::members::{Name, NameHash};
 use crate::time::Time;
 use crate::timers::Timers;
@@ -30,7 +30,7 @@ use crate::wire::{CoordinatorMessage, LineageTag};
 /// This member's copy of the agreed state, and its roles as learner, voter and coordinator.
 ///
 /// After any call, the caller performs the outputs from [`Replica::take_outputs`] and then calls
-/// [`Replica::go_on`]. It repeats both until that returns false.
+/// [`Replica::step`]. It repeats both until that returns false.
 #[derive(Debug)]
 pub(crate) struct Replica {
     /// This node's voter id, or [`VoterId::NEVER`] if it cannot vote.
@@ -39,12 +39,12 @@ pub(crate) struct Replica {
     pub(super) key: Option<VoterKey>,
     pub(super) outbox: Outbox,
     /// Replay windows for consensus messages: one for datagrams, one for streams.
-    pub(super) messages_heard: [Windows; 2],
+    pub(super) replay_windows: [Windows; 2],
     /// When this node started, or last switched to another history.
     pub(super) since: Time,
     pub(super) history: Option<History>,
     /// A cache that the replicas of a simulation share.
-    pub(super) rosters: Rosters,
+    pub(super) rosters: RosterCache,
     /// This node's part in the current voter configuration, if it is a voter.
     pub(super) voting: Option<Voting>,
     pub(super) saves: Saves,
@@ -53,16 +53,16 @@ pub(crate) struct Replica {
     pub(super) founding: Founding,
     /// The members that agreed to this node forming the cluster.
     pub(super) partners: BTreeSet<Name>,
-    pub(super) hand_over: Option<HandOver>,
-    pub(super) catching: Catching,
-    pub(super) reporting: Reporting,
-    pub(super) asking: Asking,
+    pub(super) handover: Option<Handover>,
+    pub(super) catch_up_state: CatchUpState,
+    pub(super) reporting: PendingReports,
+    pub(super) requests: Requests,
     /// When the quorum was last known to be held.
     pub(super) quorum_heard: Option<Time>,
     /// Whether [`Output::QuorumLost`] was emitted and still applies.
-    pub(super) told_lost: bool,
+    pub(super) announced_lost: bool,
     /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
-    pub(super) told_deciding: Option<Epoch>,
+    pub(super) announced_epoch: Option<Epoch>,
     /// The first epoch of this history, if this node applied the cut that started it.
     pub(super) first_epoch: Option<Epoch>,
     /// Whether this coordinator should commit a new epoch for itself.
@@ -71,7 +71,7 @@ pub(crate) struct Replica {
     pub(super) conflict: Option<Lineage>,
     /// Members that an operator abandoned in a recovery. They are removed when this node's term
     /// starts.
-    pub(super) given_up: Vec<Name>,
+    pub(super) abandoned: Vec<Name>,
     /// The last history that this node voted in and then abandoned along with its log, and the view
     /// that it had reached there.
     pub(super) left: Option<(Lineage, View)>,
@@ -87,26 +87,26 @@ impl Replica {
             voter: memory.id(),
             key: memory.key.clone(),
             outbox: Outbox::new(),
-            messages_heard: Default::default(),
+            replay_windows: Default::default(),
             since: now,
             history: None,
-            rosters: Rosters::default(),
+            rosters: RosterCache::default(),
             voting: None,
             saves: Saves::new(memory),
             term: None,
             founding: Founding::default(),
             partners: BTreeSet::new(),
-            hand_over: None,
-            catching: Catching::default(),
-            reporting: Reporting::default(),
-            asking: Asking::default(),
+            handover: None,
+            catch_up_state: CatchUpState::default(),
+            reporting: PendingReports::default(),
+            requests: Requests::default(),
             quorum_heard: None,
-            told_lost: false,
-            told_deciding: None,
+            announced_lost: false,
+            announced_epoch: None,
             first_epoch: None,
             wants_epoch: false,
             conflict: None,
-            given_up: Vec::new(),
+            abandoned: Vec::new(),
             left: None,
             timers: Timers::default(),
             round: None,
@@ -147,7 +147,7 @@ impl Replica {
         std::mem::take(&mut self.outputs)
     }
 
-    pub(super) fn put_out(&mut self, output: Output) {
+    pub(super) fn emit(&mut self, output: Output) {
         self.outputs.push_back(output);
     }
 
@@ -164,7 +164,7 @@ impl Replica {
         };
         match timer {
             Timer::Voting => self.on_voting_timeout(cx),
-            Timer::Govern => self.agree(),
+            Timer::Govern => self.schedule_work(),
             Timer::Reports => self.send_reports(cx),
             Timer::Ask => self.on_ask_timeout(cx),
             Timer::Found => self.on_found_timeout(cx),
@@ -202,17 +202,17 @@ impl Replica {
     }
 
     pub(super) fn send(&mut self, to: (NameHash, SocketAddr), message: CoordinatorMessage) {
-        self.put_out(Output::Message { to, message });
+        self.emit(Output::Message { to, message });
     }
 
     /// A handle to the cache, for decoding cuts from streams.
-    pub(crate) fn rosters(&self) -> Rosters {
+    pub(crate) fn rosters(&self) -> RosterCache {
         self.rosters.clone()
     }
 
     /// Uses the same cache as the other nodes of a simulation.
     #[cfg(feature = "sim")]
-    pub(crate) fn share(&mut self, rosters: Rosters) {
+    pub(crate) fn share(&mut self, rosters: RosterCache) {
         if let Some(history) = &mut self.history {
             history.share(&rosters);
         }
@@ -220,7 +220,7 @@ impl Replica {
     }
 
     /// Whether this node has a coordinator's state, even if it has no lease right now.
-    pub(crate) fn is_at_work(&self) -> bool {
+    pub(crate) fn has_term(&self) -> bool {
         self.term.is_some()
     }
 }
@@ -230,13 +230,13 @@ impl Replica {
     /// Proposes a cut, if this node leads and no other proposal is in flight.
     pub(crate) fn decide(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
         let proposed = self.propose(cut, cx);
-        self.agree();
+        self.schedule_work();
         proposed
     }
 
     pub(crate) fn apply_unsigned(&mut self, cut: Cut, cx: &mut Context<'_>) {
         let bytes = cut.encoded();
-        let signed = (std::sync::Arc::new(cut), Signature::made_up());
+        let signed = (std::sync::Arc::new(cut), Signature::invalid());
         self.apply(&signed, &bytes, cx);
     }
 

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::surroundings::{Context, Surroundings};
-use super::{Finding, Output, Replica, TELL_FIRST, Timer};
+use super::{FIRST_REPORTERS, Finding, Output, Replica, Timer};
 use crate::event::Silence;
 use crate::limits;
 use crate::members::{Instance, Name, NameHash};
@@ -15,7 +15,7 @@ use crate::wire::{CoordinatorMessage, LineageTag};
 
 /// Reports that no coordinator has acknowledged yet.
 #[derive(Debug, Default)]
-pub(crate) struct Reporting {
+pub(crate) struct PendingReports {
     open: BTreeMap<Name, Open>,
     /// When there was last a sign of a working coordinator.
     heard: Option<Time>,
@@ -31,42 +31,46 @@ struct Open {
     since: Time,
 }
 
-impl Reporting {
+impl PendingReports {
     /// The oldest throttled report, and when it is next due. While this node is `isolated`, all
     /// reports are throttled.
-    fn rare(&self, isolated: bool, now: Time) -> Option<(&Name, Time)> {
-        let rare = self.open.iter();
-        let rare = rare.filter(|(_, open)| isolated || open.is_rare(now));
-        let (subject, _) = rare.min_by_key(|(_, open)| open.since)?;
-        let heard = self.heard.is_some_and(|heard| now.since(heard) < LONG);
-        let pause = if heard { TO_ALL } else { RARE };
+    fn throttled(&self, isolated: bool, now: Time) -> Option<(&Name, Time)> {
+        let throttled = self.open.iter();
+        let throttled = throttled.filter(|(_, open)| isolated || open.is_throttled(now));
+        let (subject, _) = throttled.min_by_key(|(_, open)| open.since)?;
+        let heard = self
+            .heard
+            .is_some_and(|heard| now.since(heard) < THROTTLE_AFTER);
+        let pause = if heard { TO_ALL } else { THROTTLED_INTERVAL };
         Some((subject, self.asked.map_or(now, |asked| asked + pause)))
     }
 
     /// The subjects of the reports to send now.
     fn due(&self, isolated: bool, now: Time) -> Vec<Name> {
-        let often = self.open.iter();
-        let often = often.filter(|(_, open)| !isolated && !open.is_rare(now));
-        let often = often.map(|(subject, _)| subject);
-        let rare = self.rare(isolated, now).filter(|(_, turn)| *turn <= now);
-        let rare = rare.map(|(subject, _)| subject);
-        often.chain(rare).cloned().collect()
+        let unthrottled = self.open.iter();
+        let unthrottled = unthrottled.filter(|(_, open)| !isolated && !open.is_throttled(now));
+        let unthrottled = unthrottled.map(|(subject, _)| subject);
+        let throttled = self
+            .throttled(isolated, now)
+            .filter(|(_, turn)| *turn <= now);
+        let throttled = throttled.map(|(subject, _)| subject);
+        unthrottled.chain(throttled).cloned().collect()
     }
 
     /// When the next report is due. `coordinator` is whether one is known.
     fn next(&self, coordinator: bool, isolated: bool, now: Time) -> Option<Time> {
-        let often = self.open.values();
-        let often = often.filter(|open| !isolated && !open.is_rare(now));
+        let unthrottled = self.open.values();
+        let unthrottled = unthrottled.filter(|open| !isolated && !open.is_throttled(now));
         let pause = |open: &Open| {
             if coordinator && !open.goes_to_all(now) {
-                AGAIN
+                RESEND_INTERVAL
             } else {
                 TO_ALL
             }
         };
-        let often = often.map(pause).min().map(|pause| now + pause);
-        let rare = self.rare(isolated, now).map(|(_, turn)| turn);
-        often.into_iter().chain(rare).min()
+        let unthrottled = unthrottled.map(pause).min().map(|pause| now + pause);
+        let throttled = self.throttled(isolated, now).map(|(_, turn)| turn);
+        unthrottled.into_iter().chain(throttled).min()
     }
 }
 
@@ -75,21 +79,21 @@ impl Open {
         now.since(self.since) >= TO_ALL
     }
 
-    fn is_rare(&self, now: Time) -> bool {
-        now.since(self.since) >= LONG
+    fn is_throttled(&self, now: Time) -> bool {
+        now.since(self.since) >= THROTTLE_AFTER
     }
 }
 
 /// How long to wait for an ack before resending a report.
-const AGAIN: Duration = Duration::from_millis(100);
+const RESEND_INTERVAL: Duration = Duration::from_millis(100);
 
 /// After this long without an ack, there is probably no reachable coordinator, and a report is
 /// throttled. Only the oldest throttled report is resent, because a member that is cut off accuses
 /// the whole cluster.
-const LONG: Duration = Duration::from_secs(3);
+const THROTTLE_AFTER: Duration = Duration::from_secs(3);
 
 /// The interval between throttled reports, unless there was a recent sign of a coordinator.
-const RARE: Duration = Duration::from_secs(2);
+const THROTTLED_INTERVAL: Duration = Duration::from_secs(2);
 
 /// After this long without an ack, a report goes to all voters (design: Verdicts).
 const TO_ALL: Duration = Duration::from_millis(300);
@@ -138,18 +142,18 @@ impl Replica {
         self.reporting.open.insert(subject.clone(), open);
         // Only a few buddies report a killed process immediately. The others report it if no
         // verdict follows.
-        if silence != Silence::Refused || self.tells_first(subject, cx) {
+        if silence != Silence::Refused || self.reports_first(subject, cx) {
             self.send_report(subject, cx);
         }
         self.repeat_reports(cx);
     }
 
     /// Whether this node is one of the buddies that report a killed `subject` immediately.
-    fn tells_first(&self, subject: &Name, cx: &Surroundings<'_>) -> bool {
+    fn reports_first(&self, subject: &Name, cx: &Surroundings<'_>) -> bool {
         let buddies = cx.members.buddies_of(subject);
         let place = |name: &Name| NameHash::of(&format!("{name} {subject}"));
         let own = place(&cx.me.name);
-        buddies.iter().filter(|name| place(name) < own).count() < TELL_FIRST
+        buddies.iter().filter(|name| place(name) < own).count() < FIRST_REPORTERS
     }
 
     /// Resends the unacknowledged reports that are due.
@@ -195,10 +199,10 @@ impl Replica {
     }
 
     /// Records a sign of a working coordinator, and sends a throttled report immediately.
-    pub(crate) fn on_decider_heard(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_coordinator_heard(&mut self, cx: &mut Context<'_>) {
         let reporting = &mut self.reporting;
         reporting.heard = Some(cx.now);
-        if reporting.rare(false, cx.now).is_some() {
+        if reporting.throttled(false, cx.now).is_some() {
             reporting.asked = None;
             self.send_reports_at(cx.now, cx);
         }
@@ -209,7 +213,7 @@ impl Replica {
         let Some(open) = self.reporting.open.get(subject) else {
             return;
         };
-        if cx.is_isolated || open.is_rare(cx.now) {
+        if cx.is_isolated || open.is_throttled(cx.now) {
             self.reporting.asked = Some(cx.now);
         }
         let message = CoordinatorMessage::Report {
@@ -236,12 +240,12 @@ impl Replica {
 
     /// The leader named in the latest view, unless another instance of it is known. The placeholder
     /// that [`Replica::recover`] leaves in the roster does not count.
-    pub(crate) fn decider(&self, cx: &Surroundings<'_>) -> Option<Name> {
+    pub(crate) fn coordinator_name(&self, cx: &Surroundings<'_>) -> Option<Name> {
         let leader = self.roster()?.head.leader.as_ref()?;
         let known = cx.members.get(leader.coordinator.as_str());
         let instance = known.map(|member| member.statement.record.instance);
-        let is_its_life = instance.is_none_or(|instance| instance == leader.instance);
-        (is_its_life && leader.instance != Instance(0)).then(|| leader.coordinator.clone())
+        let is_same_instance = instance.is_none_or(|instance| instance == leader.instance);
+        (is_same_instance && leader.instance != Instance(0)).then(|| leader.coordinator.clone())
     }
 
     pub(crate) fn send_to(&mut self, to: &Name, message: CoordinatorMessage, cx: &mut Context<'_>) {
@@ -257,7 +261,7 @@ impl Replica {
         let before = open.len();
         open.retain(|_, open| open.seq != seq);
         if open.len() < before {
-            self.on_decider_heard(cx);
+            self.on_coordinator_heard(cx);
         }
     }
 
@@ -351,7 +355,7 @@ impl Replica {
                     self.on_ask(seq, &question, &by, at, cx);
                 }
             }
-            CoordinatorMessage::Told { seq, reply } => self.on_told(seq, reply),
+            CoordinatorMessage::Told { seq, reply } => self.on_reply(seq, reply),
         }
     }
 
@@ -369,7 +373,7 @@ impl Replica {
             let finding = Finding::Reached;
             return self.report_probe(subject, instance, finding, Some(asker), cx);
         }
-        self.put_out(Output::Witness {
+        self.emit(Output::Witness {
             subject: subject.clone(),
             instance,
             addr,

@@ -108,7 +108,7 @@ pub(crate) struct Roster {
 
 /// The effect of a cut on one member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Turn {
+pub(crate) enum Transition {
     /// The instance entered the view.
     Up(Name, Instance),
     /// A newer instance replaced this one.
@@ -121,15 +121,15 @@ pub(crate) enum Turn {
     Restored(Name, Instance),
 }
 
-impl Turn {
+impl Transition {
     /// The affected member.
     pub(crate) fn name(&self) -> &Name {
         match self {
-            Turn::Up(name, _)
-            | Turn::Replaced(name, _)
-            | Turn::Gone(name, ..)
-            | Turn::Degraded(name, _)
-            | Turn::Restored(name, _) => name,
+            Transition::Up(name, _)
+            | Transition::Replaced(name, _)
+            | Transition::Gone(name, ..)
+            | Transition::Degraded(name, _)
+            | Transition::Restored(name, _) => name,
         }
     }
 }
@@ -269,7 +269,7 @@ impl Roster {
     /// Applies the next cut, whose encoding is `bytes`. The view always advances by one. A change
     /// that does not apply, such as removing an instance that is not in the view, is ignored by all
     /// members alike.
-    pub(crate) fn apply_encoded(&mut self, cut: &Cut, bytes: &[u8]) -> Vec<Turn> {
+    pub(crate) fn apply_encoded(&mut self, cut: &Cut, bytes: &[u8]) -> Vec<Transition> {
         self.index = Index::default();
         self.head.view = self.head.view.next();
         self.head.chain = xxh3_64_with_seed(bytes, self.head.chain);
@@ -280,15 +280,15 @@ impl Roster {
             self.head.voters = voters.clone();
             self.head.base = self.head.view;
         }
-        let mut turns = Vec::with_capacity(cut.changes.len());
+        let mut transitions = Vec::with_capacity(cut.changes.len());
         for change in &cut.changes {
-            self.change(change, &mut turns);
+            self.change(change, &mut transitions);
         }
-        turns
+        transitions
     }
 
     #[cfg(test)]
-    pub(crate) fn apply(&mut self, cut: &Cut) -> Vec<Turn> {
+    pub(crate) fn apply(&mut self, cut: &Cut) -> Vec<Transition> {
         self.apply_encoded(cut, &cut.encoded())
     }
 
@@ -307,36 +307,42 @@ impl Roster {
             && voters.is_none_or(|voters| Some(voters.configuration) == next)
     }
 
-    fn change(&mut self, change: &Change, turns: &mut Vec<Turn>) {
+    fn change(&mut self, change: &Change, transitions: &mut Vec<Transition>) {
         match change {
             Change::Up {
                 name,
                 instance,
                 removals,
-            } => self.admit(name, *instance, *removals, turns),
+            } => self.admit(name, *instance, *removals, transitions),
             Change::Dead {
                 name,
                 instance,
                 removals,
                 ..
-            } => self.remove(name, *instance, Verdict::Dead, *removals, turns),
+            } => self.remove(name, *instance, Verdict::Dead, *removals, transitions),
             Change::Left { name, instance } => {
-                self.remove(name, *instance, Verdict::Left, 0, turns);
+                self.remove(name, *instance, Verdict::Left, 0, transitions);
             }
             Change::Degraded { name, instance, .. } => {
                 if self.set_degraded(name, *instance, true) {
-                    turns.push(Turn::Degraded(name.clone(), *instance));
+                    transitions.push(Transition::Degraded(name.clone(), *instance));
                 }
             }
             Change::Restored { name, instance } => {
                 if self.set_degraded(name, *instance, false) {
-                    turns.push(Turn::Restored(name.clone(), *instance));
+                    transitions.push(Transition::Restored(name.clone(), *instance));
                 }
             }
         }
     }
 
-    fn admit(&mut self, name: &Name, instance: Instance, removals: u8, turns: &mut Vec<Turn>) {
+    fn admit(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        removals: u8,
+        transitions: &mut Vec<Transition>,
+    ) {
         if self.verdict(name.as_str(), instance).is_some() {
             return;
         }
@@ -350,12 +356,12 @@ impl Roster {
         match self.place(name.as_str()) {
             Ok(at) => {
                 let old = std::mem::replace(&mut self.standings[at], standing);
-                turns.push(Turn::Replaced(old.name, old.instance));
+                transitions.push(Transition::Replaced(old.name, old.instance));
             }
             Err(_) if self.standings.len() >= limits::MEMBERS => return,
             Err(at) => self.standings.insert(at, standing),
         }
-        turns.push(Turn::Up(name.clone(), instance));
+        transitions.push(Transition::Up(name.clone(), instance));
     }
 
     fn remove(
@@ -364,7 +370,7 @@ impl Roster {
         instance: Instance,
         verdict: Verdict,
         removals: u8,
-        turns: &mut Vec<Turn>,
+        transitions: &mut Vec<Transition>,
     ) {
         let Ok(at) = self.place(name.as_str()) else {
             return;
@@ -380,7 +386,7 @@ impl Roster {
             verdict,
             removals,
         });
-        turns.push(Turn::Gone(name.clone(), instance, verdict));
+        transitions.push(Transition::Gone(name.clone(), instance, verdict));
     }
 
     fn remember(&mut self, removal: Removal) {

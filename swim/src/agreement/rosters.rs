@@ -11,27 +11,27 @@ use std::sync::{Mutex, PoisonError};
 use super::cut::VoterId;
 use super::cut::{Cut, Lineage, View};
 use super::history::Signed;
-use super::roster::{Roster, Turn};
-use super::signing::{Said, Signature, VoterKey};
+use super::roster::{Roster, Transition};
+use super::signing::{Signature, SignedHash, VoterKey};
 
 /// Applies cuts to rosters. If the histories of a simulation share it, each cut is applied to each
 /// roster only once, and they all hold the same result. Rosters are compared by content, not by
 /// view number, so a history that diverges is never merged with the others.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rosters {
+pub(crate) struct RosterCache {
     #[cfg(feature = "sim")]
     shared: Option<Arc<Mutex<Shared>>>,
 }
 
 /// A batch of received cuts: their lineage, the view that the first one produces, and the cuts.
-pub(crate) type Told = (Lineage, View, Vec<Signed>);
+pub(crate) type CutBatch = (Lineage, View, Vec<Signed>);
 
 #[cfg(feature = "sim")]
 #[derive(Debug, Default)]
 struct Shared {
     steps: VecDeque<Step>,
     /// Recently decoded batches, with their encodings.
-    told: VecDeque<(Box<[u8]>, Told)>,
+    decoded: VecDeque<(Box<[u8]>, CutBatch)>,
     /// The key of every voter that has signed something.
     keys: BTreeMap<VoterId, VoterKey>,
 }
@@ -50,7 +50,7 @@ struct Applied {
     before: Arc<Roster>,
     cut: Arc<Cut>,
     bytes: Arc<[u8]>,
-    turns: Arc<[Turn]>,
+    transitions: Arc<[Transition]>,
 }
 
 /// How many steps are cached. The slowest node of a simulation is rarely further behind.
@@ -59,68 +59,68 @@ const STEPS: usize = 64;
 
 /// How many decoded batches are cached. Members that are behind mostly pull the same ones.
 #[cfg(feature = "sim")]
-const TOLD: usize = 16;
+const BATCHES: usize = 16;
 
-impl Rosters {
+impl RosterCache {
     /// A cache that all its clones share.
     #[cfg(feature = "sim")]
-    pub(crate) fn shared() -> Rosters {
-        Rosters {
+    pub(crate) fn shared() -> RosterCache {
+        RosterCache {
             shared: Some(Arc::default()),
         }
     }
 
     /// Decodes a batch of cuts with `decode`, unless the result is cached.
-    pub(crate) fn told<E>(
+    pub(crate) fn decoded<E>(
         &self,
         bytes: &[u8],
-        decode: impl FnOnce(&[u8]) -> Result<Told, E>,
-    ) -> Result<Told, E> {
+        decode: impl FnOnce(&[u8]) -> Result<CutBatch, E>,
+    ) -> Result<CutBatch, E> {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
             let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
-            let mut known = shared.told.iter().rev();
-            if let Some((_, told)) = known.find(|(known, _)| **known == *bytes) {
-                return Ok(told.clone());
+            let mut known = shared.decoded.iter().rev();
+            if let Some((_, decoded)) = known.find(|(known, _)| **known == *bytes) {
+                return Ok(decoded.clone());
             }
-            let mut told = decode(bytes)?;
-            for (cut, _) in &mut told.2 {
+            let mut decoded = decode(bytes)?;
+            for (cut, _) in &mut decoded.2 {
                 let mut applied = shared.steps.iter().filter_map(|step| step.applied.as_ref());
                 if let Some(applied) = applied.find(|applied| applied.cut == *cut) {
                     *cut = Arc::clone(&applied.cut);
                 }
             }
-            if shared.told.len() >= TOLD {
-                shared.told.pop_front();
+            if shared.decoded.len() >= BATCHES {
+                shared.decoded.pop_front();
             }
-            shared.told.push_back((bytes.into(), told.clone()));
-            return Ok(told);
+            shared.decoded.push_back((bytes.into(), decoded.clone()));
+            return Ok(decoded);
         }
         decode(bytes)
     }
 
     /// Signs as a voter. A simulation uses a cheap hash instead of a real signature.
-    pub(crate) fn sign(&self, key: &VoterKey, said: Said) -> Signature {
+    pub(crate) fn sign(&self, key: &VoterKey, signed_hash: SignedHash) -> Signature {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
             let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
             shared.keys.entry(key.id()).or_insert_with(|| key.clone());
-            return key.stand_in(&said);
+            return key.simulated_signature(&signed_hash);
         }
-        key.sign(&said)
+        key.sign(&signed_hash)
     }
 
     /// Verifies a signature.
-    pub(crate) fn holds(&self, signature: &Signature, said: Said) -> bool {
+    pub(crate) fn verify(&self, signature: &Signature, signed_hash: SignedHash) -> bool {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
             let shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
             let key = shared.keys.get(&signature.voter());
-            if key.is_some_and(|key| key.stand_in(&said) == *signature) {
+            if key.is_some_and(|key| key.simulated_signature(&signed_hash) == *signature) {
                 return true;
             }
         }
-        signature.holds(&said)
+        signature.verify(&signed_hash)
     }
 
     /// The encoding of a cut, from the cache if possible.
@@ -147,7 +147,7 @@ impl Rosters {
         roster: &mut Arc<Roster>,
         cut: Arc<Cut>,
         bytes: &Arc<[u8]>,
-    ) -> (Arc<Cut>, Arc<[Turn]>) {
+    ) -> (Arc<Cut>, Arc<[Transition]>) {
         #[cfg(feature = "sim")]
         if let Some(shared) = &self.shared {
             // Poisoning is harmless: no code that holds the lock can panic halfway through a
@@ -155,8 +155,8 @@ impl Rosters {
             let mut shared = shared.lock().unwrap_or_else(PoisonError::into_inner);
             return apply_once(&mut shared.steps, roster, cut, bytes);
         }
-        let turns = Arc::make_mut(roster).apply_encoded(&cut, bytes);
-        (cut, turns.into())
+        let transitions = Arc::make_mut(roster).apply_encoded(&cut, bytes);
+        (cut, transitions.into())
     }
 
     /// Replaces `roster` with an equal one that other histories hold, if there is one.
@@ -184,7 +184,7 @@ fn apply_once(
     roster: &mut Arc<Roster>,
     cut: Arc<Cut>,
     bytes: &Arc<[u8]>,
-) -> (Arc<Cut>, Arc<[Turn]>) {
+) -> (Arc<Cut>, Arc<[Transition]>) {
     let known = steps.iter().rev().find_map(|step| {
         let applied = step.applied.as_ref()?;
         let same_cut = Arc::ptr_eq(&applied.bytes, bytes) || applied.bytes == *bytes;
@@ -193,10 +193,10 @@ fn apply_once(
     });
     if let Some((applied, after)) = known {
         *roster = Arc::clone(after);
-        return (Arc::clone(&applied.cut), Arc::clone(&applied.turns));
+        return (Arc::clone(&applied.cut), Arc::clone(&applied.transitions));
     }
     let before = Arc::clone(roster);
-    let turns: Arc<[Turn]> = Arc::make_mut(roster).apply_encoded(&cut, bytes).into();
+    let transitions: Arc<[Transition]> = Arc::make_mut(roster).apply_encoded(&cut, bytes).into();
     match same(steps, roster) {
         Some(known) => *roster = known,
         None => Arc::make_mut(roster).make_index(),
@@ -206,12 +206,12 @@ fn apply_once(
             before,
             cut: Arc::clone(&cut),
             bytes: Arc::clone(bytes),
-            turns: Arc::clone(&turns),
+            transitions: Arc::clone(&transitions),
         }),
         after: Arc::clone(roster),
     };
     remember(steps, step);
-    (cut, turns)
+    (cut, transitions)
 }
 
 /// A cached roster that equals `roster`.

@@ -28,7 +28,7 @@ pub(crate) struct Saves {
     /// For each save that consensus is waiting for, the configuration and its own ticket.
     waiting: BTreeMap<SaveTicket, (u32, u64)>,
     /// When each unfinished save started.
-    under_way: BTreeMap<SaveTicket, Time>,
+    in_flight: BTreeMap<SaveTicket, Time>,
 }
 
 impl Saves {
@@ -40,13 +40,13 @@ impl Saves {
             keys: memory.stored.iter().map(|(key, _)| key.clone()).collect(),
             addresses: Vec::new(),
             waiting: BTreeMap::new(),
-            under_way: BTreeMap::new(),
+            in_flight: BTreeMap::new(),
         }
     }
 
     /// Extends the deadlines by the time that this node ran late and could not see saves complete.
     pub(crate) fn postpone(&mut self, late: Duration) {
-        for since in self.under_way.values_mut() {
+        for since in self.in_flight.values_mut() {
             *since += late;
         }
     }
@@ -55,7 +55,7 @@ impl Saves {
 impl Replica {
     /// Restores the stored roster and this node's consensus state. Returns the last known addresses
     /// of the other voters.
-    pub(crate) fn remember(
+    pub(crate) fn restore(
         &mut self,
         memory: &Memory,
         cx: &mut Context<'_>,
@@ -64,7 +64,7 @@ impl Replica {
         if memory.stored.is_empty() {
             return Ok(known);
         }
-        let damaged = |what| NewError::Stored { what };
+        let corrupt = |what| NewError::Stored { what };
         let stored: BTreeMap<&[u8], &[u8]> = memory
             .stored
             .iter()
@@ -72,12 +72,12 @@ impl Replica {
             .collect();
         let roster = stored
             .get(ROSTER)
-            .ok_or(damaged("the member list is missing"))?;
-        let roster = decode_roster(roster).ok_or(damaged("the member list is corrupt"))?;
+            .ok_or(corrupt("the member list is missing"))?;
+        let roster = decode_roster(roster).ok_or(corrupt("the member list is corrupt"))?;
         if let Some(addresses) = stored.get(ADDRESSES) {
             let addresses = postcard::from_bytes(addresses);
             let addresses: Vec<(Name, SocketAddr)> =
-                addresses.map_err(|_| damaged("the voter addresses are corrupt"))?;
+                addresses.map_err(|_| corrupt("the voter addresses are corrupt"))?;
             known.extend(addresses.iter().map(|(_, addr)| *addr));
             known.retain(|addr| is_reachable(*addr));
             self.saves.addresses = addresses;
@@ -106,7 +106,7 @@ impl Replica {
             self.consensus_settings(cx),
             cx.now,
         )
-        .map_err(|_| damaged("the consensus log is corrupt"))?;
+        .map_err(|_| corrupt("the consensus log is corrupt"))?;
         debug_assert!(base <= view);
         // The restored consensus sends its first messages on the next timeout.
         self.timers.set(Timer::Voting, cx.now);
@@ -116,7 +116,7 @@ impl Replica {
 
     /// Saves the roster of a member that could vote but does not. Otherwise such members would form
     /// a second cluster if they restarted without the voters.
-    pub(crate) fn keep_history(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn save_history(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_none() && self.voter != VoterId::NEVER {
             self.save_roster(cx);
         }
@@ -170,20 +170,20 @@ impl Replica {
         if let Some(waiting) = consensus {
             saves.waiting.insert(ticket, waiting);
         }
-        if saves.under_way.is_empty() {
+        if saves.in_flight.is_empty() {
             let due = cx.now + limits::SAVE_PATIENCE;
             self.set_timer(Timer::Disk, due, cx);
         }
-        self.saves.under_way.insert(ticket, cx.now);
-        self.put_out(Output::Save { ticket, writes });
+        self.saves.in_flight.insert(ticket, cx.now);
+        self.emit(Output::Save { ticket, writes });
     }
 
     /// Fails the storage if the oldest save is overdue. If a voter has saved nothing for a while,
     /// tests its disk with a write.
     pub(crate) fn on_disk_timeout(&mut self, cx: &mut Context<'_>) {
-        let oldest = self.saves.under_way.values().min();
+        let oldest = self.saves.in_flight.values().min();
         match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
-            Some(due) if due <= cx.now => self.on_memory_failed(),
+            Some(due) if due <= cx.now => self.on_storage_failed(),
             Some(due) => self.set_timer(Timer::Disk, due, cx),
             None if self.votes() => {
                 let value = postcard::to_allocvec(&self.saves.addresses);
@@ -214,7 +214,7 @@ impl Replica {
     }
 
     /// Stops voting until restart, because the other voters cannot rely on this node's storage.
-    fn on_memory_failed(&mut self) {
+    fn on_storage_failed(&mut self) {
         if std::mem::replace(&mut self.saves.failed, true) {
             return;
         }
@@ -222,7 +222,7 @@ impl Replica {
         self.term = None;
         // Announce it, so that the coordinator replaces this voter.
         self.voter = VoterId::NEVER;
-        self.put_out(Output::VotesNoMore);
+        self.emit(Output::StoppedVoting);
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_save_failed();
         }
@@ -231,11 +231,11 @@ impl Replica {
     /// Handles a finished save. If it failed, this node does not vote again until it restarts.
     pub(crate) fn handle_saved(&mut self, ticket: SaveTicket, done: bool, cx: &mut Context<'_>) {
         let waiting = self.saves.waiting.remove(&ticket);
-        self.saves.under_way.remove(&ticket);
+        self.saves.in_flight.remove(&ticket);
         if !done {
-            return self.on_memory_failed();
+            return self.on_storage_failed();
         }
-        let oldest = self.saves.under_way.values().min();
+        let oldest = self.saves.in_flight.values().min();
         let next = oldest.map_or(cx.now + limits::SAVE_PAUSE, |since| {
             *since + limits::SAVE_PATIENCE
         });
@@ -247,7 +247,7 @@ impl Replica {
             && voting.configuration == configuration
         {
             voting.consensus.handle_saved(saved, cx.now);
-            self.agree();
+            self.schedule_work();
         }
     }
 }

@@ -32,7 +32,7 @@ const SETTLED: Duration = Duration::from_millis(300);
 
 /// The inputs to the choice of voters, apart from time: mainly the member table and the view.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Choice {
+struct ChoiceInputs {
     table: u64,
     lineage: LineageTag,
     view: View,
@@ -42,13 +42,13 @@ struct Choice {
 /// Caches the finding that the voters need no change. The coordinator checks after every message,
 /// and must not scan all members each time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Content {
-    with: Option<Choice>,
+pub(crate) struct VotersChecked {
+    with: Option<ChoiceInputs>,
     pub(crate) until: Option<Time>,
 }
 
-impl Content {
-    fn holds(&self, with: Choice, now: Time) -> bool {
+impl VotersChecked {
+    fn is_current(&self, with: ChoiceInputs, now: Time) -> bool {
         self.with == Some(with) && self.until.is_none_or(|until| now < until)
     }
 }
@@ -118,7 +118,7 @@ impl Replica {
         let long = voting.is_some_and(|voting| voting.is_long());
         let choice = self.choice(cx);
         let term = self.term.as_ref();
-        if !long && term.is_some_and(|term| term.content.holds(choice, cx.now)) {
+        if !long && term.is_some_and(|term| term.voters_checked.is_current(choice, cx.now)) {
             return None;
         }
         let present = self.roster()?.head.voters.clone();
@@ -127,15 +127,15 @@ impl Replica {
             .iter()
             .filter(|candidate| candidate.votes)
             .count();
-        let away = self.away(&candidates, cx);
+        let absent = self.absent(&candidates, cx);
         let few = 2 * here <= present.voters.len();
         if self.is_settling(few, cx) {
             return None;
         }
         // If the remaining voters are no majority, the leaving ones lose their slots. That can be
         // committed only now, while they still vote.
-        let away = if few { Vec::new() } else { away };
-        candidates.extend(away);
+        let absent = if few { Vec::new() } else { absent };
+        candidates.extend(absent);
         let next = choose_voters(self.voters_target(&candidates, cx), candidates);
         if !long && self.awaits_prospects(&next, &present.voters, cx) {
             return None;
@@ -144,15 +144,15 @@ impl Replica {
         let mut new: Vec<&Voter> = next.iter().collect();
         old.sort();
         new.sort();
-        let heir = next.last().filter(|last| last.name != cx.me.name);
-        let heir = heir.filter(|_| self.gives_up_the_lead(cx));
-        let changes = !next.is_empty() && (old != new || heir.is_some());
-        if let Some(heir) = heir {
-            self.resign(&heir.name, cx);
+        let successor = next.last().filter(|last| last.name != cx.me.name);
+        let successor = successor.filter(|_| self.gives_up_the_lead(cx));
+        let changes = !next.is_empty() && (old != new || successor.is_some());
+        if let Some(successor) = successor {
+            self.resign(&successor.name, cx);
         }
         if !changes && !long {
             if let Some(term) = &mut self.term {
-                term.content = Content {
+                term.voters_checked = VotersChecked {
                     with: Some(choice),
                     until: term.reconsider_at(cx.now),
                 };
@@ -170,13 +170,17 @@ impl Replica {
     }
 
     /// The next term, if this node is handing over. The last of the new voters leads it.
-    pub(crate) fn heir_as_leader(&self, voters: &Voters, cx: &Surroundings<'_>) -> Option<Leader> {
-        let heir = &voters.voters.last()?.name;
-        let standing = self.roster()?.standing(heir.as_str())?;
-        let ends = self.gives_up_the_lead(cx) && *heir != cx.me.name;
+    pub(crate) fn successor_as_leader(
+        &self,
+        voters: &Voters,
+        cx: &Surroundings<'_>,
+    ) -> Option<Leader> {
+        let successor = &voters.voters.last()?.name;
+        let standing = self.roster()?.standing(successor.as_str())?;
+        let ends = self.gives_up_the_lead(cx) && *successor != cx.me.name;
         ends.then(|| Leader {
             epoch: self.epoch().next(),
-            coordinator: heir.clone(),
+            coordinator: successor.clone(),
             instance: standing.instance,
         })
     }
@@ -203,13 +207,13 @@ impl Replica {
         if pending.is_empty() {
             return false;
         }
-        term.content = Content {
+        term.voters_checked = VotersChecked {
             with: Some(choice),
             until: Some(cx.now + PROBE_INTERVAL),
         };
         pending.retain(|name| term.prospects.consider(name, cx.now));
         for name in pending {
-            self.put_out(Output::Probe { name });
+            self.emit(Output::Probe { name });
         }
         true
     }
@@ -224,7 +228,7 @@ impl Replica {
         if let Some(term) = &mut self.term
             && term.prospects.observe(from, history)
         {
-            term.content = Content::default();
+            term.voters_checked = VotersChecked::default();
             self.set_timer(Timer::Govern, cx.now, cx);
         }
     }
@@ -233,8 +237,8 @@ impl Replica {
     fn resign(&mut self, successor: &Name, cx: &Surroundings<'_>) {
         if let Some(term) = self.term.as_mut().filter(|term| term.resigned.is_none()) {
             term.resigned = Some(cx.now);
-            let heir = successor.clone();
-            self.put_out(Output::Resigns { heir });
+            let successor = successor.clone();
+            self.emit(Output::Resigns { successor });
         }
     }
 
@@ -252,15 +256,15 @@ impl Replica {
         if until <= cx.now {
             return false;
         }
-        term.content = Content {
+        term.voters_checked = VotersChecked {
             with: Some(choice),
             until: Some(until),
         };
         true
     }
 
-    fn choice(&self, cx: &Surroundings<'_>) -> Choice {
-        Choice {
+    fn choice(&self, cx: &Surroundings<'_>) -> ChoiceInputs {
+        ChoiceInputs {
             table: cx.members.revision(),
             lineage: self.tag(),
             view: self.view(),
@@ -302,7 +306,7 @@ impl Replica {
         let held = &cx.members.get(standing.name.as_str())?.statement;
         // Any member can forge a record that gives a voter another id. So while a voter runs as the
         // instance that was appointed, the only accepted change is that it stops voting.
-        let same_life = held.record.instance == standing.instance;
+        let same_instance = held.record.instance == standing.instance;
         let named = self.was_named(standing, &held.record);
         let ends = held.record.voter == VoterId::NEVER;
         let known = voters.iter().find(|voter| voter.name == standing.name);
@@ -327,7 +331,7 @@ impl Replica {
             votes,
             zone: held.record.tags.value("zone").map(str::to_owned),
             since: standing.since,
-            steady: same_life && held.status == Status::Alive && long,
+            steady: same_instance && held.status == Status::Alive && long,
             leads: standing.name == cx.me.name,
             presence: Presence::Here,
             voter,
@@ -335,7 +339,7 @@ impl Replica {
     }
 
     /// The absent voters whose slots are reserved for them.
-    fn away(&self, here: &[Candidate], cx: &Surroundings<'_>) -> Vec<Candidate> {
+    fn absent(&self, here: &[Candidate], cx: &Surroundings<'_>) -> Vec<Candidate> {
         let Some(roster) = self.roster() else {
             return Vec::new();
         };

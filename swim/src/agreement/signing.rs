@@ -44,8 +44,8 @@ impl VoterKey {
         id_of(self.0.verifying_key().as_bytes())
     }
 
-    pub(crate) fn sign(&self, said: &Said) -> Signature {
-        let signature = self.0.sign(&said.0);
+    pub(crate) fn sign(&self, signed_hash: &SignedHash) -> Signature {
+        let signature = self.0.sign(&signed_hash.0);
         Signature {
             key: self.0.verifying_key().to_bytes(),
             r: *signature.r_bytes(),
@@ -56,10 +56,10 @@ impl VoterKey {
     /// A cheap substitute for a signature in simulations, where the verifier also has the key. It
     /// costs one hash instead of hundreds of thousands of instructions, and still requires the key.
     #[cfg(feature = "sim")]
-    pub(crate) fn stand_in(&self, said: &Said) -> Signature {
+    pub(crate) fn simulated_signature(&self, signed_hash: &SignedHash) -> Signature {
         Signature {
             key: self.0.verifying_key().to_bytes(),
-            r: hash("muster simulation", &[self.0.as_bytes(), &said.0]),
+            r: hash("muster simulation", &[self.0.as_bytes(), &signed_hash.0]),
             s: [0; 32],
         }
     }
@@ -89,17 +89,17 @@ fn hash(context: &str, parts: &[&[u8]]) -> [u8; 32] {
 
 /// The hash that a voter signs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Said([u8; 32]);
+pub(crate) struct SignedHash([u8; 32]);
 
-impl Said {
+impl SignedHash {
     /// States that the encoded `cut` was committed and produced `view`.
-    pub(crate) fn cut(lineage: Lineage, view: View, cut: &[u8]) -> Said {
-        Said::of("muster cut", lineage, view.0, cut)
+    pub(crate) fn cut(lineage: Lineage, view: View, cut: &[u8]) -> SignedHash {
+        SignedHash::of("muster cut", lineage, view.0, cut)
     }
 
     /// States that the encoded `roster` is the roster of `view`.
-    pub(crate) fn roster(lineage: Lineage, view: View, roster: &[u8]) -> Said {
-        Said::of("muster roster", lineage, view.0, roster)
+    pub(crate) fn roster(lineage: Lineage, view: View, roster: &[u8]) -> SignedHash {
+        SignedHash::of("muster roster", lineage, view.0, roster)
     }
 
     /// Covers a consensus message, its recipient and its configuration.
@@ -109,7 +109,7 @@ impl Said {
         to: VoterId,
         message_id: MessageId,
         bytes: &[u8],
-    ) -> Said {
+    ) -> SignedHash {
         let numbers = [
             to.0,
             message_id.instance.0,
@@ -118,11 +118,11 @@ impl Said {
         ];
         let numbers = numbers.map(u64::to_le_bytes);
         let inner = hash("muster addressee", &[&numbers.concat(), bytes]);
-        Said::of("muster letter", lineage, configuration.into(), &inner)
+        SignedHash::of("muster letter", lineage, configuration.into(), &inner)
     }
 
-    fn of(context: &str, lineage: Lineage, number: u64, bytes: &[u8]) -> Said {
-        Said(hash(
+    fn of(context: &str, lineage: Lineage, number: u64, bytes: &[u8]) -> SignedHash {
+        SignedHash(hash(
             context,
             &[
                 &lineage.family.to_le_bytes(),
@@ -151,7 +151,7 @@ impl MessageId {
 
     /// Whether datagrams and streams share one counter, so that a larger number always means a
     /// later message.
-    pub(crate) fn counts_both_ways(&self) -> bool {
+    pub(crate) fn has_shared_counter(&self) -> bool {
         self.number > MessageId::FIRST
     }
 }
@@ -171,21 +171,21 @@ impl Signature {
     }
 
     /// Whether it claims to be from one of these voters.
-    pub(crate) fn is_of(&self, voters: &[Voter]) -> bool {
+    pub(crate) fn is_from(&self, voters: &[Voter]) -> bool {
         let voter = self.voter();
         voters.iter().any(|known| known.id == voter)
     }
 
     /// Verifies the signature.
-    pub(crate) fn holds(&self, said: &Said) -> bool {
+    pub(crate) fn verify(&self, signed_hash: &SignedHash) -> bool {
         let signature = ed25519_dalek::Signature::from_components(self.r, self.s);
         let key = VerifyingKey::from_bytes(&self.key);
-        key.is_ok_and(|key| key.verify_strict(&said.0, &signature).is_ok())
+        key.is_ok_and(|key| key.verify_strict(&signed_hash.0, &signature).is_ok())
     }
 
     /// An invalid signature, for tests.
     #[cfg(test)]
-    pub(crate) const fn made_up() -> Signature {
+    pub(crate) const fn invalid() -> Signature {
         Signature {
             key: [7; 32],
             r: [8; 32],
@@ -224,9 +224,9 @@ mod tests {
 
     #[test]
     fn a_signature_is_valid_only_for_its_content_and_signer() {
-        let said = Said::cut(LINEAGE, View(7), b"cut");
-        let signature = key(1).sign(&said);
-        assert!(signature.holds(&said));
+        let signed_hash = SignedHash::cut(LINEAGE, View(7), b"cut");
+        let signature = key(1).sign(&signed_hash);
+        assert!(signature.verify(&signed_hash));
         assert_eq!(signature.voter(), key(1).id());
         assert_ne!(key(1).id(), key(2).id());
         assert_ne!(key(1).id(), VoterId::NEVER);
@@ -235,41 +235,42 @@ mod tests {
             let id = key(seed).id();
             [Voter { name, id }]
         };
-        assert!(signature.is_of(&voters(1)) && !signature.is_of(&voters(2)));
+        assert!(signature.is_from(&voters(1)) && !signature.is_from(&voters(2)));
 
         let other = Lineage {
             generation: 2,
             ..LINEAGE
         };
         for wrong in [
-            Said::cut(other, View(7), b"cut"),
-            Said::cut(LINEAGE, View(8), b"cut"),
-            Said::cut(LINEAGE, View(7), b"cu"),
-            Said::roster(LINEAGE, View(7), b"cut"),
-            Said::message(LINEAGE, 7, key(1).id(), MESSAGE_ID, b"cut"),
+            SignedHash::cut(other, View(7), b"cut"),
+            SignedHash::cut(LINEAGE, View(8), b"cut"),
+            SignedHash::cut(LINEAGE, View(7), b"cu"),
+            SignedHash::roster(LINEAGE, View(7), b"cut"),
+            SignedHash::message(LINEAGE, 7, key(1).id(), MESSAGE_ID, b"cut"),
         ] {
-            assert!(!signature.holds(&wrong), "{wrong:?}");
+            assert!(!signature.verify(&wrong), "{wrong:?}");
         }
-        assert!(!Signature::made_up().holds(&said));
+        assert!(!Signature::invalid().verify(&signed_hash));
     }
 
     #[test]
     fn a_message_signature_covers_the_recipient_and_id() {
-        let said = |to, message_id| Said::message(LINEAGE, 3, to, message_id, b"letter");
-        let signature = key(1).sign(&said(key(2).id(), MESSAGE_ID));
-        assert!(signature.holds(&said(key(2).id(), MESSAGE_ID)));
-        assert!(!signature.holds(&said(key(3).id(), MESSAGE_ID)));
+        let signed_hash =
+            |to, message_id| SignedHash::message(LINEAGE, 3, to, message_id, b"letter");
+        let signature = key(1).sign(&signed_hash(key(2).id(), MESSAGE_ID));
+        assert!(signature.verify(&signed_hash(key(2).id(), MESSAGE_ID)));
+        assert!(!signature.verify(&signed_hash(key(3).id(), MESSAGE_ID)));
         let next = MessageId {
             number: 5,
             ..MESSAGE_ID
         };
-        assert!(!signature.holds(&said(key(2).id(), next)));
+        assert!(!signature.verify(&signed_hash(key(2).id(), next)));
     }
 
     #[test]
     fn a_signature_with_a_flipped_bit_is_invalid() {
-        let said = Said::cut(LINEAGE, View(7), b"cut");
-        let bytes = postcard::to_allocvec(&key(1).sign(&said)).expect("into memory");
+        let signed_hash = SignedHash::cut(LINEAGE, View(7), b"cut");
+        let bytes = postcard::to_allocvec(&key(1).sign(&signed_hash)).expect("into memory");
         assert_eq!(bytes.len(), crate::limits::SIGNATURE_BYTES);
         for bit in 0..bytes.len() * 8 {
             let mut changed = bytes.clone();
@@ -277,7 +278,7 @@ mod tests {
             let changed: Signature =
                 postcard::from_bytes(&changed).expect("any bytes decode as a signature");
             let of_another = changed.voter() != key(1).id();
-            assert!(of_another || !changed.holds(&said), "bit {bit}");
+            assert!(of_another || !changed.verify(&signed_hash), "bit {bit}");
         }
     }
 

@@ -6,7 +6,7 @@ use crate::members::MemberId;
 
 /// A member's state and verdict as local clients see them.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Stand {
+pub(crate) struct VisibleState {
     pub(crate) id: MemberId,
     pub(crate) state: State,
     pub(crate) verdict: Option<Verdict>,
@@ -14,7 +14,7 @@ pub(crate) struct Stand {
 
 impl Replica {
     /// Captures what clients see of a member, before a cut or a roster changes it.
-    pub(crate) fn stand(&self, id: MemberId, cx: &Surroundings<'_>) -> Stand {
+    pub(crate) fn visible_state(&self, id: MemberId, cx: &Surroundings<'_>) -> VisibleState {
         let member = cx.members.member(id);
         let held = &member.statement.record;
         let (name, instance) = (held.name.as_str(), held.instance);
@@ -22,10 +22,10 @@ impl Replica {
             .roster()
             .and_then(|roster| roster.agreed_on(name, instance));
         let state = member.state();
-        Stand {
+        VisibleState {
             id,
             state: agreed.map_or(state, |(verdict, _, degraded)| {
-                state_under(verdict, degraded, state)
+                state_with_verdict(verdict, degraded, state)
             }),
             verdict: agreed.map(|(verdict, ..)| verdict),
         }
@@ -33,7 +33,7 @@ impl Replica {
 }
 
 /// The state to report for a member that has a verdict.
-pub(crate) fn state_under(verdict: Verdict, degraded: bool, state: State) -> State {
+pub(crate) fn state_with_verdict(verdict: Verdict, degraded: bool, state: State) -> State {
     match verdict {
         Verdict::Up if degraded && state == State::Alive => State::Degraded,
         Verdict::Up => state,

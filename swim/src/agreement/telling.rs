@@ -86,7 +86,7 @@ impl Replica {
         let agreed = self;
         let quorum = self.quorum(cx);
         let roster = agreed.roster();
-        let holder = self.decider(cx).filter(|_| quorum == Quorum::Held);
+        let holder = self.coordinator_name(cx).filter(|_| quorum == Quorum::Held);
         // A coordinator that has lost its lease must not report itself as the coordinator.
         let coordinator = holder.filter(|name| *name != cx.me.name || self.decides(cx));
         let held = coordinator

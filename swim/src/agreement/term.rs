@@ -4,9 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::leading::{LOOK, Term};
+use super::leading::{REVIEW_INTERVAL, Term};
 use super::prospects::Prospects;
-use super::seats::Content;
+use super::seats::VotersChecked;
 use super::surroundings::{Context, Surroundings};
 use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
 use crate::members::{Instance, Name, Status};
@@ -18,7 +18,7 @@ const HANDOVER: u32 = 3;
 
 /// The limits within which a coordinator may grant locks.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Lends {
+pub(crate) struct LockLimits {
     /// When its term started.
     pub(crate) since: Time,
     /// The time by which every lock lease that it grants now must expire.
@@ -50,16 +50,16 @@ impl Replica {
     }
 
     /// The limits on granting locks in the current epoch, or `None` while this node cannot decide.
-    pub(crate) fn lends(&self, cx: &Surroundings<'_>) -> Option<Lends> {
+    pub(crate) fn lock_limits(&self, cx: &Surroundings<'_>) -> Option<LockLimits> {
         let term = self.term.as_ref().filter(|_| self.decides(cx))?;
-        let until = self.voting.as_ref()?.consensus.loans_end(cx.now)?;
+        let until = self.voting.as_ref()?.consensus.lock_deadline(cx.now)?;
         let is_first = self.first_epoch == Some(term.epoch);
-        Some(Lends {
+        Some(LockLimits {
             since: term.since,
             until,
             former_until: match is_first {
                 true => term.since,
-                false => term.former_loans_end.max(term.since),
+                false => term.earlier_locks_end.max(term.since),
             },
             micros: match is_first {
                 true => cx.me.instance.micros(),
@@ -71,7 +71,7 @@ impl Replica {
     /// Asks the voters to commit a new epoch for this coordinator.
     pub(crate) fn begin_epoch(&mut self) {
         self.wants_epoch = true;
-        self.agree();
+        self.schedule_work();
     }
 
     pub(crate) fn leads(&self, cx: &Surroundings<'_>) -> bool {
@@ -112,11 +112,11 @@ impl Replica {
 
     /// Pauses the term while there is no lease, which is usually a brief gap during a change of
     /// voters. Ends it if the gap is too long or another leader is committed.
-    pub(crate) fn rest(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn pause_term(&mut self, cx: &mut Context<'_>) {
         let (holds, longest) = (self.is_leader(cx), cx.config.lease);
         if let Some(term) = &mut self.term {
             self.timers.cancel(&Timer::Govern);
-            let since = *term.rests_since.get_or_insert(cx.now);
+            let since = *term.paused_since.get_or_insert(cx.now);
             if !holds || cx.now.since(since) > longest {
                 self.term = None;
             }
@@ -126,17 +126,17 @@ impl Replica {
     /// Continues the current term, and returns false if there is none to continue. After a pause of
     /// at most one lease, open cases are rechecked instead of dropped, which would restart
     /// `stall_timeout`.
-    pub(crate) fn go_on_leading(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(crate) fn continue_term(&mut self, cx: &mut Context<'_>) -> bool {
         let (epoch, longest) = (self.epoch(), cx.config.lease);
         let Some(term) = &mut self.term else {
             return false;
         };
-        let rested = term.rests_since.take();
-        if term.epoch != epoch || rested.is_some_and(|since| cx.now.since(since) > longest) {
+        let paused = term.paused_since.take();
+        if term.epoch != epoch || paused.is_some_and(|since| cx.now.since(since) > longest) {
             self.term = None;
             return false;
         }
-        if rested.is_some() {
+        if paused.is_some() {
             self.resume(cx);
         }
         true
@@ -144,11 +144,11 @@ impl Replica {
 
     /// Rechecks every pending decision that the pause may have made stale.
     fn resume(&mut self, cx: &mut Context<'_>) {
-        let (everybody, voters) = (self.everybody(cx), self.all_voters(cx));
+        let (all_names, voters) = (self.all_names(cx), self.all_voters(cx));
         let Some(term) = &mut self.term else {
             return;
         };
-        term.review = everybody;
+        term.review = all_names;
         for rulings in &mut term.rulings {
             rulings.retain(|ruling| !ruling.convicts());
         }
@@ -160,12 +160,12 @@ impl Replica {
             let present = matches!(held, Some(Status::Alive | Status::Suspect));
             !(present && matches!(change, Change::Dead { .. }))
         });
-        term.arbitration.hear_again(&voters, cx.now);
-        self.take_up_degraded(cx);
+        term.arbitration.recheck_cases(&voters, cx.now);
+        self.monitor_all_degraded(cx);
     }
 
     /// The names of all members in the view or in the member table.
-    fn everybody(&self, cx: &Surroundings<'_>) -> BTreeSet<Name> {
+    fn all_names(&self, cx: &Surroundings<'_>) -> BTreeSet<Name> {
         let standings = self.roster().map(|roster| roster.standings());
         let names = standings.unwrap_or_default().iter().map(|held| &held.name);
         names
@@ -176,17 +176,17 @@ impl Replica {
 
     pub(crate) fn begin_term(&mut self, cx: &mut Context<'_>) {
         let voting = self.voting.as_ref();
-        let former_loans_end = voting.map(|voting| voting.consensus.former_loans_end());
+        let earlier_locks_end = voting.map(|voting| voting.consensus.earlier_locks_end());
         self.term = Some(Term {
             arbitration: Arbitration::new(cx.config, &cx.me.name, cx.now),
             since: cx.now,
-            former_loans_end: former_loans_end.unwrap_or(cx.now),
+            earlier_locks_end: earlier_locks_end.unwrap_or(cx.now),
             epoch: self.epoch(),
             resigned: None,
-            rests_since: None,
-            review: self.everybody(cx),
+            paused_since: None,
+            review: self.all_names(cx),
             absent: BTreeSet::new(),
-            next_look: cx.now + LOOK,
+            next_review: cx.now + REVIEW_INTERVAL,
             urgent: BTreeMap::new(),
             newcomers: BTreeMap::new(),
             window: None,
@@ -196,17 +196,17 @@ impl Replica {
             stopped: BTreeMap::new(),
             few_since: None,
             surplus_since: None,
-            content: Content::default(),
+            voters_checked: VotersChecked::default(),
         });
-        self.take_up_degraded(cx);
+        self.monitor_all_degraded(cx);
         let me = cx.me.name.clone();
-        for name in std::mem::take(&mut self.given_up) {
+        for name in std::mem::take(&mut self.abandoned) {
             self.remove_on_request(&name, false, &me, cx);
         }
     }
 
     /// Resumes monitoring of the members that the view marks as degraded.
-    fn take_up_degraded(&mut self, cx: &mut Context<'_>) {
+    fn monitor_all_degraded(&mut self, cx: &mut Context<'_>) {
         let standings = self.roster().map(|roster| roster.standings());
         let degraded: Vec<(Name, Instance)> = standings
             .unwrap_or_default()
@@ -215,24 +215,24 @@ impl Replica {
             .map(|standing| (standing.name.clone(), standing.instance))
             .collect();
         for (name, instance) in degraded {
-            self.take_up(&name, instance, cx);
+            self.monitor_degraded(&name, instance, cx);
         }
     }
 
     /// Notifies local clients each time this node starts deciding, even in the same epoch. A client
     /// that was refused while there was no lease is waiting for that.
-    pub(crate) fn tell_deciding(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn announce_deciding(&mut self, cx: &mut Context<'_>) {
         let epoch = self.decides(cx).then(|| self.epoch());
-        if epoch.is_some() && self.told_deciding != epoch {
-            self.put_out(Output::Decides);
+        if epoch.is_some() && self.announced_epoch != epoch {
+            self.emit(Output::Decides);
         }
-        self.told_deciding = epoch;
+        self.announced_epoch = epoch;
     }
 
     /// Notices a lease that expired while the replica was idle, so that its return is announced.
     pub(crate) fn notice_lapse(&mut self, cx: &mut Context<'_>) {
-        if self.told_deciding.is_some() && !self.decides(cx) {
-            self.told_deciding = None;
+        if self.announced_epoch.is_some() && !self.decides(cx) {
+            self.announced_epoch = None;
         }
     }
 }

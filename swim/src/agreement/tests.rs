@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use super::cut::{Change, Cut, Epoch, Leader, Lineage, Verdict, View, Voter, VoterId, Voters};
 use super::evidence::{Evidence, Reason};
-use super::roster::{Removal, Roster, RosterHead, Turn};
+use super::roster::{Removal, Roster, RosterHead, Transition};
 use crate::members::{Instance, Name};
 
 const LINEAGE: Lineage = Lineage {

@@ -58,7 +58,7 @@ pub(crate) fn choose(target: usize, mut candidates: Vec<Candidate>) -> Vec<Voter
     }
     while let Some(gone) = chosen
         .iter()
-        .position(|seat| seat.presence == Presence::Gone)
+        .position(|voter| voter.presence == Presence::Gone)
     {
         let mut others = chosen.clone();
         others.remove(gone);

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use super::consensus::Output as Wanted;
+use super::consensus::Output as ConsensusOutput;
 use super::report::Write;
 use super::saving::CONSENSUS;
 use super::surroundings::{Context, Surroundings};
 use super::{
-    Consensus, ConsensusSettings, Cut, History, Lineage, MessageId, Output, Replica, Said,
-    Signature, Timer, View, Voter, VoterId, VoterNumber, Voters,
+    Consensus, ConsensusSettings, Cut, History, Lineage, MessageId, Output, Replica, Signature,
+    SignedHash, Timer, View, Voter, VoterId, VoterNumber, Voters,
 };
 use crate::lifecycle::Lifecycle;
 use crate::limits;
@@ -114,7 +114,7 @@ impl Replica {
         self.empty_outbox();
         self.timers.cancel(&Timer::Voting);
         if voted && cx.lifecycle == Lifecycle::Leaving {
-            self.hand_over(base);
+            self.begin_handover(base);
         }
         // A leaving node keeps voting, because its successor may have failed too.
         let votes = voters.voters.contains(&me) && me.id != VoterId::NEVER;
@@ -129,7 +129,7 @@ impl Replica {
             return;
         };
         if let Some(former) = former {
-            consensus.succeed(&former.consensus);
+            consensus.inherit_lease_length(&former.consensus);
         }
         let is_next = led || appointed || !stays && voters.voters.last() == Some(&me);
         if is_next && cx.lifecycle != Lifecycle::Leaving {
@@ -152,7 +152,7 @@ impl Replica {
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_timeout(cx.now);
         }
-        self.agree();
+        self.schedule_work();
     }
 
     /// Authenticates a consensus message, and passes it to the consensus.
@@ -180,32 +180,33 @@ impl Replica {
         // Any holder of the cluster key can send or replay messages. The signature and the replay
         // window rule out both.
         let to = self.voter;
-        let said = lineage.map(|of| Said::message(of, configuration, to, message_id, bytes));
-        let writer = voting.voter(number).map(|voter| voter.id);
-        let is_theirs = writer == Some(signature.voter())
-            && said.is_some_and(|said| self.rosters.holds(signature, said));
+        let signed_hash =
+            lineage.map(|of| SignedHash::message(of, configuration, to, message_id, bytes));
+        let sender = voting.voter(number).map(|voter| voter.id);
+        let is_theirs = sender == Some(signature.voter())
+            && signed_hash.is_some_and(|signed_hash| self.rosters.verify(signature, signed_hash));
         if !is_theirs {
             return cx.stats.dropped.count(DropReason::Forged);
         }
-        let life = message_id.instance.0.to_le_bytes();
+        let instance = message_id.instance.0.to_le_bytes();
         let current = cx.members.get(from);
         let current = current.map(|member| member.statement.record.instance);
-        let lives = (message_id.instance, current);
-        let way = cx.members.round_trip_of(from, cx.config).estimate();
-        voting.consensus.note_way(number, way);
-        let heard = &mut self.messages_heard[usize::from(message_id.by_stream)];
+        let instances = (message_id.instance, current);
+        let round_trip = cx.members.round_trip_of(from, cx.config).estimate();
+        voting.consensus.note_round_trip(number, round_trip);
+        let heard = &mut self.replay_windows[usize::from(message_id.by_stream)];
         let by = NameHash::from(signature.voter().0.to_le_bytes());
-        if !heard.hear(by, life, lives, message_id.number) {
+        if !heard.hear(by, instance, instances, message_id.number) {
             return cx.stats.dropped.count(DropReason::Replayed);
         }
         // Notify a sender whose clock was set back. Until it takes a higher instance number, its
         // messages count as older than those already received.
-        if let Some(life) = voting.consensus.lived_later(number, message_id.instance)
+        if let Some(instance) = voting.consensus.later_instance(number, message_id.instance)
             && current == Some(message_id.instance)
         {
             let voter = voting.voter(number).map(|voter| voter.name.clone());
-            let told = voter.map(|voter| Output::LivedLater { voter, life });
-            return told.into_iter().for_each(|output| self.put_out(output));
+            let told = voter.map(|voter| Output::LaterInstance { voter, instance });
+            return told.into_iter().for_each(|output| self.emit(output));
         }
         if let Err(reason) = voting
             .consensus
@@ -213,7 +214,7 @@ impl Replica {
         {
             return cx.stats.dropped.count(reason);
         }
-        self.agree();
+        self.schedule_work();
     }
 
     /// Handles the knowledge that an instance's process has exited.
@@ -227,12 +228,12 @@ impl Replica {
             && let Some(number) = voting.number_of(name.as_str())
         {
             voting.consensus.on_gone(number, instance, cx.now);
-            self.agree();
+            self.schedule_work();
         }
     }
 
     /// The sender of a streamed message with this head, if it is a voter of this configuration.
-    pub(crate) fn writer_of(&self, head: &ConsensusHead) -> Option<VoterNumber> {
+    pub(crate) fn sender_of(&self, head: &ConsensusHead) -> Option<VoterNumber> {
         let voting = self.voting.as_ref()?;
         let fits = head.tag == self.tag() && head.configuration == voting.configuration;
         fits.then(|| voting.number_of(head.from.as_str())).flatten()
@@ -240,14 +241,14 @@ impl Replica {
 
     /// Handles a change of this node's instance. A coordinator must commit a new epoch as the new
     /// instance, and a sole voter gets no messages that would trigger that.
-    pub(crate) fn on_new_life(&mut self, cx: &mut Context<'_>) {
+    pub(crate) fn on_new_instance(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_some() {
             self.set_timer(Timer::Voting, cx.now, cx);
         }
     }
 
-    /// Marks consensus work as pending, for [`Replica::go_on`] to do.
-    pub(super) fn agree(&mut self) {
+    /// Marks consensus work as pending, for [`Replica::step`] to do.
+    pub(super) fn schedule_work(&mut self) {
         self.round.get_or_insert(0);
     }
 
@@ -255,17 +256,17 @@ impl Replica {
     /// the coordinator's work. Returns false if nothing is left.
     ///
     /// The node must perform the outputs of each step before it runs the next.
-    pub(crate) fn go_on(&mut self, cx: &mut Context<'_>) -> bool {
-        if let Some(signed) = self.catching.next_cut(self.view()) {
+    pub(crate) fn step(&mut self, cx: &mut Context<'_>) -> bool {
+        if let Some(signed) = self.catch_up_state.next_cut(self.view()) {
             if !self.take_cut(&signed, cx) {
-                self.catching.cuts.clear();
+                self.catch_up_state.cuts.clear();
             }
             return true;
         }
         let Some(round) = self.round else {
             return false;
         };
-        if self.carry_out_next(cx) {
+        if self.perform_consensus_output(cx) {
             return true;
         }
         if let Some(voting) = &self.voting
@@ -274,12 +275,12 @@ impl Replica {
             self.on_quorum_heard(at, cx);
         }
         // Another round runs only if this one proposed a cut.
-        if self.govern(cx) && round + 1 < ROUNDS {
+        if self.coordinate(cx) && round + 1 < ROUNDS {
             self.round = Some(round + 1);
             return true;
         }
         self.round = None;
-        self.tell_deciding(cx);
+        self.announce_deciding(cx);
         let next = self.voting.as_ref();
         match next.and_then(|voting| voting.consensus.poll_timeout()) {
             Some(at) => self.set_timer(Timer::Voting, at.max(cx.now), cx),
@@ -289,16 +290,16 @@ impl Replica {
     }
 
     /// Performs one output of the consensus. Returns false if there is none.
-    fn carry_out_next(&mut self, cx: &mut Context<'_>) -> bool {
+    fn perform_consensus_output(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(voting) = &mut self.voting else {
             return false;
         };
         let configuration = voting.configuration;
-        let Some(wanted) = voting.consensus.poll_output() else {
+        let Some(output) = voting.consensus.poll_output() else {
             return false;
         };
-        match wanted {
-            Wanted::Save { ticket, writes } => {
+        match output {
+            ConsensusOutput::Save { ticket, writes } => {
                 let key = |key: Vec<u8>| [CONSENSUS, &key].concat();
                 let writes = writes.into_iter().map(|Write { key: of, value }| Write {
                     key: key(of),
@@ -306,8 +307,8 @@ impl Replica {
                 });
                 self.save(writes.collect(), Some((configuration, ticket)), cx);
             }
-            Wanted::Send(message) => self.send_message(message, configuration, cx),
-            Wanted::Committed(cut) => {
+            ConsensusOutput::Send(message) => self.send_message(message, configuration, cx),
+            ConsensusOutput::Committed(cut) => {
                 voting.taken += 1;
                 voting.bytes += postcard::to_allocvec(&cut).map_or(0, |bytes| bytes.len());
                 let view = voting.reached();
@@ -324,16 +325,19 @@ impl Replica {
         }
         let cut = Arc::new(cut);
         let bytes = self.rosters.encoding(&cut);
-        if let Some(signature) = self.sign(|lineage| Said::cut(lineage, view, &bytes)) {
+        if let Some(signature) = self.sign(|lineage| SignedHash::cut(lineage, view, &bytes)) {
             self.apply(&(cut, signature), &bytes, cx);
         }
     }
 
     /// Signs a statement about the current history with this node's voter key.
-    pub(crate) fn sign(&self, said: impl FnOnce(Lineage) -> Said) -> Option<Signature> {
+    pub(crate) fn sign(
+        &self,
+        signed_hash: impl FnOnce(Lineage) -> SignedHash,
+    ) -> Option<Signature> {
         let lineage = self.history.as_ref()?.lineage();
         let key = self.key.as_ref()?;
-        Some(self.rosters.sign(key, said(lineage)))
+        Some(self.rosters.sign(key, signed_hash(lineage)))
     }
 
     /// Whether this node votes in the current configuration.

@@ -2,7 +2,7 @@
 
 use std::ops::Deref;
 
-use crate::agreement::{Epoch, Lends, Surroundings};
+use crate::agreement::{Epoch, LockLimits, Surroundings};
 use crate::members::{Instance, Name};
 
 pub(crate) struct LockContext<'a> {
@@ -19,7 +19,7 @@ pub(crate) struct LockContext<'a> {
 #[derive(Clone, Debug)]
 pub(crate) struct Leading {
     pub(crate) epoch: Epoch,
-    pub(crate) lends: Lends,
+    pub(crate) lends: LockLimits,
     /// A voter that does not support locks.
     pub(crate) old_voter: Option<Name>,
     /// Whether no voter is known to be too old for resumed locks.

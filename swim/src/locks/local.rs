@@ -14,7 +14,7 @@ use super::{
     LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
     Timer, Token,
 };
-use crate::agreement::{Epoch, LOAN_RENEWAL, longest_loan};
+use crate::agreement::{Epoch, LOCK_RENEWAL, longest_lock_lease};
 use crate::calls::{CallOutcome, NotDone};
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -272,7 +272,7 @@ impl Locks {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
-            self.timers.set(Timer::Renew, cx.now + LOAN_RENEWAL);
+            self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
         }
         let renewed = wanted.filter(|held| held.is_known && held.is_renewed());
         let tokens: BTreeSet<Token> = renewed.filter_map(LocalRequest::token).collect();
@@ -330,7 +330,7 @@ impl Locks {
             (Sent::Renewal(..), _) => {}
             (Sent::Free(id), _) => {
                 // Give up once the lease must have expired anyway.
-                let longest = longest_loan(cx.config.lease);
+                let longest = longest_lock_lease(cx.config.lease);
                 if let Some(freed) = self.local.freed.get_mut(&id) {
                     freed.is_in_flight = false;
                     if cx.now.since(freed.at) > longest {
@@ -485,7 +485,7 @@ impl Locks {
         let warn_at = asked + (lease - lease / WARNING_DIVISOR);
         self.timers.set(Timer::Lost(id), warn_at);
         if !self.timers.is_set(&Timer::Renew) {
-            self.timers.set(Timer::Renew, cx.now + LOAN_RENEWAL);
+            self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
         }
         if warn_at > cx.now {
             self.news.push_back(LockNews::Held {

@@ -14,7 +14,7 @@ use super::context::LockContext;
 use super::message::{self, Value};
 use super::request::{Hold, LocalRequest, Stage};
 use super::{LockError, LockId, Locks, LostCause, NewLock, Timer, Token};
-use crate::agreement::longest_loan;
+use crate::agreement::longest_lock_lease;
 use crate::members::Name;
 use crate::time::Time;
 
@@ -102,7 +102,7 @@ impl Locks {
         if !is_valid {
             return Err(LockError::Stale(new.name));
         }
-        let until = until.min(cx.now + longest_loan(cx.config.lease));
+        let until = until.min(cx.now + longest_lock_lease(cx.config.lease));
         let hold = Hold {
             token: secret.token,
             since: cx.now,

@@ -110,7 +110,7 @@ impl Node {
         let is_nested = std::mem::replace(&mut self.agrees, true);
         self.carry_out_all();
         if !is_nested {
-            while self.ask_replica(Replica::go_on) {
+            while self.ask_replica(Replica::step) {
                 self.carry_out_all();
             }
             self.agrees = false;
@@ -160,19 +160,15 @@ impl Node {
         let now = self.now;
         match output {
             Output::Message { to, message } => self.send_plain(to, Message::Coordinator(message)),
-            Output::Send {
-                to,
-                frame,
-                holds_up,
-            } => {
+            Output::Send { to, frame, blocks } => {
                 let stream = self.open_stream(to, Purpose::Consensus(frame), now);
-                if let (Some(stream), Some(voter)) = (stream, holds_up) {
-                    self.replica.on_message_under_way(voter, stream);
+                if let (Some(stream), Some(voter)) = (stream, blocks) {
+                    self.replica.on_stream_message_opened(voter, stream);
                 }
             }
             Output::CatchUp { from } => {
                 let stream = self.open_stream(from, Purpose::Catch(Box::default()), now);
-                self.replica.on_catch_up(stream);
+                self.replica.on_catch_up_opened(stream);
             }
             Output::Save { ticket, writes } => {
                 self.actions.push_back(Action::Save { ticket, writes });
@@ -192,14 +188,16 @@ impl Node {
             Output::Probe { name } => self.probe(&name, detector::Purpose::Watch, now),
             Output::Applied(applied) => self.on_applied(*applied, now),
             Output::Adopted(adopted) => self.on_adopted(*adopted, now),
-            Output::VotesNoMore => self.vote_no_more(now),
-            Output::HeirKnows => self.go_on_leaving(now),
+            Output::StoppedVoting => self.vote_no_more(now),
+            Output::SuccessorInformed => self.go_on_leaving(now),
             Output::Decides => {
                 self.tell(self.me(), EventKind::CoordinatorChanged, now);
                 self.tell_locks();
             }
-            Output::Resigns { heir } => self.locks_do(|locks, cx| locks.resign(&heir, cx)),
-            Output::LivedLater { voter, life } => self.tell_later_life(&voter, life),
+            Output::Resigns { successor } => {
+                self.locks_do(|locks, cx| locks.resign(&successor, cx))
+            }
+            Output::LaterInstance { voter, instance } => self.tell_later_life(&voter, instance),
             Output::QuorumLost => {
                 self.tell(self.me(), EventKind::QuorumLost, now);
                 self.push_suspects(now);

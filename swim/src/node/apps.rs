@@ -8,8 +8,8 @@ use std::sync::Arc;
 use hashbrown::HashSet;
 
 use super::{Lifecycle, Node};
-use crate::agreement::Stand;
 use crate::agreement::Verdict;
+use crate::agreement::VisibleState;
 use crate::event::{AppDownCause, EventKind, MemberInfo, State};
 use crate::members::{
     App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending, Instance, MemberId,
@@ -222,9 +222,9 @@ impl Node {
 
     /// The members among those whose standing may change that have apps, each once: a cut may name
     /// one of them more often.
-    pub(super) fn app_stands(&self, stands: &[Stand]) -> Vec<AppStand> {
+    pub(super) fn app_stands(&self, stands: &[VisibleState]) -> Vec<AppStand> {
         let mut seen = HashSet::new();
-        let stand = |stand: &Stand| {
+        let stand = |stand: &VisibleState| {
             let record = &self.table.member(stand.id).statement.record;
             (!record.apps.is_empty() && seen.insert(stand.id)).then(|| AppStand {
                 id: stand.id,

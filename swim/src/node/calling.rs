@@ -60,7 +60,7 @@ impl Node {
     /// ```
     pub fn call(&mut self, call: NewCall, now: Time) -> Result<CallId, CallError> {
         self.enter(now);
-        let coordinator = self.replica.decider(&self.around(now));
+        let coordinator = self.replica.coordinator_name(&self.around(now));
         let pick = self.rng.below(limits::MEMBERS);
         self.calls_do(|calls, cx| calls.call(call, coordinator, pick, cx))
     }

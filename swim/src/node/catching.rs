@@ -2,7 +2,7 @@
 
 use super::Node;
 use super::streams::Purpose;
-use crate::agreement::{Catch, Lineage, Removal, RosterHead, Signature, Standing, View};
+use crate::agreement::{Lineage, Removal, RosterHead, RosterParts, Signature, Standing, View};
 use crate::members::Name;
 use crate::stream::StreamId;
 use crate::time::Time;
@@ -34,7 +34,7 @@ impl Node {
             return self.turn_away(stream, now);
         }
         self.tell_keys_if_behind(stream, now);
-        match self.replica.tell_views(lineage, view) {
+        match self.replica.catch_up_frames(lineage, view) {
             Some(frames) => self.send_bytes(stream, frames),
             None => self.send_frame(stream, &Frame::Refuse(Refusal::Instance)),
         }
@@ -67,7 +67,7 @@ impl Node {
     }
 
     /// The catching up that runs on this stream.
-    fn catch_on(&mut self, stream: StreamId) -> Option<&mut Catch> {
+    fn catch_on(&mut self, stream: StreamId) -> Option<&mut RosterParts> {
         match self.streams.purpose_mut(stream)? {
             Purpose::Catch(catch) => Some(catch),
             Purpose::Probe { .. }

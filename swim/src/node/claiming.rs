@@ -235,7 +235,7 @@ impl Node {
     pub(super) fn gives_name_up(&mut self, now: Time) -> bool {
         let had_name = self.membership.was_removed && self.can_ask_for_name();
         let (name, instance) = (self.me.name.as_str(), self.me.instance);
-        let heir = self.replica.heir_of(name, instance);
+        let heir = self.replica.newer_instance(name, instance);
         let Some(instance) = heir.filter(|_| had_name) else {
             return false;
         };

@@ -251,7 +251,7 @@ impl Node {
             return;
         }
         let at = self.listens_at(header, from);
-        self.agree(|replica, cx| replica.heed_outlook(header.outlook, header.from, at, cx));
+        self.agree(|replica, cx| replica.on_outlook(header.outlook, header.from, at, cx));
         let digest = u64::from_le_bytes(header.digest);
         self.compare_digest(digest, header.outlook, from, now);
     }

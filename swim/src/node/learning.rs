@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Node, Timer};
 #[cfg(feature = "sim")]
-use crate::agreement::Rosters;
+use crate::agreement::RosterCache;
 use crate::agreement::{Verdict, View};
 use crate::event::{DeadCause, EventKind, MemberInfo, State, UnreachableCause};
 use crate::gossip::Urgency;
@@ -20,7 +20,7 @@ use crate::wire::{Entry, Header, Update};
 impl Node {
     /// Takes its records and rosters from the same sources as other nodes.
     #[cfg(feature = "sim")]
-    pub(crate) fn share(&mut self, records: Records, rosters: Rosters) {
+    pub(crate) fn share(&mut self, records: Records, rosters: RosterCache) {
         self.records = records;
         self.replica.share(rosters);
     }
@@ -399,14 +399,19 @@ impl Node {
         if info.verdict == Some(Verdict::Up) {
             self.tell(info.clone(), EventKind::Up, now);
         }
-        if self.replica.decider(&self.around(self.now)).as_ref() == Some(&info.name) {
+        if self
+            .replica
+            .coordinator_name(&self.around(self.now))
+            .as_ref()
+            == Some(&info.name)
+        {
             self.tell(info.clone(), EventKind::CoordinatorChanged, now);
         }
     }
 
     /// A coordinator hears of what changed about a member, and of its refutations.
     fn tell_leader(&mut self, name: &Name, before: Option<&Statement>, id: MemberId) {
-        if !self.replica.is_at_work() {
+        if !self.replica.has_term() {
             return;
         }
         let held = &self.table.member(id).statement;

@@ -119,7 +119,7 @@ impl Node {
 
     fn go(&mut self, now: Time) {
         if self.parting.retires_until.is_none() {
-            let seat = self.replica.seat_to_take_back(&self.around(now));
+            let seat = self.replica.voter_id_to_restore(&self.around(now));
             if let Some(voter) = seat {
                 self.me.voter = voter;
                 self.publish_urgently(now);
@@ -189,7 +189,7 @@ impl Node {
         self.parting.retires_until = Some(now + self.config.leave_timeout);
         if self.replica.votes() {
             self.vote_no_more(now);
-            if self.replica.has_successor(&self.around(now)) {
+            if self.replica.has_spare(&self.around(now)) {
                 return self.set_timer(Timer::Leave, now + REPLACED);
             }
         }
@@ -276,7 +276,7 @@ impl Node {
             return;
         };
         let mut waiting = self.unaware_buddies(&goodbye.acked);
-        let heirs = self.replica.unaware_heirs(&self.around(now));
+        let heirs = self.replica.unaware_successors(&self.around(now));
         let done = waiting.is_empty()
             && heirs.is_empty()
             && !self.replica.leaves_as_voter(&self.around(now));
@@ -319,7 +319,7 @@ impl Node {
     pub(super) fn on_leave_timeout(&mut self, now: Time) {
         if self.lifecycle != Lifecycle::Leaving {
             let waits = self.parting.retires_until.is_some_and(|until| now < until);
-            if waits && self.replica.votes() && self.replica.has_successor(&self.around(now)) {
+            if waits && self.replica.votes() && self.replica.has_spare(&self.around(now)) {
                 return self.set_timer(Timer::Leave, now + REPLACED);
             }
             return self.hand_on(now);

@@ -284,7 +284,7 @@ impl Node {
             let leader = roster.head.leader.as_ref()?;
             Some((leader.coordinator.clone(), leader.instance, leader.epoch))
         });
-        let lends = self.replica.lends(&around);
+        let lends = self.replica.lock_limits(&around);
         let leading = lends.map(|lends| {
             let speakers = self.speakers();
             let mut protocols = speakers.iter().filter_map(|speaker| speaker.protocol);

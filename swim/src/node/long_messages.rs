@@ -135,7 +135,7 @@ impl Node {
 
     fn on_message_begun(&mut self, stream: StreamId, head: &ConsensusHead, now: Time) {
         let is_ours = head.cluster == self.cluster && head.from != self.me.name;
-        let number = is_ours.then(|| self.replica.writer_of(head)).flatten();
+        let number = is_ours.then(|| self.replica.sender_of(head)).flatten();
         let Some(number) = number else {
             self.stats.dropped.unexpected += 1;
             return self.end_stream(stream, StreamEnd::Closed, true, now);

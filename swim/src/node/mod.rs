@@ -363,7 +363,7 @@ impl Node {
             node.timers.set(Timer::PushPull, first_exchange);
         }
         if node.config.parts.verdicts {
-            let known = node.agree(|replica, cx| replica.remember(&memory, cx))?;
+            let known = node.agree(|replica, cx| replica.restore(&memory, cx))?;
             node.try_remembered(known.into_iter(), now);
             node.on_new_view(now);
             // What was stored may have condemned lives as new as this one: nobody knows of it yet.

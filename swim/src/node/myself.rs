@@ -296,7 +296,7 @@ impl Node {
         let name = self.me.name.clone();
         self.gossip_member(&name, now);
         if is_new_life {
-            self.ask_replica(Replica::on_new_life);
+            self.ask_replica(Replica::on_new_instance);
         }
     }
 }

@@ -27,7 +27,7 @@ const INSISTS: Duration = Duration::from_millis(100);
 impl Node {
     /// Once a period: a random member.
     pub(super) fn on_tick(&mut self, now: Time) {
-        self.agree(Replica::look_for_voters);
+        self.agree(Replica::check_voter_presence);
         let mut interval = self.config.period;
         if self.config.parts.stretch_period {
             interval = self.health.stretch(interval);
@@ -405,9 +405,7 @@ impl Node {
         self.on_reached(seq, &round, false, now);
         if let Some(member) = self.table.get(round.target.as_str()) {
             let addr = member.statement.record.addr;
-            self.agree(|replica, cx| {
-                replica.heed_outlook(outlook, round.target.as_str(), addr, cx)
-            });
+            self.agree(|replica, cx| replica.on_outlook(outlook, round.target.as_str(), addr, cx));
             self.compare_digest(digest, outlook, addr, now);
         }
     }
@@ -500,8 +498,8 @@ impl Node {
         if self.replica.quorum(&cx) != Quorum::Lost {
             return None;
         }
-        let others = self.replica.others_that_vote(&cx);
-        let missed = others.filter(|voter| !self.replica.is_there(voter, &cx));
+        let others = self.replica.peer_voters(&cx);
+        let missed = others.filter(|voter| !self.replica.is_present(voter, &cx));
         Some(missed.map(|voter| voter.name.clone()).collect())
     }
 

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use hashbrown::HashSet;
 
 use super::Node;
-use crate::agreement::{Stand, Verdict};
+use crate::agreement::{Verdict, VisibleState};
 use crate::event::{DeadCause, Event, EventKind, State, UnreachableCause};
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -15,14 +15,15 @@ impl Node {
     /// Tells of those whose state is another one since `before` under the new roster, without a
     /// turn of theirs: lives that were never members, verdicts of a history that was given up.
     /// What was told begins at that place in the queue.
-    pub(super) fn tell_rest(&mut self, before: Vec<Stand>, told: usize, now: Time) {
+    pub(super) fn tell_rest(&mut self, before: Vec<VisibleState>, told: usize, now: Time) {
         let mut known = Known::new(told, self.events.len());
         for old in before {
             let held = &self.table.member(old.id).statement.record;
             if known.is_next(&self.events, &held.name, held.instance) {
                 continue;
             }
-            let Stand { state, verdict, .. } = self.replica.stand(old.id, &self.around(now));
+            let VisibleState { state, verdict, .. } =
+                self.replica.visible_state(old.id, &self.around(now));
             if (old.state, old.verdict) == (state, verdict) {
                 continue;
             }

@@ -503,13 +503,15 @@ impl Node {
                 StreamEnd::Closed | StreamEnd::Reset => {}
             },
             Purpose::Pull(pull) => self.on_pull_over(stream, *pull, end, now),
-            Purpose::Catch(_) => self.agree(|replica, cx| replica.on_catch_over(stream, cx)),
+            Purpose::Catch(_) => self.agree(|replica, cx| replica.on_catch_up_closed(stream, cx)),
             Purpose::Link { to } => self.on_our_link_over(stream, &to, end, now),
             Purpose::Linked { by } => self.on_their_link_over(stream, &by, end, now),
             Purpose::Holder { .. } => self.on_holder_gone(now),
             Purpose::Keys(offer) => self.on_offer_over(offer, now),
             Purpose::Speaks(asked) => self.on_speaker_over(stream, &asked, end, now),
-            Purpose::Consensus(_) => self.agree(|replica, cx| replica.on_message_over(stream, cx)),
+            Purpose::Consensus(_) => {
+                self.agree(|replica, cx| replica.on_stream_message_closed(stream, cx))
+            }
             Purpose::Calls => self.on_call_over(stream, end),
             Purpose::Called => self.on_caller_closed(stream),
             Purpose::Serve(_) => {}

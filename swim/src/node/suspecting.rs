@@ -238,7 +238,7 @@ impl Node {
     pub(super) fn is_decided_soon(&self, now: Time) -> bool {
         let Some(decider) = self
             .replica
-            .decider(&self.around(self.now))
+            .coordinator_name(&self.around(self.now))
             .filter(|_| self.replica.quorum(&self.around(now)) == Quorum::Held)
         else {
             return false;

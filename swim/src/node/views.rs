@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use super::{Node, Timer};
 use crate::agreement::{
-    Adopted, Applied, Change, Cut, Leader, Replica, Signature, Turn, Verdict, state_under,
+    Adopted, Applied, Change, Cut, Leader, Replica, Signature, Transition, Verdict,
+    state_with_verdict,
 };
 use crate::event::{DeadCause, EventKind, MemberInfo, RemovedCause, State};
 use crate::limits;
@@ -38,7 +39,7 @@ impl Node {
             return info;
         };
         (info.verdict, info.view) = (Some(verdict), view);
-        info.state = state_under(verdict, degraded, info.state);
+        info.state = state_with_verdict(verdict, degraded, info.state);
         info
     }
 
@@ -59,7 +60,7 @@ impl Node {
             cut,
             signature,
             bytes,
-            turns,
+            transitions: turns,
             subjects,
             before,
             is_handover,
@@ -96,7 +97,7 @@ impl Node {
         let Adopted {
             recovered,
             new_lineage,
-            turns,
+            transitions: turns,
             leader,
             before,
         } = adopted;
@@ -118,13 +119,13 @@ impl Node {
         self.on_new_view(now);
         self.tell_locks();
         if new_lineage {
-            self.agree(Replica::keep_history);
+            self.agree(Replica::save_history);
         }
     }
 
     /// Something about a member changed here: a coordinator looks at it.
     pub(super) fn note_for_leader(&mut self, name: &Name) {
-        self.agree(|replica, cx| replica.note_for_leader(name, cx));
+        self.agree(|replica, cx| replica.schedule_review(name, cx));
     }
 
     /// There is a new view, however it came.
@@ -134,7 +135,7 @@ impl Node {
         let (name, replica) = (self.me.name.as_str(), &self.replica);
         if lives
             && replica.is_condemned(name, self.me.instance)
-            && let Some(last) = replica.last_condemned(&self.around(now))
+            && let Some(last) = replica.newest_agreed_instance(&self.around(now))
             && !self.gives_name_up(now)
         {
             self.begin_life_after(last, now);
@@ -156,10 +157,16 @@ impl Node {
     }
 
     /// `known` is the number of its member, if that was looked up.
-    fn on_turn(&mut self, turn: &Turn, known: Option<MemberId>, cut: Option<&Arc<Cut>>, now: Time) {
+    fn on_turn(
+        &mut self,
+        turn: &Transition,
+        known: Option<MemberId>,
+        cut: Option<&Arc<Cut>>,
+        now: Time,
+    ) {
         match turn {
-            Turn::Up(name, instance) => self.on_up(name, *instance, known, now),
-            Turn::Replaced(name, instance) => {
+            Transition::Up(name, instance) => self.on_up(name, *instance, known, now),
+            Transition::Replaced(name, instance) => {
                 let newer = self.replica.roster().and_then(|roster| {
                     let standing = roster.standing(name.as_str())?;
                     Some(standing.instance)
@@ -169,17 +176,17 @@ impl Node {
                 });
                 self.on_gone(name, *instance, EventKind::Dead { cause }, now);
             }
-            Turn::Gone(name, instance, Verdict::Left) => {
+            Transition::Gone(name, instance, Verdict::Left) => {
                 self.on_gone(name, *instance, EventKind::Left, now);
             }
-            Turn::Gone(name, instance, Verdict::Dead | Verdict::Up) => {
+            Transition::Gone(name, instance, Verdict::Dead | Verdict::Up) => {
                 let evidence = cut.and_then(|cut| cut.evidence_of(name));
                 let cause = evidence.map_or(DeadCause::Unknown, |evidence| DeadCause::Convicted {
                     evidence,
                 });
                 self.on_gone(name, *instance, EventKind::Dead { cause }, now);
             }
-            Turn::Degraded(name, instance) => {
+            Transition::Degraded(name, instance) => {
                 let evidence = cut.and_then(|cut| cut.evidence_of(name));
                 let held = self.info_of(name.as_str());
                 if let Some(info) = held.filter(|held| held.instance == *instance)
@@ -189,7 +196,7 @@ impl Node {
                     self.tell(info, EventKind::Degraded { evidence }, now);
                 }
             }
-            Turn::Restored(name, instance) => {
+            Transition::Restored(name, instance) => {
                 let held = self.info_of(name.as_str());
                 if let Some(info) = held.filter(|held| held.instance == *instance)
                     && info.state == State::Alive

@@ -119,8 +119,8 @@ impl Node {
             return None;
         }
         if quorum == Quorum::Lost {
-            let voters = self.replica.others_that_vote(&around);
-            let away = voters.filter(|voter| !self.replica.is_there(voter, &around));
+            let voters = self.replica.peer_voters(&around);
+            let away = voters.filter(|voter| !self.replica.is_present(voter, &around));
             let mut names: Vec<Name> = away.map(|voter| voter.name.clone()).collect();
             names.sort();
             return (!names.is_empty()).then_some(Awaited::Voters(names));
@@ -130,7 +130,7 @@ impl Node {
         match more {
             Some(0) => self
                 .replica
-                .has_asked_in_vain(&around)
+                .formation_timed_out(&around)
                 .then_some(Awaited::SameSeeds),
             None if silent.is_empty() => self
                 .replica

@@ -5,7 +5,7 @@ use super::{
     CallMessage, ClusterId, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameReader,
     Header, Message, Update, decode, encode_frame, encode_head, encode_update,
 };
-use crate::agreement::{Change, Cut, Rosters, Voters};
+use crate::agreement::{Change, Cut, RosterCache, Voters};
 use crate::limits;
 use crate::members::{NameRef, Record, RecordRef};
 
@@ -69,7 +69,7 @@ pub(crate) fn frames_in_pieces(bytes: &[u8], piece: usize) -> (Vec<Frame>, Optio
     for piece in bytes.chunks(piece) {
         reader.push(piece);
         loop {
-            match reader.next_of(&Rosters::default(), limits::PROTOCOL.into()) {
+            match reader.next_of(&RosterCache::default(), limits::PROTOCOL.into()) {
                 Ok(Some(frame)) => frames.push(owned_frame(frame)),
                 Ok(None) => break,
                 Err(reason) => return (frames, Some(reason)),

@@ -16,7 +16,7 @@ use super::kind::{
 use super::message::{Entry, LineageTag, Outlook, Refusal};
 use super::wiped::Wiped;
 use crate::agreement::{
-    Lineage, MessageId, Removal, RosterHead, Rosters, Signature, Signed, Standing, View,
+    Lineage, MessageId, Removal, RosterCache, RosterHead, Signature, Signed, Standing, View,
 };
 use crate::bounded::at_most;
 use crate::limits;
@@ -377,14 +377,14 @@ impl FrameReader {
     /// Like [`FrameReader::next_of`], with the latest protocol and no shared rosters.
     #[cfg(test)]
     pub(crate) fn next(&mut self) -> Result<Option<Frame<RecordRef<'_>>>, DropReason> {
-        self.next_of(&Rosters::default(), limits::PROTOCOL.into())
+        self.next_of(&RosterCache::default(), limits::PROTOCOL.into())
     }
 
     /// Returns the next complete frame, or `Ok(None)` if there is none yet. After an error, the
     /// stream must be closed. Cuts that `rosters` has cached are not decoded again.
     pub(crate) fn next_of(
         &mut self,
-        rosters: &Rosters,
+        rosters: &RosterCache,
         protocol: usize,
     ) -> Result<Option<Frame<RecordRef<'_>>>, DropReason> {
         let bytes = &self.buffer[self.start..];
@@ -416,7 +416,7 @@ impl FrameReader {
 fn decode_body<'a>(
     kind: u8,
     body: &'a [u8],
-    rosters: &Rosters,
+    rosters: &RosterCache,
 ) -> Result<Frame<RecordRef<'a>>, DropReason> {
     match kind {
         PING => {
@@ -483,7 +483,7 @@ fn decode_body<'a>(
             })
         }
         CUTS => {
-            let (lineage, first, cuts) = rosters.told(body, |body| {
+            let (lineage, first, cuts) = rosters.decoded(body, |body| {
                 let CutsBody {
                     lineage,
                     first,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::weigh::{CORROBORATED, Patience, Tally};
+use super::weigh::{CORROBORATED, FailureKind, Tally};
 use crate::agreement::evidence::{Evidence, Finding, Reason, Testimony};
 use crate::event::Silence;
 use crate::limits;
@@ -31,7 +31,7 @@ pub(super) enum Stage {
         since: Time,
         /// When to stop waiting for the voters' confirmation, and schedule another inquiry.
         until: Time,
-        patience: Patience,
+        kind: FailureKind,
         reason: Reason,
     },
     /// The ruling was emitted, and takes effect once it is committed.
@@ -61,13 +61,13 @@ pub(super) struct Degraded {
 
 /// An observer's latest report.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Word {
+pub(super) struct Observation {
     pub(super) finding: Finding,
     pub(super) health: u8,
     asked: bool,
     at: Time,
     /// Its sequence number within the case.
-    turn: u32,
+    sequence: u32,
     /// The inquiry in which it arrived.
     inquiry: u32,
     /// Whether the subject has refuted it since.
@@ -79,23 +79,25 @@ pub(super) struct Observer {
     /// Whether it was asked in this inquiry.
     asked: bool,
     accuser: bool,
-    word: Option<Word>,
+    observation: Option<Observation>,
 }
 
 impl Observer {
     /// Its report, if that is from this inquiry and has not been refuted.
-    fn fresh(&self, inquiry: u32) -> Option<&Word> {
-        let word = self.word.as_ref();
-        word.filter(|word| word.inquiry == inquiry && !word.void)
+    fn fresh(&self, inquiry: u32) -> Option<&Observation> {
+        let observation = self.observation.as_ref();
+        observation.filter(|observation| observation.inquiry == inquiry && !observation.void)
     }
 
     /// Whether its latest report, from any inquiry, is a failure to reach the subject.
-    fn says_unreached(&self) -> bool {
-        self.word.as_ref().is_some_and(Word::is_unreached)
+    fn reported_unreached(&self) -> bool {
+        self.observation
+            .as_ref()
+            .is_some_and(Observation::is_unreached)
     }
 }
 
-impl Word {
+impl Observation {
     fn is_unreached(&self) -> bool {
         match self.finding {
             Finding::Unreached(_) => true,
@@ -112,7 +114,7 @@ pub(super) struct Case {
     pub(super) stage: Stage,
     /// At most [`limits::OBSERVERS`].
     observers: BTreeMap<Name, Observer>,
-    turns: u32,
+    last_sequence: u32,
     /// The number of the current or last inquiry.
     inquiry: u32,
     /// All voters except the subject.
@@ -121,7 +123,7 @@ pub(super) struct Case {
     /// Witnesses that are asked only if the buddies that saw the process exit are too few.
     pub(super) later: Vec<Name>,
     /// When the current inquiry started.
-    pub(super) heard: Time,
+    pub(super) inquiry_started: Time,
     /// Whether the subject refuted the suspicion during the current inquiry.
     pub(super) refuted: bool,
     /// The number of consecutive inquiries that ended as disputed, and as unclear.
@@ -129,7 +131,7 @@ pub(super) struct Case {
     pub(super) unclear: u32,
     /// When the stall timeout ends. It is set while every inquiry finds the process stalled and
     /// there is no refutation.
-    pub(super) patient_until: Option<Time>,
+    pub(super) stall_deadline: Option<Time>,
     pub(super) degraded: Option<Degraded>,
     /// The cached result of [`Case::is_in_flux`], on which other cases depend.
     pub(super) in_flux: bool,
@@ -144,16 +146,16 @@ impl Case {
             opened: now,
             stage,
             observers: BTreeMap::new(),
-            turns: 0,
+            last_sequence: 0,
             inquiry: 0,
             voters: Vec::new(),
             voters_asked: false,
             later: Vec::new(),
-            heard: now,
+            inquiry_started: now,
             refuted: false,
             disputes: 0,
             unclear: 0,
-            patient_until: None,
+            stall_deadline: None,
             degraded: None,
             in_flux: false,
             first: None,
@@ -170,7 +172,7 @@ impl Case {
         }
         self.observers.entry(by.clone()).or_default().accuser = true;
         self.first.get_or_insert_with(|| (by.clone(), finding, now));
-        self.say(by, finding, health, false, now);
+        self.record(by, finding, health, false, now);
         true
     }
 
@@ -185,11 +187,11 @@ impl Case {
         if !self.observers.get(by).is_some_and(|of| of.asked) {
             return false;
         }
-        self.say(by, finding, health, true, now);
+        self.record(by, finding, health, true, now);
         true
     }
 
-    fn say(&mut self, by: &Name, finding: Finding, health: u8, asked: bool, now: Time) {
+    fn record(&mut self, by: &Name, finding: Finding, health: u8, asked: bool, now: Time) {
         let Some(observer) = self.observers.get_mut(by) else {
             return;
         };
@@ -197,13 +199,13 @@ impl Case {
             // A probe without a result does not cancel an earlier result.
             return;
         }
-        self.turns = self.turns.saturating_add(1);
-        observer.word = Some(Word {
+        self.last_sequence = self.last_sequence.saturating_add(1);
+        observer.observation = Some(Observation {
             finding,
             health,
             asked,
             at: now,
-            turn: self.turns,
+            sequence: self.last_sequence,
             inquiry: self.inquiry,
             void: false,
         });
@@ -274,32 +276,34 @@ impl Case {
     }
 
     /// The accusers that still reported a failure in this inquiry.
-    pub(super) fn stubborn(&self) -> impl Iterator<Item = &Name> {
-        let now = |word: &Word| word.inquiry == self.inquiry && word.is_unreached();
+    pub(super) fn persistent_accusers(&self) -> impl Iterator<Item = &Name> {
+        let now = |observation: &Observation| {
+            observation.inquiry == self.inquiry && observation.is_unreached()
+        };
         self.observers
             .iter()
-            .filter(move |(_, of)| of.accuser && of.word.as_ref().is_some_and(now))
+            .filter(move |(_, of)| of.accuser && of.observation.as_ref().is_some_and(now))
             .map(|(name, _)| name)
     }
 
     /// Invalidates all reports so far, because the subject has refuted them.
     pub(super) fn void(&mut self) {
-        self.patient_until = None;
+        self.stall_deadline = None;
         self.refuted = true;
         for observer in self.observers.values_mut() {
-            if let Some(word) = &mut observer.word {
-                word.void = true;
+            if let Some(observation) = &mut observer.observation {
+                observation.void = true;
             }
         }
     }
 
-    /// Starts a new inquiry. With `anew`, the witnesses are replaced, but the accusers stay.
-    pub(super) fn begin(&mut self, anew: bool, now: Time) {
+    /// Starts a new inquiry. With `new_witnesses`, the witnesses are replaced, but the accusers stay.
+    pub(super) fn begin(&mut self, new_witnesses: bool, now: Time) {
         self.inquiry = self.inquiry.saturating_add(1);
-        self.heard = now;
+        self.inquiry_started = now;
         self.refuted = false;
         self.later.clear();
-        if anew {
+        if new_witnesses {
             self.dismiss();
         }
     }
@@ -309,7 +313,7 @@ impl Case {
     }
 
     /// Sets the voters whose reports count: never the subject, and always the coordinator.
-    pub(super) fn name_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
+    pub(super) fn set_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
         let others = voters.iter();
         let others = others.filter(|voter| *voter != subject && *voter != me);
         let others = others.take(limits::VOTERS - 1).cloned();
@@ -317,7 +321,7 @@ impl Case {
     }
 
     /// Replaces the voters. If the previous ones were asked, the new ones must be asked too.
-    pub(super) fn exchange_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
+    pub(super) fn replace_voters(&mut self, voters: &[Name], subject: &Name, me: &Name) {
         if std::mem::take(&mut self.voters_asked) {
             for voter in self.voters.iter().filter(|voter| *voter != me) {
                 if let Some(observer) = self.observers.get_mut(voter) {
@@ -333,7 +337,7 @@ impl Case {
             }
         }
         if !self.voters.is_empty() {
-            self.name_voters(voters, subject, me);
+            self.set_voters(voters, subject, me);
         }
     }
 
@@ -344,7 +348,7 @@ impl Case {
             observer.asked = false;
         }
         self.observers
-            .retain(|_, of| of.accuser || of.word.is_some());
+            .retain(|_, of| of.accuser || of.observation.is_some());
     }
 
     /// Ends an inquiry, and forgets earlier reports that were not repeated in it.
@@ -352,15 +356,16 @@ impl Case {
         let inquiry = self.inquiry;
         for observer in self.observers.values_mut() {
             if observer.fresh(inquiry).is_none() {
-                observer.word = None;
+                observer.observation = None;
             }
         }
-        self.observers.retain(|_, of| of.asked || of.word.is_some());
+        self.observers
+            .retain(|_, of| of.asked || of.observation.is_some());
     }
 
     /// Stops waiting for an observer that is gone. A report that it made in this inquiry stays.
     /// Returns true if the case was waiting for it.
-    pub(super) fn strike(&mut self, name: &Name) -> bool {
+    pub(super) fn drop_witness(&mut self, name: &Name) -> bool {
         let Some(observer) = self.observers.get(name) else {
             return false;
         };
@@ -375,7 +380,7 @@ impl Case {
     pub(super) fn unreached_by(&self) -> usize {
         self.observers
             .values()
-            .filter(|of| of.says_unreached())
+            .filter(|of| of.reported_unreached())
             .count()
     }
 
@@ -405,9 +410,9 @@ impl Case {
     pub(super) fn is_refused(&self) -> bool {
         self.observers
             .values()
-            .filter_map(|of| of.word.as_ref())
-            .any(|word| match word.finding {
-                Finding::Unreached(silence) => Patience::from(silence) == Patience::Refused,
+            .filter_map(|of| of.observation.as_ref())
+            .any(|observation| match observation.finding {
+                Finding::Unreached(silence) => FailureKind::from(silence) == FailureKind::Refused,
                 Finding::Reached | Finding::NoTestimony => false,
             })
     }
@@ -416,23 +421,23 @@ impl Case {
     pub(super) fn unreached_for(&self, name: &Name) -> bool {
         let fresh = self.observers.get(name);
         let fresh = fresh.and_then(|of| of.fresh(self.inquiry));
-        fresh.is_some_and(Word::is_unreached)
+        fresh.is_some_and(Observation::is_unreached)
     }
 
     /// Records that an inquiry found the subject stalled, and returns when the stall timeout ends.
     /// The timeout counts from the start of this inquiry. If this is the first inquiry and a stall
     /// report opened it, it counts from one probe round earlier, when the unanswered ping was sent.
-    pub(super) fn note_stalled(&mut self, patience: Duration, round: Duration) -> Time {
+    pub(super) fn note_stalled(&mut self, stall_timeout: Duration, round: Duration) -> Time {
         let stalled = Finding::Unreached(Silence::Stalled);
         let first = self.first.as_ref().is_some_and(|(_, said, at)| {
             self.inquiry == 0 && !self.refuted && *said == stalled && *at == self.opened
         });
         let until = if first {
-            self.opened + patience.saturating_sub(round)
+            self.opened + stall_timeout.saturating_sub(round)
         } else {
-            self.heard + patience
+            self.inquiry_started + stall_timeout
         };
-        *self.patient_until.get_or_insert(until)
+        *self.stall_deadline.get_or_insert(until)
     }
 
     /// Sums this inquiry's reports. `weight` gives a report's weight, and `absent` identifies the
@@ -440,30 +445,30 @@ impl Case {
     pub(super) fn tally(
         &self,
         me: &Name,
-        weight: impl Fn(&Name, &Word) -> u32,
+        weight: impl Fn(&Name, &Observation) -> u32,
         absent: impl Fn(&Name) -> bool,
     ) -> Tally {
         let mut tally = Tally::default();
         for (name, observer) in &self.observers {
-            let Some(word) = observer.fresh(self.inquiry) else {
+            let Some(observation) = observer.fresh(self.inquiry) else {
                 tally.waiting += usize::from(observer.asked && !absent(name));
                 continue;
             };
-            let weight = weight(name, word);
-            let reached = match word.finding {
+            let weight = weight(name, observation);
+            let reached = match observation.finding {
                 Finding::NoTestimony => continue,
                 Finding::Reached => {
                     tally.reached += weight;
                     true
                 }
                 Finding::Unreached(silence) => {
-                    match Patience::from(silence) {
-                        Patience::Stalled => tally.stalled += weight,
-                        Patience::CutOff => tally.cut_off += weight,
-                        Patience::Refused => tally.refused += weight,
+                    match FailureKind::from(silence) {
+                        FailureKind::Stalled => tally.stalled += weight,
+                        FailureKind::CutOff => tally.cut_off += weight,
+                        FailureKind::Refused => tally.refused += weight,
                     }
                     tally.unreached_by += 1;
-                    tally.witnesses += usize::from(word.asked || name == me);
+                    tally.witnesses += usize::from(observation.asked || name == me);
                     false
                 }
             };
@@ -478,20 +483,26 @@ impl Case {
     pub(super) fn evidence(
         &self,
         reason: Reason,
-        weight: impl Fn(&Name, &Word) -> u32,
+        weight: impl Fn(&Name, &Observation) -> u32,
         now: Time,
     ) -> Evidence {
-        let mut words: Vec<(u32, Testimony)> = Vec::with_capacity(self.observers.len());
+        let mut observations: Vec<(u32, Testimony)> = Vec::with_capacity(self.observers.len());
         for (name, observer) in &self.observers {
-            let said = observer.fresh(self.inquiry).map(|word| {
-                let weight = match word.finding {
-                    Finding::Reached | Finding::Unreached(_) => weight(name, word),
+            let said = observer.fresh(self.inquiry).map(|observation| {
+                let weight = match observation.finding {
+                    Finding::Reached | Finding::Unreached(_) => weight(name, observation),
                     Finding::NoTestimony => 0,
                 };
                 let weight = u8::try_from(weight).unwrap_or(u8::MAX);
-                (word.turn, word.finding, word.asked, word.at, weight)
+                (
+                    observation.sequence,
+                    observation.finding,
+                    observation.asked,
+                    observation.at,
+                    weight,
+                )
             });
-            let (turn, finding, asked, at, weight) = match said {
+            let (sequence, finding, asked, at, weight) = match said {
                 Some(said) => said,
                 None if observer.asked => (u32::MAX, Finding::NoTestimony, true, now, 0),
                 None => continue,
@@ -503,12 +514,14 @@ impl Case {
                 after_ms: millis(at.since(self.opened)),
                 weight,
             };
-            words.push((turn, testimony));
+            observations.push((sequence, testimony));
         }
         if let Some((by, finding, at)) = &self.first {
             let after_ms = millis(at.since(self.opened));
-            let known = |(_, word): &(u32, Testimony)| word.by == *by && word.after_ms == after_ms;
-            if !words.iter().any(known) {
+            let known = |(_, observation): &(u32, Testimony)| {
+                observation.by == *by && observation.after_ms == after_ms
+            };
+            if !observations.iter().any(known) {
                 // The first report is shown because it opened the case, but it has no weight.
                 let first = Testimony {
                     by: by.clone(),
@@ -517,17 +530,26 @@ impl Case {
                     after_ms,
                     weight: 0,
                 };
-                words.push((0, first));
+                observations.push((0, first));
             }
         }
-        if words.len() > limits::TESTIMONIES {
-            words.sort_by_key(|(turn, word)| (telling(word.finding), u8::MAX - word.weight, *turn));
-            words.truncate(limits::TESTIMONIES);
+        if observations.len() > limits::TESTIMONIES {
+            observations.sort_by_key(|(sequence, observation)| {
+                (
+                    drop_priority(observation.finding),
+                    u8::MAX - observation.weight,
+                    *sequence,
+                )
+            });
+            observations.truncate(limits::TESTIMONIES);
         }
-        words.sort_by_key(|(turn, word)| (word.after_ms, *turn));
+        observations.sort_by_key(|(sequence, observation)| (observation.after_ms, *sequence));
         Evidence {
             reason,
-            testimonies: words.into_iter().map(|(_, word)| word).collect(),
+            testimonies: observations
+                .into_iter()
+                .map(|(_, observation)| observation)
+                .collect(),
             took_ms: millis(now.since(self.opened)),
         }
     }
@@ -562,7 +584,7 @@ impl Case {
 }
 
 /// Ranks findings for when there are too many testimonies. Higher values are dropped first.
-fn telling(finding: Finding) -> u8 {
+fn drop_priority(finding: Finding) -> u8 {
     match finding {
         Finding::Unreached(_) => 0,
         Finding::Reached => 1,

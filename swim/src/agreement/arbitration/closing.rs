@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::case::{Case, Cause, Degraded, Stage, Word};
+use super::case::{Case, Cause, Degraded, Observation, Stage};
 use super::inquiry::RECESS;
-use super::weigh::{self, CORROBORATED, Doubts, Outcome, Patience, TELL_FIRST, Tally};
+use super::weigh::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
 use crate::agreement::evidence::{Evidence, Reason};
 use crate::members::Name;
@@ -74,7 +74,7 @@ impl Arbitration {
         };
         let tally = self.tally(case, now);
         let outcome = weigh::judge(&tally, self.members);
-        let refused = outcome == Outcome::Unreached && tally.patience() == Patience::Refused;
+        let refused = outcome == Outcome::Unreached && tally.kind() == FailureKind::Refused;
         let refused = refused && !case.refuted;
         let (close, convict) = match &case.stage {
             Stage::Inquiry {
@@ -82,7 +82,8 @@ impl Arbitration {
                 until,
                 settled,
             } => {
-                let told = case.later.is_empty() || refused && tally.unreached_by >= TELL_FIRST;
+                let told =
+                    case.later.is_empty() || refused && tally.unreached_by >= FIRST_REPORTERS;
                 let complete = since.is_some() && tally.waiting == 0 && told;
                 (now >= *until || complete, refused && *settled)
             }
@@ -100,7 +101,7 @@ impl Arbitration {
         if close {
             self.close(subject, tally, outcome, now);
         } else if convict {
-            self.convict(subject, Patience::Refused, Reason::Unreached, now);
+            self.convict(subject, FailureKind::Refused, Reason::Unreached, now);
         }
     }
 
@@ -114,9 +115,9 @@ impl Arbitration {
             Outcome::Unreached if case.refuted => Outcome::Disputed,
             Outcome::Unreached | Outcome::Reached | Outcome::Disputed | Outcome::Unclear => outcome,
         };
-        let stalled = outcome == Outcome::Unreached && tally.patience() == Patience::Stalled;
+        let stalled = outcome == Outcome::Unreached && tally.kind() == FailureKind::Stalled;
         if !stalled {
-            case.patient_until = None;
+            case.stall_deadline = None;
         }
         match outcome {
             Outcome::Unclear => case.unclear = case.unclear.saturating_add(1),
@@ -128,16 +129,16 @@ impl Arbitration {
         }
         match outcome {
             Outcome::Unreached if stalled => {
-                let patient_until = case.note_stalled(stall_timeout, round);
-                if case.heard < patient_until {
+                let stall_deadline = case.note_stalled(stall_timeout, round);
+                if case.inquiry_started < stall_deadline {
                     case.end();
-                    self.recess(subject, Cause::Stalled, patient_until, now);
+                    self.recess(subject, Cause::Stalled, stall_deadline, now);
                 } else {
-                    self.convict(subject, Patience::Stalled, Reason::Unreached, now);
+                    self.convict(subject, FailureKind::Stalled, Reason::Unreached, now);
                 }
             }
             Outcome::Unreached => {
-                self.convict(subject, tally.patience(), Reason::Unreached, now);
+                self.convict(subject, tally.kind(), Reason::Unreached, now);
             }
             Outcome::Reached => self.close_reached(subject, now),
             Outcome::Disputed => self.close_disputed(subject, tally, now),
@@ -177,12 +178,12 @@ impl Arbitration {
             // degraded.
             let many = tally.against_degraded() >= tally.reached;
             if long && many && tally.unreached_by >= CORROBORATED {
-                self.convict(subject, tally.patience(), Reason::DegradedTooLong, now);
+                self.convict(subject, tally.kind(), Reason::DegradedTooLong, now);
                 return;
             }
         } else if case.disputes < DISPUTES {
             case.end();
-            let until = case.heard + RECESS;
+            let until = case.inquiry_started + RECESS;
             self.recess(subject, Cause::Disputed, until, now);
             return;
         } else {
@@ -211,19 +212,13 @@ impl Arbitration {
         });
     }
 
-    pub(super) fn convict(
-        &mut self,
-        subject: &Name,
-        patience: Patience,
-        reason: Reason,
-        now: Time,
-    ) {
-        let until = now + self.patience + hold::LONGEST;
+    pub(super) fn convict(&mut self, subject: &Name, kind: FailureKind, reason: Reason, now: Time) {
+        let until = now + self.witness_timeout + hold::LONGEST;
         if let Some(case) = self.cases.get_mut(subject) {
             case.stage = Stage::Convicted {
                 since: now,
                 until,
-                patience,
+                kind,
                 reason,
             };
         }
@@ -251,8 +246,8 @@ impl Arbitration {
         let Some(case) = self.cases.get(subject) else {
             return;
         };
-        for accuser in case.stubborn() {
-            self.credit.refute(accuser, now);
+        for accuser in case.persistent_accusers() {
+            self.trust.refute(accuser, now);
         }
     }
 
@@ -268,7 +263,7 @@ impl Arbitration {
     }
 
     fn recess_degraded(&mut self, subject: &Name, now: Time) {
-        let until = self.cases[subject].heard + DEGRADED_RECESS;
+        let until = self.cases[subject].inquiry_started + DEGRADED_RECESS;
         self.recess(subject, Cause::Degraded, until, now);
     }
 
@@ -284,11 +279,11 @@ impl Arbitration {
         }
     }
 
-    fn weight(&self, by: &Name, word: &Word, now: Time) -> u32 {
-        weigh::weight(Doubts {
-            health: word.health,
+    fn weight(&self, by: &Name, observation: &Observation, now: Time) -> u32 {
+        weigh::weight(Discounts {
+            health: observation.health,
             accused: self.is_in_flux(by),
-            refuted: self.credit.refuted(by, now),
+            refuted: self.trust.refuted(by, now),
         })
     }
 
@@ -299,12 +294,16 @@ impl Arbitration {
     fn tally(&self, case: &Case, now: Time) -> Tally {
         case.tally(
             &self.me,
-            |by, word| self.weight(by, word, now),
+            |by, observation| self.weight(by, observation, now),
             |by| self.is_in_flux(by) || self.removed.contains(by),
         )
     }
 
     pub(super) fn evidence(&self, case: &Case, reason: Reason, now: Time) -> Evidence {
-        case.evidence(reason, |by, word| self.weight(by, word, now), now)
+        case.evidence(
+            reason,
+            |by, observation| self.weight(by, observation, now),
+            now,
+        )
     }
 }

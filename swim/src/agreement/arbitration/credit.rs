@@ -9,18 +9,18 @@ use crate::members::Name;
 use crate::time::Time;
 
 /// The minimum interval between the coordinator's probes on behalf of one untrusted accuser.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct Credit {
+pub(super) struct Trust {
     /// When each observer's accusation last proved wrong. At most [`limits::REFUTED`].
     refuted: BTreeMap<Name, Time>,
     /// When the coordinator last probed on each observer's report alone. At most
     /// [`limits::REFUTED`].
-    looked: BTreeMap<Name, Time>,
+    probed: BTreeMap<Name, Time>,
 }
 
-impl Credit {
+impl Trust {
     /// Records that a member that `name` accused turned out to be reachable.
     pub(super) fn refute(&mut self, name: &Name, now: Time) {
         remember(&mut self.refuted, name, now);
@@ -33,23 +33,23 @@ impl Credit {
     }
 
     /// Whether the coordinator may probe for this untrusted accuser now. If so, records the probe.
-    pub(super) fn may_look(&mut self, name: &Name, now: Time) -> bool {
-        let last = self.looked.get(name);
-        if last.is_some_and(|last| now.since(*last) < LOOK_EVERY) {
+    pub(super) fn may_probe(&mut self, name: &Name, now: Time) -> bool {
+        let last = self.probed.get(name);
+        if last.is_some_and(|last| now.since(*last) < PROBE_INTERVAL) {
             return false;
         }
-        remember(&mut self.looked, name, now);
+        remember(&mut self.probed, name, now);
         true
     }
 
     pub(super) fn expire(&mut self, now: Time) {
         self.refuted.retain(|_, at| now.since(*at) < REFUTED_FOR);
-        self.looked.retain(|_, at| now.since(*at) < LOOK_EVERY);
+        self.probed.retain(|_, at| now.since(*at) < PROBE_INTERVAL);
     }
 
     pub(super) fn check_invariants(&self) {
         assert!(self.refuted.len() <= limits::REFUTED);
-        assert!(self.looked.len() <= limits::REFUTED);
+        assert!(self.probed.len() <= limits::REFUTED);
     }
 }
 

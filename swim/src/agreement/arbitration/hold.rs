@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::case::{Case, Stage};
-use super::weigh::{self, Patience};
+use super::weigh::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
 use crate::agreement::evidence::Reason;
 use crate::limits;
@@ -41,10 +41,10 @@ pub(super) const GATHER: Duration = Duration::from_millis(200);
 const TOGETHER: Duration = Duration::from_secs(60);
 
 /// When the hold ends for a case that was `opened` and then convicted at `since`.
-pub(super) fn held_until(opened: Time, since: Time, patience: Patience) -> Time {
-    match patience {
-        Patience::Refused | Patience::Stalled => since + CERTAIN,
-        Patience::CutOff => (since + LONGEST).min(opened + FROM_REPORT),
+pub(super) fn held_until(opened: Time, since: Time, kind: FailureKind) -> Time {
+    match kind {
+        FailureKind::Refused | FailureKind::Stalled => since + CERTAIN,
+        FailureKind::CutOff => (since + LONGEST).min(opened + FROM_REPORT),
     }
 }
 
@@ -52,55 +52,58 @@ pub(super) fn held_until(opened: Time, since: Time, patience: Patience) -> Time 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Removed {
     /// The removed instance, and the time of its removal.
-    lives: BTreeMap<Name, (Instance, Time)>,
+    instances: BTreeMap<Name, (Instance, Time)>,
     /// The size that the view would have without these removals.
     view: usize,
 }
 
 impl Removed {
     pub(super) fn add(&mut self, name: &Name, instance: Instance, now: Time) {
-        if self.lives.len() < limits::MEMBERS {
-            self.lives.insert(name.clone(), (instance, now));
+        if self.instances.len() < limits::MEMBERS {
+            self.instances.insert(name.clone(), (instance, now));
         }
     }
 
-    pub(super) fn take_back(&mut self, name: &Name) {
-        self.lives.remove(name);
+    pub(super) fn remove(&mut self, name: &Name) {
+        self.instances.remove(name);
     }
 
     pub(super) fn contains(&self, name: &Name) -> bool {
-        self.lives.contains_key(name)
+        self.instances.contains_key(name)
     }
 
     /// Whether this instance, or a newer one of the same name, was removed.
     pub(super) fn includes(&self, name: &Name, instance: Instance) -> bool {
-        self.lives.get(name).is_some_and(|(of, _)| *of >= instance)
+        self.instances
+            .get(name)
+            .is_some_and(|(of, _)| *of >= instance)
     }
 
     /// Whether a removal was so recent that more may follow from the same failure.
-    fn goes_on(&self, now: Time) -> bool {
-        let mut removed = self.lives.values();
+    fn has_recent(&self, now: Time) -> bool {
+        let mut removed = self.instances.values();
         removed.any(|(_, at)| now.since(*at) < 2 * LONGEST)
     }
 
     pub(super) fn expire(&mut self, now: Time) {
-        self.lives.retain(|_, (_, at)| now.since(*at) < TOGETHER);
+        self.instances
+            .retain(|_, (_, at)| now.since(*at) < TOGETHER);
     }
 
     /// Records the current size of the view.
     pub(super) fn note_view(&mut self, members: usize) {
-        self.view = members.saturating_add(self.lives.len());
+        self.view = members.saturating_add(self.instances.len());
     }
 
     pub(super) fn check_invariants(&self) {
-        assert!(self.lives.len() <= limits::MEMBERS);
+        assert!(self.instances.len() <= limits::MEMBERS);
     }
 }
 
 impl Arbitration {
     /// Runs at the end of every call, and releases the convictions that need no longer be held.
     pub(super) fn finish(&mut self, now: Time) {
-        if std::mem::take(&mut self.stirred) {
+        if std::mem::take(&mut self.needs_recheck) {
             self.settle_all(now);
         }
         let guarded = self.needs_voters();
@@ -119,15 +122,20 @@ impl Arbitration {
 
     /// Whether likely, decided and recent removals add up to more than a minority of the view.
     fn needs_voters(&self) -> bool {
-        let removing = self.cases.values().filter(|case| is_going(case)).count();
-        removing > 0 && weigh::needs_voters(removing + self.removed.lives.len(), self.removed.view)
+        let removing = self
+            .cases
+            .values()
+            .filter(|case| is_being_removed(case))
+            .count();
+        removing > 0
+            && weigh::needs_voters(removing + self.removed.instances.len(), self.removed.view)
     }
 
     /// Asks the voters to probe every member that may be removed.
     fn ask_voters(&mut self, now: Time) {
-        let until = now + self.patience;
+        let until = now + self.witness_timeout;
         for (subject, case) in &mut self.cases {
-            let going = is_going(case);
+            let going = is_being_removed(case);
             let heard = match case.stage {
                 Stage::Inquiry { since, .. } => since.is_some(),
                 Stage::Convicted { .. } => true,
@@ -148,7 +156,7 @@ impl Arbitration {
 
     /// Whether no further conviction is expected, or the hold has timed out.
     fn may_release(&self, now: Time) -> bool {
-        let goes_on = self.removed.goes_on(now);
+        let has_recent = self.removed.has_recent(now);
         let mut end: Option<Time> = None;
         // A refused or stalled subject waits only for `others`, a cut-off one for `any` inquiry.
         let mut others = false;
@@ -156,13 +164,11 @@ impl Arbitration {
         let mut certain = false;
         for case in self.cases.values() {
             match &case.stage {
-                Stage::Convicted {
-                    since, patience, ..
-                } => {
-                    let ends = held_until(case.opened, *since, *patience);
+                Stage::Convicted { since, kind, .. } => {
+                    let ends = held_until(case.opened, *since, *kind);
                     end = Some(end.map_or(ends, |end| end.min(ends)));
-                    certain |= *patience != Patience::CutOff;
-                    any |= goes_on && now < *since + GATHER;
+                    certain |= *kind != FailureKind::CutOff;
+                    any |= has_recent && now < *since + GATHER;
                 }
                 Stage::Inquiry { .. } if case.degraded.is_none() => {
                     any = true;
@@ -194,7 +200,7 @@ impl Arbitration {
 }
 
 /// Whether the subject is likely to be removed, or is being removed.
-fn is_going(case: &Case) -> bool {
+fn is_being_removed(case: &Case) -> bool {
     match case.stage {
         Stage::Doubted { .. } => false,
         Stage::Inquiry { .. } | Stage::Recess { .. } => case.in_flux,

@@ -33,13 +33,13 @@ impl Arbitration {
         }
         let mine = *by == self.me;
         let doubted = self.opened_alone(by) >= limits::CASES_ON_ONE_WORD
-            || (!mine && self.credit.refuted(by, now).is_some());
-        if doubted && !mine && !self.credit.may_look(by, now) {
+            || (!mine && self.trust.refuted(by, now).is_some());
+        if doubted && !mine && !self.trust.may_probe(by, now) {
             self.dropped += 1;
             return false;
         }
         let stage = if doubted {
-            let until = now + self.patience;
+            let until = now + self.witness_timeout;
             Stage::Doubted { until }
         } else {
             self.first_inquiry(now)
@@ -62,7 +62,7 @@ impl Arbitration {
         health: u8,
         now: Time,
     ) -> bool {
-        let trusted = *by == self.me || self.credit.refuted(by, now).is_none();
+        let trusted = *by == self.me || self.trust.refuted(by, now).is_none();
         let first_inquiry = self.first_inquiry(now);
         let case = self
             .cases
@@ -89,7 +89,7 @@ impl Arbitration {
                     Cause::Stalled => false,
                 };
                 if hasten {
-                    *until = (*until).min(case.heard + RECESS).max(now);
+                    *until = (*until).min(case.inquiry_started + RECESS).max(now);
                 }
             }
             Stage::Doubted { .. }
@@ -131,7 +131,7 @@ impl Arbitration {
     }
 
     /// Asks the witnesses that the caller chose, unless they have already reported.
-    pub(super) fn call_witnesses(&mut self, subject: &Name, plan: ProbePlan, now: Time) {
+    pub(super) fn ask_witnesses(&mut self, subject: &Name, plan: ProbePlan, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
@@ -144,10 +144,10 @@ impl Arbitration {
             return;
         };
         if since.is_none() {
-            (*since, *until, *settled) = (Some(now), now + self.patience, false);
+            (*since, *until, *settled) = (Some(now), now + self.witness_timeout, false);
         }
         let is_fresh = !*settled;
-        case.name_voters(&plan.voters, subject, &self.me);
+        case.set_voters(&plan.voters, subject, &self.me);
         let witnesses = std::iter::once(&self.me).chain(&plan.witnesses);
         let witnesses = witnesses.filter(|witness| *witness != subject).cloned();
         if is_fresh && case.is_refused() && case.is_first_inquiry() {
@@ -169,7 +169,7 @@ impl Arbitration {
     }
 
     /// Handles a witness's report.
-    pub(super) fn hear_witness(
+    pub(super) fn on_witness_result(
         &mut self,
         subject: &Name,
         instance: Instance,
@@ -195,7 +195,7 @@ impl Arbitration {
     }
 
     /// Handles a refutation by the subject.
-    pub(super) fn hear_subject(&mut self, subject: &Name, now: Time) {
+    pub(super) fn on_subject_refuted(&mut self, subject: &Name, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
@@ -236,8 +236,8 @@ impl Arbitration {
                 self.ask_later(subject);
             }
             Stage::Recess { cause, .. } => {
-                let anew = *cause == Cause::Unclear;
-                self.begin(subject, anew, now);
+                let new_witnesses = *cause == Cause::Unclear;
+                self.begin(subject, new_witnesses, now);
             }
             // The voters did not confirm the conviction in time.
             Stage::Convicted { until, .. } if *until <= now => self.pause(subject, now),
@@ -290,19 +290,19 @@ impl Arbitration {
     }
 
     /// Starts another inquiry, with the same witnesses and accusers, or with new witnesses if
-    /// `anew`.
-    pub(super) fn begin(&mut self, subject: &Name, anew: bool, now: Time) {
+    /// `new_witnesses`.
+    pub(super) fn begin(&mut self, subject: &Name, new_witnesses: bool, now: Time) {
         let Some(case) = self.cases.get_mut(subject) else {
             return;
         };
-        case.begin(anew, now);
+        case.begin(new_witnesses, now);
         case.stage = Stage::Inquiry {
-            since: (!anew).then_some(now),
-            until: now + self.patience,
+            since: (!new_witnesses).then_some(now),
+            until: now + self.witness_timeout,
             settled: false,
         };
         let instance = case.instance;
-        if anew {
+        if new_witnesses {
             let subject = subject.clone();
             self.orders
                 .push_back(Order::PlanProbes { subject, instance });
@@ -315,7 +315,7 @@ impl Arbitration {
 
     /// Repeats the inquiries of all pending cases after a gap in the lease, in which reports or
     /// rulings may have been lost. Stall timeouts keep running. `voters` are the current voters.
-    pub(crate) fn hear_again(&mut self, voters: &[Name], now: Time) {
+    pub(crate) fn recheck_cases(&mut self, voters: &[Name], now: Time) {
         self.clock = now;
         self.orders.retain_mut(|order| match order {
             Order::Decide(rulings) => {
@@ -324,19 +324,21 @@ impl Arbitration {
             }
             Order::Ask { .. } | Order::PlanProbes { .. } | Order::Readmit { .. } => true,
         });
-        let mut hang = Vec::new();
+        let mut pending = Vec::new();
         for (name, case) in &mut self.cases {
-            case.exchange_voters(voters, name, &self.me);
+            case.replace_voters(voters, name, &self.me);
             match case.stage {
-                Stage::Inquiry { until, .. } => hang.push((name.clone(), until)),
-                Stage::Convicted { .. } | Stage::Decided { .. } => hang.push((name.clone(), now)),
+                Stage::Inquiry { until, .. } => pending.push((name.clone(), until)),
+                Stage::Convicted { .. } | Stage::Decided { .. } => {
+                    pending.push((name.clone(), now))
+                }
                 Stage::Recess { .. } | Stage::Doubted { .. } => {}
             }
         }
         // Witnesses that answered before will answer again within two probe rounds. The others get
         // only the rest of their time, so nothing waits for those that had already timed out.
         let repeated = now + self.round * 2;
-        for (name, before) in hang {
+        for (name, before) in pending {
             self.begin(&name, false, now);
             if let Some(case) = self.cases.get_mut(&name)
                 && let Stage::Inquiry { until, .. } = &mut case.stage
@@ -352,7 +354,7 @@ impl Arbitration {
     pub(super) fn first_inquiry(&self, now: Time) -> Stage {
         Stage::Inquiry {
             since: None,
-            until: now + self.patience,
+            until: now + self.witness_timeout,
             settled: false,
         }
     }
@@ -372,15 +374,15 @@ impl Arbitration {
         if let Some(case) = self.cases.remove(subject)
             && case.in_flux
         {
-            self.stirred = true;
+            self.needs_recheck = true;
         }
     }
 
     /// Stops all cases from waiting for a witness that is gone.
-    pub(super) fn strike(&mut self, gone: &Name, now: Time) {
+    pub(super) fn drop_witness(&mut self, gone: &Name, now: Time) {
         let cases = self.cases.iter_mut();
         let waited: Vec<Name> = cases
-            .filter_map(|(name, case)| case.strike(gone).then(|| name.clone()))
+            .filter_map(|(name, case)| case.drop_witness(gone).then(|| name.clone()))
             .collect();
         for name in waited {
             self.touch(&name, now);
@@ -411,12 +413,9 @@ impl Arbitration {
             } => *since + REFUSAL_SETTLES,
             Stage::Inquiry { until, .. } => *until,
             Stage::Convicted {
-                since,
-                until,
-                patience,
-                ..
+                since, until, kind, ..
             } => {
-                let held = hold::held_until(case.opened, *since, *patience);
+                let held = hold::held_until(case.opened, *since, *kind);
                 let ends = [(*since + hold::GATHER).min(held), held];
                 let next = ends.into_iter().find(|end| *end > self.clock);
                 next.unwrap_or(*until)

@@ -36,18 +36,18 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use case::Case;
-use credit::Credit;
+use credit::Trust;
 use hold::Removed;
 use readmit::Candidates;
 #[cfg(feature = "sim")]
 pub(crate) use readmit::wait as readmission_wait;
-pub(crate) use weigh::TELL_FIRST;
+pub(crate) use weigh::FIRST_REPORTERS;
 
 /// The time that witnesses have to answer, in addition to two probe timeouts.
-const HEARING_SLACK: Duration = Duration::from_millis(300);
+const WITNESS_SLACK: Duration = Duration::from_millis(300);
 
 /// A name's count of removals restarts after this long in the view.
-const CALM: Duration = Duration::from_secs(3600);
+const REMOVALS_RESET_AFTER: Duration = Duration::from_secs(3600);
 
 /// An accuser's report about a member of the view, or about a candidate for readmission.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -127,7 +127,7 @@ impl Ruling {
 pub(crate) struct Arbitration {
     me: Name,
     /// How long witnesses have to answer.
-    patience: Duration,
+    witness_timeout: Duration,
     stall_timeout: Duration,
     /// The minimum duration of a failed probe round: the wait for the ack, then for relays and a
     /// stream.
@@ -137,12 +137,12 @@ pub(crate) struct Arbitration {
     /// At most [`limits::CASES`], by the name of the subject.
     cases: BTreeMap<Name, Case>,
     candidates: Candidates,
-    credit: Credit,
+    trust: Trust,
     removed: Removed,
     /// The size of the view in the last plan. Until there is one, the view is assumed to be large.
     members: usize,
     /// Whether all cases need a recheck, for example because one that they depend on was dropped.
-    stirred: bool,
+    needs_recheck: bool,
     rulings: Vec<Ruling>,
     orders: VecDeque<Order>,
     dropped: u64,
@@ -150,20 +150,20 @@ pub(crate) struct Arbitration {
 
 impl Arbitration {
     pub(crate) fn new(config: &Config, me: &Name, now: Time) -> Arbitration {
-        let patience = config.probe_timeout_max * 2 + HEARING_SLACK;
+        let witness_timeout = config.probe_timeout_max * 2 + WITNESS_SLACK;
         let shortest = config.probe_timeout_min;
         Arbitration {
             me: me.clone(),
-            patience,
+            witness_timeout,
             stall_timeout: config.stall_timeout,
             round: shortest + (shortest * 4).min(config.probe_timeout_max),
             clock: now,
             cases: BTreeMap::new(),
-            candidates: Candidates::new(me, config.readmission, patience),
-            credit: Credit::default(),
+            candidates: Candidates::new(me, config.readmission, witness_timeout),
+            trust: Trust::default(),
             removed: Removed::default(),
             members: usize::MAX,
-            stirred: false,
+            needs_recheck: false,
             rulings: Vec::new(),
             orders: VecDeque::new(),
             dropped: 0,
@@ -239,14 +239,14 @@ impl Arbitration {
         self.clock = now;
         let before = std::mem::replace(&mut self.members, plan.members);
         // Whether any other member can corroborate a report affects every case.
-        self.stirred |= weigh::is_alone(before) != weigh::is_alone(self.members);
+        self.needs_recheck |= weigh::is_alone(before) != weigh::is_alone(self.members);
         self.removed.expire(now);
         self.removed.note_view(plan.members);
         if self.candidates.contains(subject) {
             let orders = self.candidates.plan_probes(subject, &plan.witnesses, now);
             self.orders.extend(orders);
         }
-        self.call_witnesses(subject, plan, now);
+        self.ask_witnesses(subject, plan, now);
         self.touch(subject, now);
         self.finish(now);
     }
@@ -269,7 +269,7 @@ impl Arbitration {
             self.orders.extend(order);
             return;
         }
-        self.hear_witness(subject, instance, by, finding, health, now);
+        self.on_witness_result(subject, instance, by, finding, health, now);
         self.touch(subject, now);
         self.finish(now);
     }
@@ -280,7 +280,7 @@ impl Arbitration {
     /// that loses four packets in five can still refute.
     pub(crate) fn on_refutation(&mut self, subject: &Name, now: Time) {
         self.clock = now;
-        self.hear_subject(subject, now);
+        self.on_subject_refuted(subject, now);
         self.touch(subject, now);
         self.finish(now);
     }
@@ -291,7 +291,7 @@ impl Arbitration {
         self.clock = now;
         self.candidates.remove(subject);
         self.drop_case(subject);
-        self.strike(subject, now);
+        self.drop_witness(subject, now);
         self.finish(now);
     }
 
@@ -300,14 +300,14 @@ impl Arbitration {
         self.clock = now;
         self.removed.add(subject, instance, now);
         self.drop_case(subject);
-        self.strike(subject, now);
+        self.drop_witness(subject, now);
         self.finish(now);
     }
 
     /// Records that a committed cut admitted an instance of this name.
     pub(crate) fn on_admitted(&mut self, name: &Name, now: Time) {
         self.clock = now;
-        self.removed.take_back(name);
+        self.removed.remove(name);
         self.candidates.remove(name);
         self.drop_case(name);
         self.finish(now);
@@ -340,7 +340,7 @@ impl Arbitration {
     pub(crate) fn handle_timeout(&mut self, now: Time) {
         self.clock = now;
         self.removed.expire(now);
-        self.credit.expire(now);
+        self.trust.expire(now);
         let due = self.cases.iter();
         let due: Vec<Name> = due
             .filter(|(_, case)| self.deadline(case) <= now)
@@ -399,7 +399,7 @@ impl Arbitration {
             );
         }
         self.candidates.check_invariants();
-        self.credit.check_invariants();
+        self.trust.check_invariants();
         self.removed.check_invariants();
     }
 }
@@ -407,7 +407,7 @@ impl Arbitration {
 /// A name's count of removals after one more, given the count `before` and how long it has been in
 /// the view since.
 pub(crate) fn removals_after(before: u8, up_for: Duration) -> u8 {
-    if up_for >= CALM {
+    if up_for >= REMOVALS_RESET_AFTER {
         1
     } else {
         before.saturating_add(1)

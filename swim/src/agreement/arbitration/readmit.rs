@@ -18,10 +18,10 @@ use crate::time::Time;
 const WAITS: [u32; 4] = [1, 6, 24, 60];
 
 /// The maximum interval between checks. It is short enough to catch a flapping link.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(5);
 
 /// A report about a candidate triggers a check, but no more often than this.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL_MIN: Duration = Duration::from_secs(1);
 
 /// A candidate that is silent and unreachable for this long is forgotten until it responds again.
 const FORGET_AFTER: Duration = Duration::from_secs(30);
@@ -34,7 +34,7 @@ pub(crate) fn wait(readmission: Duration, removals: u8) -> Duration {
 
 /// One round of witness probes of a candidate.
 #[derive(Clone, Debug)]
-struct Look {
+struct Check {
     until: Time,
     waiting: Vec<Name>,
     reached: usize,
@@ -54,19 +54,19 @@ struct Candidate {
     /// At most [`limits::WITNESSES`]. Each check uses the next few, in rotation.
     witnesses: Vec<Name>,
     turn: usize,
-    look: Option<Look>,
-    looked: Time,
+    check: Option<Check>,
+    checked: Time,
     /// When the next check is due.
     next: Time,
 }
 
 impl Candidate {
     fn interval(&self) -> Duration {
-        (self.wait / 5).min(LOOK_EVERY)
+        (self.wait / 5).min(CHECK_INTERVAL_MAX)
     }
 
     fn deadline(&self) -> Time {
-        self.look.as_ref().map_or(self.next, |look| look.until)
+        self.check.as_ref().map_or(self.next, |check| check.until)
     }
 }
 
@@ -75,17 +75,17 @@ pub(super) struct Candidates {
     me: Name,
     readmission: Duration,
     /// How long witnesses have to answer.
-    patience: Duration,
+    witness_timeout: Duration,
     /// At most [`limits::CANDIDATES`].
     candidates: BTreeMap<Name, Candidate>,
 }
 
 impl Candidates {
-    pub(super) fn new(me: &Name, readmission: Duration, patience: Duration) -> Candidates {
+    pub(super) fn new(me: &Name, readmission: Duration, witness_timeout: Duration) -> Candidates {
         Candidates {
             me: me.clone(),
             readmission,
-            patience,
+            witness_timeout,
             candidates: BTreeMap::new(),
         }
     }
@@ -123,8 +123,8 @@ impl Candidates {
             reached: now,
             witnesses: Vec::new(),
             turn: 0,
-            look: None,
-            looked: now,
+            check: None,
+            checked: now,
             next: now + wait,
         };
         self.candidates.insert(name.clone(), candidate);
@@ -144,7 +144,7 @@ impl Candidates {
                 candidate.witnesses.push(witness.clone());
             }
         }
-        self.look(name, now)
+        self.check(name, now)
     }
 
     /// Handles a report about a candidate. One observer cannot keep it out, so witnesses check.
@@ -160,12 +160,12 @@ impl Candidates {
             candidate.next = now + candidate.wait;
             return Vec::new();
         }
-        if candidate.look.is_some() {
+        if candidate.check.is_some() {
             return Vec::new();
         }
-        candidate.next = candidate.next.min(candidate.looked + LOOK_AGAIN);
+        candidate.next = candidate.next.min(candidate.checked + CHECK_INTERVAL_MIN);
         if candidate.next <= now {
-            return self.look(name, now);
+            return self.check(name, now);
         }
         Vec::new()
     }
@@ -183,15 +183,15 @@ impl Candidates {
         if candidate.instance != instance {
             return None;
         }
-        let look = candidate.look.as_mut()?;
-        let at = look.waiting.iter().position(|waiting| waiting == by)?;
-        look.waiting.swap_remove(at);
+        let check = candidate.check.as_mut()?;
+        let at = check.waiting.iter().position(|waiting| waiting == by)?;
+        check.waiting.swap_remove(at);
         match finding {
-            Finding::Reached => look.reached += 1,
-            Finding::Unreached(_) => look.unreached += 1,
+            Finding::Reached => check.reached += 1,
+            Finding::Unreached(_) => check.unreached += 1,
             Finding::NoTestimony => {}
         }
-        if look.waiting.is_empty() {
+        if check.waiting.is_empty() {
             self.conclude(name, now)
         } else {
             None
@@ -211,10 +211,10 @@ impl Candidates {
         let mut orders = Vec::new();
         for name in due {
             let candidate = &self.candidates[&name];
-            if candidate.look.is_some() || candidate.witnesses.is_empty() {
+            if candidate.check.is_some() || candidate.witnesses.is_empty() {
                 orders.extend(self.conclude(&name, now));
             } else {
-                orders.extend(self.look(&name, now));
+                orders.extend(self.check(&name, now));
             }
         }
         orders
@@ -225,7 +225,7 @@ impl Candidates {
     }
 
     /// Starts a check with the next few witnesses.
-    fn look(&mut self, name: &Name, now: Time) -> Vec<Order> {
+    fn check(&mut self, name: &Name, now: Time) -> Vec<Order> {
         let Some(candidate) = self.candidates.get_mut(name) else {
             return Vec::new();
         };
@@ -241,9 +241,9 @@ impl Candidates {
             instance: candidate.instance,
         };
         let orders = waiting.iter().map(ask).collect();
-        candidate.looked = now;
-        candidate.look = Some(Look {
-            until: now + self.patience,
+        candidate.checked = now;
+        candidate.check = Some(Check {
+            until: now + self.witness_timeout,
             waiting,
             reached: 0,
             unreached: 0,
@@ -254,8 +254,9 @@ impl Candidates {
     /// Evaluates a check, after all its witnesses have answered or it has timed out.
     fn conclude(&mut self, name: &Name, now: Time) -> Option<Order> {
         let candidate = self.candidates.get_mut(name)?;
-        let look = candidate.look.take();
-        let lapsed = look.is_some_and(|look| look.reached == 0 || look.unreached >= CORROBORATED);
+        let check = candidate.check.take();
+        let lapsed =
+            check.is_some_and(|check| check.reached == 0 || check.unreached >= CORROBORATED);
         if lapsed {
             if now.since(candidate.heard.max(candidate.reached)) >= FORGET_AFTER {
                 self.candidates.remove(name);
@@ -264,7 +265,7 @@ impl Candidates {
             candidate.since = now;
         } else {
             candidate.reached = now;
-            let waited = candidate.looked.since(candidate.since) >= candidate.wait;
+            let waited = candidate.checked.since(candidate.since) >= candidate.wait;
             if waited || candidate.witnesses.is_empty() {
                 let (name, instance) = (name.clone(), candidate.instance);
                 self.candidates.remove(&name);
@@ -281,8 +282,8 @@ impl Candidates {
         assert!(self.candidates.len() <= limits::CANDIDATES);
         for candidate in self.candidates.values() {
             assert!(candidate.witnesses.len() <= limits::WITNESSES);
-            let look = candidate.look.as_ref();
-            assert!(look.is_none_or(|look| look.waiting.len() <= limits::CANDIDATE_WITNESSES));
+            let check = candidate.check.as_ref();
+            assert!(check.is_none_or(|check| check.waiting.len() <= limits::CANDIDATE_WITNESSES));
         }
     }
 }

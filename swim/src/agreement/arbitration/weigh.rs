@@ -34,11 +34,11 @@ pub(super) const CORROBORATED: usize = 2;
 
 /// The number of buddies that report an exited process immediately: two are needed, and one may
 /// have failed too. Once that many have reported, the case waits for nobody else.
-pub(crate) const TELL_FIRST: usize = 3;
+pub(crate) const FIRST_REPORTERS: usize = 3;
 
 /// The reasons to discount an observer.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Doubts {
+pub(super) struct Discounts {
     /// Its local health, from 0 (healthy) to [`limits::HEALTH`].
     pub(super) health: u8,
     /// Whether two other members cannot reach it.
@@ -48,13 +48,13 @@ pub(super) struct Doubts {
 }
 
 /// The weight of a report, from 1 to [`FULL`].
-pub(super) fn weight(doubts: Doubts) -> u32 {
-    let health = u32::from(doubts.health.min(limits::HEALTH));
+pub(super) fn weight(discounts: Discounts) -> u32 {
+    let health = u32::from(discounts.health.min(limits::HEALTH));
     let mut weight = FULL * (10 - health) / 10;
-    if doubts.accused {
+    if discounts.accused {
         weight = weight * ACCUSED_PERCENT / 100;
     }
-    if let Some(ago) = doubts.refuted {
+    if let Some(ago) = discounts.refuted {
         let regained = ago.min(REFUTED_FOR).as_millis() as u32 * (100 - REFUTED_PERCENT)
             / REFUTED_FOR.as_millis() as u32;
         weight = weight * (REFUTED_PERCENT + regained) / 100;
@@ -64,7 +64,7 @@ pub(super) fn weight(doubts: Doubts) -> u32 {
 
 /// The kind of a failure, which determines how long the coordinator waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Patience {
+pub(super) enum FailureKind {
     /// The host is up but the process does not respond. It may only be paused.
     Stalled,
     /// Nothing responds. Witnesses must confirm this with their own probes.
@@ -73,12 +73,12 @@ pub(super) enum Patience {
     Refused,
 }
 
-impl From<Silence> for Patience {
-    fn from(silence: Silence) -> Patience {
+impl From<Silence> for FailureKind {
+    fn from(silence: Silence) -> FailureKind {
         match silence {
-            Silence::Stalled => Patience::Stalled,
-            Silence::CutOff => Patience::CutOff,
-            Silence::Refused | Silence::Replaced => Patience::Refused,
+            Silence::Stalled => FailureKind::Stalled,
+            Silence::CutOff => FailureKind::CutOff,
+            Silence::Refused | Silence::Replaced => FailureKind::Refused,
         }
     }
 }
@@ -88,7 +88,7 @@ impl From<Silence> for Patience {
 pub(super) struct Tally {
     /// The weight of the observers that reached the member.
     pub(super) reached: u32,
-    /// The weight of those that did not, by [`Patience`].
+    /// The weight of those that did not, by [`FailureKind`].
     pub(super) stalled: u32,
     pub(super) cut_off: u32,
     pub(super) refused: u32,
@@ -117,13 +117,13 @@ impl Tally {
     }
 
     /// The kind of failure with the most weight. A tie goes to the one with the longer wait.
-    pub(super) fn patience(&self) -> Patience {
+    pub(super) fn kind(&self) -> FailureKind {
         if self.stalled >= self.cut_off.max(self.refused) {
-            Patience::Stalled
+            FailureKind::Stalled
         } else if self.cut_off >= self.refused {
-            Patience::CutOff
+            FailureKind::CutOff
         } else {
-            Patience::Refused
+            FailureKind::Refused
         }
     }
 }
@@ -166,7 +166,7 @@ pub(super) fn judge(tally: &Tally, members: usize) -> Outcome {
         Outcome::Disputed
     } else if tally.unreached_by < CORROBORATED {
         Outcome::Unclear
-    } else if tally.patience() == Patience::CutOff && tally.witnesses == 0 {
+    } else if tally.kind() == FailureKind::CutOff && tally.witnesses == 0 {
         // The accusers may have been cut off together, so a witness must confirm it.
         Outcome::Unclear
     } else {

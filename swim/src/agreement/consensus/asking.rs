@@ -13,7 +13,7 @@ impl Consensus {
     /// Handles the leader's lease request, which also carries the length of its log.
     pub(super) fn on_ask(
         &mut self,
-        (ballot, life): (Ballot, Instance),
+        (ballot, instance): (Ballot, Instance),
         (round, held): (u32, bool),
         (accepted, decided): (u64, u64),
         now: Time,
@@ -26,16 +26,16 @@ impl Consensus {
             let outbid = ConsensusMessage::Outbid { ballot, promised };
             return self.write(ballot.pid, &outbid);
         }
-        let kept = self.log.lock();
-        let ours = (kept.cuts.len() as u64, kept.decided() as u64);
-        drop(kept);
+        let state = self.log.lock();
+        let ours = (state.cuts.len() as u64, state.decided() as u64);
+        drop(state);
         let promised = promised == ballot;
         if promised {
-            let way = self.ways[VoterNumber(ballot.pid).place()];
-            self.need.on_ask(ballot, way, now);
-            self.leases.set_lasts(self.need.lasts());
+            let round_trip = self.round_trips[VoterNumber(ballot.pid).place()];
+            self.lease_length.on_ask(ballot, round_trip, now);
+            self.leases.set_grant_length(self.lease_length.lasts());
         }
-        let granted = promised.then(|| self.leases.on_ask((ballot, life), held, now));
+        let granted = promised.then(|| self.leases.on_ask((ballot, instance), held, now));
         if let Some(lasts) = granted.flatten() {
             if held {
                 self.pace.on_lease();
@@ -45,8 +45,8 @@ impl Consensus {
                 round,
                 lasts,
             };
-            let back = self.leases.loans.left(now);
-            self.write_with(ballot.pid, &grant, Some(back));
+            let lock_expiry = self.leases.lock_leases.left(now);
+            self.write_with(ballot.pid, &grant, Some(lock_expiry));
         }
         // While an entry is undecided, a message about it may have been lost, even if the logs
         // match.
@@ -93,9 +93,9 @@ impl Consensus {
     /// held and the whole log is decided.
     pub(super) fn ask_silent(&mut self, ballot: Ballot, now: Time) -> bool {
         let held = self.leases.left(now).is_some();
-        let kept = self.log.lock();
-        let (accepted, decided) = (kept.cuts.len(), kept.decided());
-        drop(kept);
+        let state = self.log.lock();
+        let (accepted, decided) = (state.cuts.len(), state.decided());
+        drop(state);
         let ask = ConsensusMessage::Ask {
             ballot,
             round: self.leases.last_round(),
@@ -105,7 +105,7 @@ impl Consensus {
         };
         let silent: SmallVec<[u64; limits::VOTERS]> = self.silent().collect();
         for voter in silent {
-            self.write_with(voter, &ask, Some(self.leases.lends()));
+            self.write_with(voter, &ask, Some(self.leases.lock_window()));
         }
         held && accepted == decided
     }

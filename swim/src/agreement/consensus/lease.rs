@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use omnipaxos::ballot_leader_election::Ballot;
 
-use super::loans::Loans;
+use super::loans::LockLeases;
 use crate::members::Instance;
 use crate::time::Time;
 
@@ -54,15 +54,15 @@ pub(super) struct Leases {
     held_until: Option<Time>,
     /// After losing its lease, this voter requests none until then, so that the others can elect a
     /// new leader.
-    rests_until: Option<Time>,
-    pub(super) loans: Loans,
+    paused_until: Option<Time>,
+    pub(super) lock_leases: LockLeases,
 }
 
 #[derive(Clone, Copy, Debug)]
 struct Granted {
     ballot: Ballot,
     /// The instance that requested it.
-    life: Instance,
+    instance: Instance,
     at: Time,
     until: Time,
     held: bool,
@@ -74,7 +74,7 @@ struct Round {
     asked: Time,
     /// How long after the request all lock leases granted under it expire, or zero if it allows
     /// none.
-    lends: Duration,
+    lock_window: Duration,
     /// A bit for each voter that has granted it, by voter number.
     grants: u8,
     /// The shortest of the granted lengths.
@@ -106,8 +106,8 @@ impl Leases {
             length: lasts,
             longest: lasts,
             held_until: None,
-            rests_until: None,
-            loans: Loans::new(lasts.max(silence), now),
+            paused_until: None,
+            lock_leases: LockLeases::new(lasts.max(silence), now),
         }
     }
 
@@ -117,17 +117,17 @@ impl Leases {
     }
 
     /// Changes the length of future grants. An existing grant is unaffected.
-    pub(super) fn set_lasts(&mut self, lasts: Duration) {
+    pub(super) fn set_grant_length(&mut self, lasts: Duration) {
         self.lasts = lasts;
     }
 
     /// Ends the grant to a voter instance whose process has exited, and so can decide nothing more.
     /// Returns whether there was such a grant.
-    pub(super) fn release(&mut self, pid: u64, life: Instance, now: Time) -> bool {
-        self.gone = Some((pid, life, now));
+    pub(super) fn release(&mut self, pid: u64, instance: Instance, now: Time) -> bool {
+        self.gone = Some((pid, instance, now));
         let granted = self.granted.as_mut();
         let of_it = granted.filter(|granted| {
-            granted.ballot.pid == pid && granted.life <= life && now < granted.until
+            granted.ballot.pid == pid && granted.instance <= instance && now < granted.until
         });
         of_it.map(|granted| granted.until = now).is_some()
     }
@@ -147,7 +147,7 @@ impl Leases {
     }
 
     /// Whether this voter may promise a ballot.
-    pub(super) fn lets(&self, ballot: Ballot, promised: Ballot, now: Time) -> bool {
+    pub(super) fn may_promise(&self, ballot: Ballot, promised: Ballot, now: Time) -> bool {
         if ballot == promised {
             return true;
         }
@@ -188,12 +188,12 @@ impl Leases {
     /// because it may be unable to receive answers and the others must get their [turn](TURN).
     pub(super) fn on_ask(
         &mut self,
-        (ballot, life): (Ballot, Instance),
+        (ballot, instance): (Ballot, Instance),
         held: bool,
         now: Time,
     ) -> Option<Duration> {
         let is_gone = self.gone.is_some_and(|(pid, gone, at)| {
-            pid == ballot.pid && life <= gone && now.since(at) < self.lasts
+            pid == ballot.pid && instance <= gone && now.since(at) < self.lasts
         });
         if is_gone {
             return None;
@@ -208,16 +208,16 @@ impl Leases {
                 return Some(before.until.since(now));
             }
         }
-        self.grant_to(ballot, life, held, now);
+        self.grant_to(ballot, instance, held, now);
         Some(self.lasts)
     }
 
     /// Records a grant, without shortening the previous one.
-    fn grant_to(&mut self, ballot: Ballot, life: Instance, held: bool, now: Time) {
+    fn grant_to(&mut self, ballot: Ballot, instance: Instance, held: bool, now: Time) {
         let before = self.granted.map_or(now, |granted| granted.until);
         self.granted = Some(Granted {
             ballot,
-            life,
+            instance,
             at: now,
             until: before.max(now + self.lasts),
             held,
@@ -238,15 +238,15 @@ impl Leases {
     /// Starts a round of requests as the leader, and grants the lease to this voter itself.
     pub(super) fn ask(&mut self, me: u64, ballot: Ballot, now: Time) -> u32 {
         self.last_round = self.last_round.wrapping_add(1);
-        let lends = match self.left(now) {
-            Some(_) => self.loans.lasting(self.longest),
+        let lock_window = match self.left(now) {
+            Some(_) => self.lock_leases.length_for(self.longest),
             None => Duration::ZERO,
         };
-        self.loans.hear(Some(lends), now);
+        self.lock_leases.record(Some(lock_window), now);
         self.rounds.push_back(Round {
             number: self.last_round,
             asked: now,
-            lends,
+            lock_window,
             grants: 1 << me,
             shortest: self.lasts,
             longest: Duration::ZERO,
@@ -276,21 +276,22 @@ impl Leases {
             let until = round.asked + round.shortest / 100 * 98;
             self.length = round.shortest;
             self.held_until = Some(self.held_until.map_or(until, |held| held.max(until)));
-            self.rests_until = None;
+            self.paused_until = None;
             if begins {
-                self.loans.begin();
+                self.lock_leases.begin();
             }
-            if !round.lends.is_zero() {
-                self.loans.lend_until(round.asked + round.lends);
+            if !round.lock_window.is_zero() {
+                self.lock_leases
+                    .extend_deadline(round.asked + round.lock_window);
             }
         }
     }
 
     /// How long after the last request all lock leases granted under it expire.
-    pub(super) fn lends(&self) -> Duration {
+    pub(super) fn lock_window(&self) -> Duration {
         self.rounds
             .back()
-            .map_or(Duration::ZERO, |round| round.lends)
+            .map_or(Duration::ZERO, |round| round.lock_window)
     }
 
     /// The time left on this voter's own lease.
@@ -300,16 +301,16 @@ impl Leases {
     }
 
     /// Clears this voter's lease if it has expired, and starts the pause before the next request.
-    pub(super) fn look(&mut self, now: Time) {
+    pub(super) fn expire(&mut self, now: Time) {
         if self.held_until.is_some_and(|until| until <= now) {
             self.held_until = None;
-            self.rests_until = Some(now + self.lasts);
+            self.paused_until = Some(now + self.lasts);
         }
     }
 
     /// When this voter may request a lease again after losing one.
-    pub(super) fn rests_until(&self, now: Time) -> Option<Time> {
-        self.rests_until.filter(|until| now < *until)
+    pub(super) fn paused_until(&self, now: Time) -> Option<Time> {
+        self.paused_until.filter(|until| now < *until)
     }
 
     /// When this voter's own lease expires unless it is renewed.
@@ -320,9 +321,9 @@ impl Leases {
     /// Drops this voter's own lease, because it no longer leads or has a new ballot.
     pub(super) fn forget_own(&mut self) {
         self.rounds.clear();
-        self.loans.forget_own();
+        self.lock_leases.forget_own();
         self.held_until = None;
-        self.rests_until = None;
+        self.paused_until = None;
     }
 
     /// When the wait after a restart ends.

@@ -24,74 +24,76 @@ const SHORTEST: Duration = Duration::from_secs(3);
 pub(crate) const RENEWAL: Duration = Duration::from_millis(250);
 
 /// Two clocks can drift apart by one part in this many.
-const CLOCKS: u32 = 50;
+const DRIFT: u32 = 50;
 
 /// The length of lock leases for a coordinator lease of this length, counted from its request.
 ///
 /// A lock holder shuts down when a third of its lease is left. The other two thirds must outlast a
 /// failover, which takes slightly more than the coordinator lease, plus the time since the last
 /// renewal.
-pub(crate) fn longest_loan(lease: Duration) -> Duration {
+pub(crate) fn longest_lock_lease(lease: Duration) -> Duration {
     let gap = lease / 10 * 11 + RENEWAL + Duration::from_millis(50);
     (gap / 2 * 3).max(SHORTEST)
 }
 
 /// What a voter knows about outstanding lock leases.
 #[derive(Clone, Debug)]
-pub(super) struct Loans {
+pub(super) struct LockLeases {
     /// The maximum length of a lock lease.
     longest: Duration,
     /// When the lock leases of all coordinators have expired.
-    back: Time,
+    lock_expiry: Time,
     /// When the lock leases from before this voter got its own lease have expired.
     former: Time,
     /// As the leader, the time by which the lock leases that it grants now must expire.
     ends: Option<Time>,
 }
 
-impl Loans {
+impl LockLeases {
     /// The state of a voter that has just started, and so assumes the longest outstanding lease.
     /// `lease` is the maximum coordinator lease.
-    pub(super) fn new(lease: Duration, now: Time) -> Loans {
-        let mut loans = Loans {
-            longest: longest_loan(lease),
-            back: now,
+    pub(super) fn new(lease: Duration, now: Time) -> LockLeases {
+        let mut lock_leases = LockLeases {
+            longest: longest_lock_lease(lease),
+            lock_expiry: now,
             former: now,
             ends: None,
         };
-        loans.hear(None, now);
-        loans.former = loans.back;
-        loans
+        lock_leases.record(None, now);
+        lock_leases.former = lock_leases.lock_expiry;
+        lock_leases
     }
 
     /// The length of lock leases for a coordinator lease of this length. An operator who raises the
     /// `lease` setting wants locks to survive longer outages, however calm the network is now.
-    pub(super) fn lasting(&self, lease: Duration) -> Duration {
-        if self.longest > longest_loan(Config::lan().lease) {
+    pub(super) fn length_for(&self, lease: Duration) -> Duration {
+        if self.longest > longest_lock_lease(Config::lan().lease) {
             return self.longest;
         }
-        longest_loan(lease.min(self.longest)).min(self.longest)
+        longest_lock_lease(lease.min(self.longest)).min(self.longest)
     }
 
-    /// Records that all lock leases expire within `back`. An earlier release sends no value, which
+    /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value, which
     /// counts as the maximum.
-    pub(super) fn hear(&mut self, back: Option<Duration>, now: Time) {
-        let back = back.unwrap_or(self.longest);
-        self.back = self.back.max(now + back + back / CLOCKS);
+    pub(super) fn record(&mut self, lock_expiry: Option<Duration>, now: Time) {
+        let lock_expiry = lock_expiry.unwrap_or(self.longest);
+        self.lock_expiry = self
+            .lock_expiry
+            .max(now + lock_expiry + lock_expiry / DRIFT);
     }
 
     /// The time until all lock leases have expired.
     pub(super) fn left(&self, now: Time) -> Duration {
-        self.back.since(now)
+        self.lock_expiry.since(now)
     }
 
     /// Records that this voter has acquired the coordinator lease.
     pub(super) fn begin(&mut self) {
-        self.former = self.back;
+        self.former = self.lock_expiry;
     }
 
     /// Records that a majority knows that this leader's lock leases may last until `at`.
-    pub(super) fn lend_until(&mut self, at: Time) {
+    pub(super) fn extend_deadline(&mut self, at: Time) {
         self.ends = self.ends.max(Some(at));
     }
 
@@ -114,16 +116,16 @@ impl Loans {
 impl Consensus {
     /// The time by which lock leases granted now must expire. A sole voter has no successor to
     /// inform, so it can always grant the full length.
-    pub(crate) fn loans_end(&self, now: Time) -> Option<Time> {
+    pub(crate) fn lock_deadline(&self, now: Time) -> Option<Time> {
         match self.paxos {
-            Some(_) => self.leases.loans.ends(),
-            None => Some(now + self.leases.loans.lasting(Duration::ZERO)),
+            Some(_) => self.leases.lock_leases.ends(),
+            None => Some(now + self.leases.lock_leases.length_for(Duration::ZERO)),
         }
     }
 
     /// When the lock leases of earlier coordinators have expired.
-    pub(crate) fn former_loans_end(&self) -> Time {
-        self.leases.loans.former()
+    pub(crate) fn earlier_locks_end(&self) -> Time {
+        self.leases.lock_leases.former()
     }
 }
 
@@ -136,15 +138,15 @@ mod tests {
     fn a_lock_lease_outlasts_a_failover() {
         let ms = Duration::from_millis;
         for coordinators in [0, 500, 800, 1_600, 2_400, 8_000, 60_000] {
-            let loan = longest_loan(ms(coordinators));
-            let patience = loan / 3 * 2 - RENEWAL;
+            let lock_lease = longest_lock_lease(ms(coordinators));
+            let patience = lock_lease / 3 * 2 - RENEWAL;
             assert!(
                 patience >= ms(coordinators) / 100 * 105,
-                "{coordinators} ms: {loan:?}"
+                "{coordinators} ms: {lock_lease:?}"
             );
             assert!(
-                coordinators > 1_500 || loan == ms(3_000),
-                "{coordinators} ms: {loan:?}"
+                coordinators > 1_500 || lock_lease == ms(3_000),
+                "{coordinators} ms: {lock_lease:?}"
             );
         }
     }

@@ -42,12 +42,13 @@ pub(super) enum ConsensusMessage {
 }
 
 impl ConsensusMessage {
-    /// Encodes the message. `back`, the time until all lock leases have expired, is appended after
+    /// Encodes the message. `lock_expiry`, the time until all lock leases have expired, is appended after
     /// it, where an earlier release ignores it.
-    pub(super) fn write(&self, back: Option<Duration>) -> Vec<u8> {
+    pub(super) fn write(&self, lock_expiry: Option<Duration>) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("messages serialize into memory");
-        if let Some(back) = back {
-            bytes = postcard::to_extend(&back, bytes).expect("durations serialize into memory");
+        if let Some(lock_expiry) = lock_expiry {
+            bytes =
+                postcard::to_extend(&lock_expiry, bytes).expect("durations serialize into memory");
         }
         bytes
     }
@@ -56,12 +57,15 @@ impl ConsensusMessage {
     pub(super) fn read(bytes: &[u8]) -> Result<(ConsensusMessage, Option<Duration>), DropReason> {
         let (message, rest) =
             postcard::take_from_bytes(bytes).map_err(|_| DropReason::Malformed)?;
-        let back = postcard::from_bytes(rest).ok();
-        Ok((message, back.map(|back: Duration| back.min(LONGEST_LOAN))))
+        let lock_expiry = postcard::from_bytes(rest).ok();
+        Ok((
+            message,
+            lock_expiry.map(|lock_expiry: Duration| lock_expiry.min(LONGEST_LOCK_LEASE)),
+        ))
     }
 
     /// Whether this kind of message carries the time until all lock leases have expired.
-    pub(super) fn speaks_of_loans(&self) -> bool {
+    pub(super) fn carries_lock_expiry(&self) -> bool {
         matches!(
             self,
             ConsensusMessage::Ask { .. } | ConsensusMessage::Grant { .. }
@@ -85,7 +89,7 @@ pub(super) struct Facts {
 }
 
 /// The cap on a received lock lease time. It covers coordinator leases of up to a minute.
-const LONGEST_LOAN: Duration = Duration::from_secs(120);
+const LONGEST_LOCK_LEASE: Duration = Duration::from_secs(120);
 
 /// The highest valid ballot number. No election gets this far, and incrementing it cannot overflow.
 const LAST_BALLOT: u32 = 1 << 30;

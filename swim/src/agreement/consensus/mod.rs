@@ -36,9 +36,9 @@ use crate::members::Instance;
 use crate::time::Time;
 use crate::wire::DropReason;
 use lease::Leases;
-pub(crate) use loans::{RENEWAL as LOAN_RENEWAL, longest_loan};
+pub(crate) use loans::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
 use message::{ConsensusMessage, Facts};
-use need::Need;
+use need::LeaseLength;
 #[cfg(feature = "sim")]
 pub(crate) use need::SHORTEST as SHORTEST_LEASE;
 use pace::Pace;
@@ -77,11 +77,11 @@ pub(crate) struct Consensus {
     /// `None` if this is the only voter.
     paxos: Option<Box<OmniPaxos<Cut, Log>>>,
     leases: Leases,
-    need: Need,
+    lease_length: LeaseLength,
     /// The session with each voter, by index.
     sessions: [Session; limits::VOTERS],
     /// The round-trip time to each voter, if it was measured.
-    ways: [Option<Duration>; limits::VOTERS],
+    round_trips: [Option<Duration>; limits::VOTERS],
     /// This voter's ballot, while it is the elected leader.
     leading: Option<Ballot>,
     next_tick: Time,
@@ -102,12 +102,12 @@ pub(crate) struct Consensus {
     last_save: u64,
     saved: u64,
     /// The number of committed cuts that were queued as outputs.
-    told: usize,
+    queued: usize,
     /// How many of them the caller has taken.
-    given: usize,
+    taken: usize,
     /// The length of the log when this voter became the leader. An earlier leader may have decided
     /// those cuts and published them.
-    found: usize,
+    inherited: usize,
     /// Whether a committed cut has ended this configuration.
     finished: bool,
     failed: bool,
@@ -176,9 +176,9 @@ impl Consensus {
             log,
             paxos: paxos.transpose()?.map(Box::new),
             leases,
-            need: Need::new(settings.lease),
+            lease_length: LeaseLength::new(settings.lease),
             sessions: Default::default(),
-            ways: Default::default(),
+            round_trips: Default::default(),
             leading: None,
             // Delay the first election, so that an existing leader can make itself known.
             next_tick: now + settings.lease / TICKS * 3,
@@ -192,13 +192,13 @@ impl Consensus {
             held: VecDeque::new(),
             last_save: 0,
             saved: 0,
-            told: 0,
-            given: 0,
-            found: 0,
+            queued: 0,
+            taken: 0,
+            inherited: 0,
             finished: false,
             failed: false,
         };
-        consensus.found = consensus.log.lock().decided();
+        consensus.inherited = consensus.log.lock().decided();
         consensus.collect(now);
         Ok(consensus)
     }
@@ -213,11 +213,11 @@ impl Consensus {
     }
 
     fn facts(&self, from: u64) -> Facts {
-        let kept = self.log.lock();
+        let state = self.log.lock();
         Facts {
             from,
-            accepted: kept.cuts.len(),
-            decided: kept.decided(),
+            accepted: state.cuts.len(),
+            decided: state.decided(),
             leads: self.wants_to_lead(),
             ..self.facts
         }
@@ -231,27 +231,31 @@ impl Consensus {
     }
 
     /// Carries over the lease length that was measured in the previous configuration.
-    pub(crate) fn succeed(&mut self, former: &Consensus) {
-        self.need = former.need;
-        self.leases.set_lasts(self.need.lasts());
+    pub(crate) fn inherit_lease_length(&mut self, former: &Consensus) {
+        self.lease_length = former.lease_length;
+        self.leases.set_grant_length(self.lease_length.lasts());
     }
 
     /// Records the round-trip time to another voter, if it was measured.
-    pub(crate) fn note_way(&mut self, to: VoterNumber, way: Option<Duration>) {
-        self.ways[to.place()] = way;
+    pub(crate) fn note_round_trip(&mut self, to: VoterNumber, round_trip: Option<Duration>) {
+        self.round_trips[to.place()] = round_trip;
     }
 
     /// Handles the exit of a voter's process, which ends any lease that it held.
-    pub(crate) fn on_gone(&mut self, voter: VoterNumber, life: Instance, now: Time) {
-        if self.leases.release(voter.0, life, now) {
+    pub(crate) fn on_gone(&mut self, voter: VoterNumber, instance: Instance, now: Time) {
+        if self.leases.release(voter.0, instance, now) {
             self.next_tick = now;
             self.handle_timeout(now);
         }
     }
 
     /// An instance of this voter that is newer than the given one, if one was seen.
-    pub(crate) fn lived_later(&self, voter: VoterNumber, life: Instance) -> Option<Instance> {
-        self.sessions[voter.place()].later(life)
+    pub(crate) fn later_instance(
+        &self,
+        voter: VoterNumber,
+        instance: Instance,
+    ) -> Option<Instance> {
+        self.sessions[voter.place()].later(instance)
     }
 
     /// Handles a message from another voter. Invalid and stale messages are dropped.
@@ -265,12 +269,12 @@ impl Consensus {
         if bytes.len() > limits::CONSENSUS_BYTES {
             return Err(DropReason::TooLong);
         }
-        let (message, back) = ConsensusMessage::read(bytes)?;
+        let (message, lock_expiry) = ConsensusMessage::read(bytes)?;
         if from.0 == self.facts.me || from.0 > self.facts.voters {
             return Err(DropReason::Malformed);
         }
         let is_ordered = matches!(message, ConsensusMessage::Log(_));
-        let order = is_ordered.then(|| self.sessions[from.place()].hear(message_id));
+        let order = is_ordered.then(|| self.sessions[from.place()].record(message_id));
         if order == Some(Order::Late) {
             return Ok(());
         }
@@ -284,20 +288,20 @@ impl Consensus {
         if self.is_over() {
             return Ok(());
         }
-        self.leases.look(now);
+        self.leases.expire(now);
         self.unheard = 0;
-        if message.speaks_of_loans() {
-            self.leases.loans.hear(back, now);
+        if message.carries_lock_expiry() {
+            self.leases.lock_leases.record(lock_expiry, now);
         }
         let Some(paxos) = &mut self.paxos else {
             return Ok(());
         };
-        if order == Some(Order::Anew) {
+        if order == Some(Order::NewSession) {
             paxos.reconnected(from.0);
         }
         match message {
             ConsensusMessage::Log(PaxosMsg::Prepare(prepare)) => {
-                if self.leases.lets(prepare.n, paxos.get_promise(), now) {
+                if self.leases.may_promise(prepare.n, paxos.get_promise(), now) {
                     paxos.handle_incoming(facts.addressed_log(PaxosMsg::Prepare(prepare)));
                 }
             }
@@ -377,7 +381,7 @@ impl Consensus {
         if self.is_over() || self.paxos.is_none() {
             return;
         }
-        self.leases.look(now);
+        self.leases.expire(now);
         self.raise(now);
         if self.may_ask(now) && self.next_ask <= now {
             self.ask(now);
@@ -409,7 +413,7 @@ impl Consensus {
         if self.leading.is_none() {
             return Some(elects);
         }
-        let rests = self.leases.rests_until(Time::ZERO);
+        let rests = self.leases.paused_until(Time::ZERO);
         let repeats = self.repeat.map_or(self.next_ask, |(at, _)| at);
         let asks = self.next_ask.min(repeats);
         let asks = asks.max(silent).max(rests.unwrap_or(silent));
@@ -428,7 +432,7 @@ impl Consensus {
     fn may_ask(&self, now: Time) -> bool {
         self.leading.is_some()
             && !self.leases.is_silent(now)
-            && self.leases.rests_until(now).is_none()
+            && self.leases.paused_until(now).is_none()
     }
 
     /// Records that a save, and every save before it, is durable.
@@ -492,7 +496,7 @@ impl Consensus {
     /// taken every cut that it inherited. Until then it knows neither the latest view nor whether
     /// this configuration has ended, and another leader may have decided since.
     pub(crate) fn lease_left(&self, now: Time) -> Option<Duration> {
-        if self.is_over() || self.given < self.found {
+        if self.is_over() || self.taken < self.inherited {
             return None;
         }
         if self.paxos.is_none() {
@@ -504,8 +508,8 @@ impl Consensus {
 
     /// Whether every cut in the log is decided and queued as an output.
     pub(crate) fn is_idle(&self) -> bool {
-        let kept = self.log.lock();
-        kept.decided() == kept.cuts.len() && self.told == kept.cuts.len()
+        let state = self.log.lock();
+        state.decided() == state.cuts.len() && self.queued == state.cuts.len()
     }
 
     /// The lease holder as far as this voter knows, from the last request that it granted.
@@ -545,24 +549,27 @@ impl Consensus {
 
     /// The number of committed cuts that were queued as outputs.
     pub(crate) fn committed(&self) -> u64 {
-        self.told as u64
+        self.queued as u64
     }
 
     /// The last accepted ballot, and the length of the log.
     #[cfg(feature = "sim")]
     pub(crate) fn extent(&self) -> ((u32, u64), u64) {
-        let kept = self.log.lock();
-        (kept.accepted(), kept.cuts.len() as u64)
+        let state = self.log.lock();
+        (state.accepted(), state.cuts.len() as u64)
     }
 
     /// Asserts the invariants. For the simulator and tests.
     pub(crate) fn check_invariants(&self) {
-        let kept = self.log.lock();
+        let state = self.log.lock();
         assert!(
-            self.told <= kept.cuts.len(),
+            self.queued <= state.cuts.len(),
             "more cuts are queued than the log has"
         );
-        assert!(self.given <= self.told, "more cuts were taken than queued");
+        assert!(
+            self.taken <= self.queued,
+            "more cuts were taken than queued"
+        );
         assert!(
             self.saved <= self.last_save,
             "a save completed that was never requested"
@@ -597,7 +604,7 @@ impl fmt::Debug for Consensus {
             .field("log", &self.log)
             .field("leases", &self.leases)
             .field("leading", &self.leading)
-            .field("told", &self.told)
+            .field("told", &self.queued)
             .field("finished", &self.finished)
             .field("failed", &self.failed)
             .finish_non_exhaustive()

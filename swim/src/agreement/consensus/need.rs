@@ -22,7 +22,7 @@ const ROUND_TRIPS: u32 = 4;
 const DELAYS: u32 = 3;
 
 /// Each punctual renewal shortens the lease by its excess divided by this.
-const CALM: u32 = 4;
+const DECAY: u32 = 4;
 
 /// Lateness up to this is jitter, and is not remembered as a delay.
 const JITTER: Duration = Duration::from_millis(20);
@@ -31,7 +31,7 @@ const JITTER: Duration = Duration::from_millis(20);
 const REMEMBERED: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Need {
+pub(super) struct LeaseLength {
     longest: Duration,
     lasts: Duration,
     /// The ballot and arrival time of the last request.
@@ -40,10 +40,10 @@ pub(super) struct Need {
     stays_until: Option<Time>,
 }
 
-impl Need {
+impl LeaseLength {
     /// `longest` is the maximum lease.
-    pub(super) fn new(longest: Duration) -> Need {
-        Need {
+    pub(super) fn new(longest: Duration) -> LeaseLength {
+        LeaseLength {
             longest,
             lasts: longest,
             heard: None,
@@ -56,14 +56,14 @@ impl Need {
         self.lasts
     }
 
-    /// Adapts the length to a lease request. `way` is the round-trip time to the leader, if known.
-    pub(super) fn on_ask(&mut self, ballot: Ballot, way: Option<Duration>, now: Time) {
+    /// Adapts the length to a lease request. `round_trip` is the round-trip time to the leader, if known.
+    pub(super) fn on_ask(&mut self, ballot: Ballot, round_trip: Option<Duration>, now: Time) {
         let before = self.heard.replace((ballot, now));
         let Some((_, at)) = before.filter(|(of, _)| *of == ballot) else {
             return;
         };
         let late = now.since(at).saturating_sub(self.lasts / RENEWALS);
-        let round_trips = way.map_or(self.longest, |way| way * ROUND_TRIPS);
+        let round_trips = round_trip.map_or(self.longest, |round_trip| round_trip * ROUND_TRIPS);
         let needs = (SHORTEST + round_trips + late * DELAYS).min(self.longest);
         if needs > self.lasts {
             self.lasts = needs;
@@ -71,7 +71,7 @@ impl Need {
                 self.stays_until = Some(now + REMEMBERED);
             }
         } else if self.stays_until.is_none_or(|until| until <= now) {
-            self.lasts -= (self.lasts - needs) / CALM;
+            self.lasts -= (self.lasts - needs) / DECAY;
         }
     }
 }
@@ -87,43 +87,48 @@ mod tests {
     }
 
     /// Sends `times` requests, each after half of the granted lease plus `delay`.
-    fn asked(need: &mut Need, times: u32, way: Duration, delay: Duration) -> Duration {
-        let mut now = need.heard.map_or(Time::ZERO, |(_, at)| at);
+    fn asked(
+        lease_length: &mut LeaseLength,
+        times: u32,
+        round_trip: Duration,
+        delay: Duration,
+    ) -> Duration {
+        let mut now = lease_length.heard.map_or(Time::ZERO, |(_, at)| at);
         for _ in 0..times {
-            now = now + need.lasts() / RENEWALS + delay;
-            need.on_ask(Ballot::default(), Some(way), now);
+            now = now + lease_length.lasts() / RENEWALS + delay;
+            lease_length.on_ask(Ballot::default(), Some(round_trip), now);
         }
-        need.lasts()
+        lease_length.lasts()
     }
 
     #[test]
     fn the_lease_adapts_to_round_trips_and_delays() {
-        let mut need = Need::new(LONGEST);
-        let calm = asked(&mut need, 60, ms(1), ms(0));
+        let mut lease_length = LeaseLength::new(LONGEST);
+        let calm = asked(&mut lease_length, 60, ms(1), ms(0));
         assert!(calm < ms(830), "{calm:?}");
-        let late = asked(&mut need, 1, ms(1), ms(300));
+        let late = asked(&mut lease_length, 1, ms(1), ms(300));
         assert!(late > ms(1_600), "{late:?}");
         assert_eq!(
-            asked(&mut need, 60, ms(1), ms(0)),
+            asked(&mut lease_length, 60, ms(1), ms(0)),
             late,
             "a delay is remembered"
         );
-        asked(&mut need, 400, ms(1), ms(0));
-        let calm = asked(&mut need, 60, ms(1), ms(0));
+        asked(&mut lease_length, 400, ms(1), ms(0));
+        let calm = asked(&mut lease_length, 60, ms(1), ms(0));
         assert!(calm < ms(830), "{calm:?}");
-        let far = asked(&mut need, 60, ms(150), ms(0));
+        let far = asked(&mut lease_length, 60, ms(150), ms(0));
         assert!((ms(1_400)..ms(1_430)).contains(&far), "{far:?}");
-        assert_eq!(asked(&mut need, 1, ms(1_000), ms(0)), LONGEST);
+        assert_eq!(asked(&mut lease_length, 1, ms(1_000), ms(0)), LONGEST);
     }
 
     #[test]
     fn an_unmeasured_link_gets_the_longest_lease() {
-        let mut need = Need::new(LONGEST);
+        let mut lease_length = LeaseLength::new(LONGEST);
         for second in 0..20 {
-            need.on_ask(Ballot::default(), None, Time::ZERO + ms(1_000) * second);
+            lease_length.on_ask(Ballot::default(), None, Time::ZERO + ms(1_000) * second);
         }
-        assert_eq!(need.lasts(), LONGEST);
-        let mut short = Need::new(ms(500));
+        assert_eq!(lease_length.lasts(), LONGEST);
+        let mut short = LeaseLength::new(ms(500));
         assert_eq!(
             asked(&mut short, 60, ms(1), ms(0)),
             ms(500),

@@ -45,7 +45,7 @@ impl Consensus {
         }
         let (_, output) = self.held.pop_front()?;
         if let Output::Committed(_) = output {
-            self.given += 1;
+            self.taken += 1;
         }
         Some(output)
     }
@@ -72,15 +72,15 @@ impl Consensus {
             };
             self.write(to, &message);
         }
-        self.look_who_leads(now);
+        self.update_leadership(now);
         loop {
-            let kept = self.log.lock();
-            if self.told >= kept.decided() {
+            let state = self.log.lock();
+            if self.queued >= state.decided() {
                 break;
             }
-            let cut = kept.cuts[self.told].clone();
-            drop(kept);
-            self.told += 1;
+            let cut = state.cuts[self.queued].clone();
+            drop(state);
+            self.queued += 1;
             // Entries after a configuration's last cut do not count as decided.
             self.finished = cut.voters.is_some();
             self.hold(Output::Committed(cut));
@@ -103,7 +103,7 @@ impl Consensus {
         ConsensusMessage::Beat(beat)
     }
 
-    fn look_who_leads(&mut self, now: Time) {
+    fn update_leadership(&mut self, now: Time) {
         let Some(paxos) = &self.paxos else {
             return;
         };
@@ -111,7 +111,7 @@ impl Consensus {
         let ballot = leads.then(|| paxos.get_promise());
         if ballot != self.leading {
             self.leading = ballot;
-            self.found = self.log.lock().cuts.len();
+            self.inherited = self.log.lock().cuts.len();
             self.leases.forget_own();
             (self.next_ask, self.repeat) = (now, None);
             self.raises_at = None;
@@ -126,14 +126,14 @@ impl Consensus {
         self.write_with(to, message, None);
     }
 
-    /// Queues a message. `back` is the time until all lock leases have expired.
+    /// Queues a message. `lock_expiry` is the time until all lock leases have expired.
     pub(super) fn write_with(
         &mut self,
         to: u64,
         message: &ConsensusMessage,
-        back: Option<Duration>,
+        lock_expiry: Option<Duration>,
     ) {
-        let bytes = message.write(back);
+        let bytes = message.write(lock_expiry);
         if bytes.len() <= limits::CONSENSUS_BYTES {
             self.hold(Output::Send(Outgoing {
                 to: VoterNumber(to),

@@ -23,41 +23,46 @@ pub(super) enum Order {
     /// It is newer than all messages so far.
     Next,
     /// It is newer, and its sender has restarted, so a new session begins.
-    Anew,
+    NewSession,
     /// A newer message has already arrived, so this one is dropped.
     Late,
 }
 
 impl Session {
     /// The voter's latest instance, if that is newer than the given one.
-    pub(super) fn later(&self, life: Instance) -> Option<Instance> {
+    pub(super) fn later(&self, instance: Instance) -> Option<Instance> {
         let (heard, _) = self.heard?;
-        (heard > life).then_some(heard)
+        (heard > instance).then_some(heard)
     }
 
     /// Classifies a message, and records it unless it is late.
-    pub(super) fn hear(&mut self, message_id: MessageId) -> Order {
+    pub(super) fn record(&mut self, message_id: MessageId) -> Order {
         let mut last = [0; 2];
         let mut order = Order::Next;
-        if let Some((life, heard)) = self.heard {
-            if life > message_id.instance {
+        if let Some((instance, heard)) = self.heard {
+            if instance > message_id.instance {
                 return Order::Late;
             }
-            if life == message_id.instance {
+            if instance == message_id.instance {
                 last = heard;
             } else {
-                order = Order::Anew;
+                order = Order::NewSession;
             }
         }
-        let ways = if message_id.counts_both_ways() {
+        let transports = if message_id.has_shared_counter() {
             [0, 1]
         } else {
             [usize::from(message_id.by_stream); 2]
         };
-        if ways.iter().any(|way| last[*way] >= message_id.number) {
+        if transports
+            .iter()
+            .any(|transport| last[*transport] >= message_id.number)
+        {
             return Order::Late;
         }
-        ways.iter().for_each(|way| last[*way] = message_id.number);
+        transports
+            .iter()
+            .for_each(|transport| last[*transport] = message_id.number);
         self.heard = Some((message_id.instance, last));
         order
     }
@@ -67,9 +72,9 @@ impl Session {
 mod tests {
     use super::*;
 
-    fn sent(life: u64, number: u64, by_stream: bool) -> MessageId {
+    fn sent(instance: u64, number: u64, by_stream: bool) -> MessageId {
         MessageId {
-            instance: Instance(life),
+            instance: Instance(instance),
             number,
             by_stream,
         }
@@ -79,32 +84,32 @@ mod tests {
     fn an_overtaken_message_is_late_on_either_transport() {
         let first = MessageId::FIRST + 1;
         let mut session = Session::default();
-        assert_eq!(session.hear(sent(1, first + 5, true)), Order::Next);
+        assert_eq!(session.record(sent(1, first + 5, true)), Order::Next);
         for late in [first + 5, first + 4, first] {
-            assert_eq!(session.hear(sent(1, late, false)), Order::Late, "{late}");
+            assert_eq!(session.record(sent(1, late, false)), Order::Late, "{late}");
         }
-        assert_eq!(session.hear(sent(1, first + 9, false)), Order::Next);
-        assert_eq!(session.hear(sent(1, first + 8, true)), Order::Late);
+        assert_eq!(session.record(sent(1, first + 9, false)), Order::Next);
+        assert_eq!(session.record(sent(1, first + 8, true)), Order::Late);
     }
 
     #[test]
     fn a_restart_replaces_the_session() {
         let first = MessageId::FIRST + 1;
         let mut session = Session::default();
-        assert_eq!(session.hear(sent(5, first + 7, false)), Order::Next);
-        assert_eq!(session.hear(sent(6, first + 1, false)), Order::Anew);
-        assert_eq!(session.hear(sent(6, first + 2, false)), Order::Next);
-        assert_eq!(session.hear(sent(5, first + 8, false)), Order::Late);
+        assert_eq!(session.record(sent(5, first + 7, false)), Order::Next);
+        assert_eq!(session.record(sent(6, first + 1, false)), Order::NewSession);
+        assert_eq!(session.record(sent(6, first + 2, false)), Order::Next);
+        assert_eq!(session.record(sent(5, first + 8, false)), Order::Late);
     }
 
     /// Release 0.1 numbers datagrams and streams separately.
     #[test]
     fn separately_numbered_transports_are_ordered_separately() {
         let mut session = Session::default();
-        assert_eq!(session.hear(sent(1, 700, false)), Order::Next);
-        assert_eq!(session.hear(sent(1, 3, true)), Order::Next);
-        assert_eq!(session.hear(sent(1, 3, true)), Order::Late);
-        assert_eq!(session.hear(sent(1, 699, false)), Order::Late);
-        assert_eq!(session.hear(sent(1, 701, false)), Order::Next);
+        assert_eq!(session.record(sent(1, 700, false)), Order::Next);
+        assert_eq!(session.record(sent(1, 3, true)), Order::Next);
+        assert_eq!(session.record(sent(1, 3, true)), Order::Late);
+        assert_eq!(session.record(sent(1, 699, false)), Order::Late);
+        assert_eq!(session.record(sent(1, 701, false)), Order::Next);
     }
 }

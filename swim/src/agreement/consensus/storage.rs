@@ -18,11 +18,11 @@ impl Entry for Cut {
 
 /// The log of one configuration, shared between `omnipaxos` and the code around it.
 #[derive(Clone, Default)]
-pub(super) struct Log(Arc<Mutex<Kept>>);
+pub(super) struct Log(Arc<Mutex<LogState>>);
 
 /// The state, and which parts of it have changed.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
+pub(super) struct LogState {
     promise: Option<Ballot>,
     accepted: Option<Ballot>,
     decided: usize,
@@ -63,25 +63,25 @@ fn cut_key(at: usize) -> Vec<u8> {
 impl Log {
     /// Loads the saved state.
     pub(super) fn load(stored: &[(Vec<u8>, Vec<u8>)]) -> Result<Log, StoredError> {
-        let mut kept = Kept::default();
+        let mut state = LogState::default();
         for (key, value) in stored {
             match key.as_slice() {
-                PROMISE => kept.promise = Some(decode(value)?),
-                ACCEPTED => kept.accepted = Some(decode(value)?),
-                DECIDED => kept.decided = decode(value)?,
-                LEASE => kept.lease = decode(value)?,
-                key if *key == cut_key(kept.cuts.len()) => kept.cuts.push(decode(value)?),
+                PROMISE => state.promise = Some(decode(value)?),
+                ACCEPTED => state.accepted = Some(decode(value)?),
+                DECIDED => state.decided = decode(value)?,
+                LEASE => state.lease = decode(value)?,
+                key if *key == cut_key(state.cuts.len()) => state.cuts.push(decode(value)?),
                 _ => return Err(StoredError),
             }
         }
-        if kept.decided > kept.cuts.len() {
+        if state.decided > state.cuts.len() {
             return Err(StoredError);
         }
-        kept.changed.stored = kept.cuts.len();
-        Ok(Log(Arc::new(Mutex::new(kept))))
+        state.changed.stored = state.cuts.len();
+        Ok(Log(Arc::new(Mutex::new(state))))
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, Kept> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, LogState> {
         // Poisoning is harmless: no code that holds the lock can panic halfway through a change.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -95,7 +95,7 @@ fn encode(value: &impl serde::Serialize) -> Option<Vec<u8>> {
     Some(postcard::to_allocvec(value).expect("the state serializes into memory"))
 }
 
-impl Kept {
+impl LogState {
     pub(super) fn decided(&self) -> usize {
         self.decided.min(self.cuts.len())
     }
@@ -197,15 +197,15 @@ impl fmt::Debug for Log {
 
 impl Storage<Cut> for Log {
     fn write_atomically(&mut self, ops: Vec<StorageOp<Cut>>) -> StorageResult<()> {
-        let mut kept = self.lock();
+        let mut state = self.lock();
         for op in ops {
             match op {
-                StorageOp::AppendEntry(cut) => kept.append(vec![cut]),
-                StorageOp::AppendEntries(cuts) => kept.append(cuts),
-                StorageOp::AppendOnPrefix(from, cuts) => kept.put_from(from, cuts),
-                StorageOp::SetPromise(promise) => kept.set_promise(promise),
-                StorageOp::SetDecidedIndex(decided) => kept.set_decided(decided),
-                StorageOp::SetAcceptedRound(accepted) => kept.set_accepted(accepted),
+                StorageOp::AppendEntry(cut) => state.append(vec![cut]),
+                StorageOp::AppendEntries(cuts) => state.append(cuts),
+                StorageOp::AppendOnPrefix(from, cuts) => state.put_from(from, cuts),
+                StorageOp::SetPromise(promise) => state.set_promise(promise),
+                StorageOp::SetDecidedIndex(decided) => state.set_decided(decided),
+                StorageOp::SetAcceptedRound(accepted) => state.set_accepted(accepted),
                 // These are unused, because a cut ends a configuration and logs are short.
                 StorageOp::SetCompactedIdx(_)
                 | StorageOp::Trim(_)
@@ -255,8 +255,8 @@ impl Storage<Cut> for Log {
     }
 
     fn get_entries(&self, from: usize, to: usize) -> StorageResult<Vec<Cut>> {
-        let kept = self.lock();
-        Ok(kept
+        let state = self.lock();
+        Ok(state
             .cuts
             .get(from..to)
             .map(<[Cut]>::to_vec)
@@ -268,8 +268,8 @@ impl Storage<Cut> for Log {
     }
 
     fn get_suffix(&self, from: usize) -> StorageResult<Vec<Cut>> {
-        let kept = self.lock();
-        Ok(kept
+        let state = self.lock();
+        Ok(state
             .cuts
             .get(from..)
             .map(<[Cut]>::to_vec)

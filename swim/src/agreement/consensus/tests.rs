@@ -17,15 +17,15 @@ use crate::agreement::{Cut, Epoch, Leader, MessageId, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
 use crate::node::Write;
 use crate::time::Time;
-use random::Weather;
+use random::Faults;
 
 const LEASE: Duration = Duration::from_millis(2400);
 
 /// The one-way latency of a message.
-const WAY: Duration = Duration::from_millis(1);
+const LATENCY: Duration = Duration::from_millis(1);
 
 /// Selects messages by sender, recipient and content.
-type Censor = Box<dyn Fn(u64, u64, &ConsensusMessage) -> bool>;
+type Filter = Box<dyn Fn(u64, u64, &ConsensusMessage) -> bool>;
 
 fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)
@@ -74,11 +74,11 @@ fn place(number: u64) -> usize {
 }
 
 /// A voter, its disk, and the cuts that it has committed.
-struct Seat {
+struct TestVoter {
     consensus: Option<Consensus>,
     disk: BTreeMap<Vec<u8>, Vec<u8>>,
     /// The number of starts, and the number of its last message.
-    life: u64,
+    instance: u64,
     written: u64,
     lease: Duration,
     /// The rate of its clock, in thousandths of real time.
@@ -90,7 +90,7 @@ struct Seat {
     saving: VecDeque<(Time, u64, Vec<Write>)>,
 }
 
-impl Seat {
+impl TestVoter {
     fn store(&mut self, writes: Vec<Write>) {
         for write in writes {
             match write.value {
@@ -101,7 +101,7 @@ impl Seat {
     }
 }
 
-struct Post {
+struct Packet {
     at: Time,
     from: u64,
     to: u64,
@@ -110,36 +110,36 @@ struct Post {
 }
 
 /// All voters of one configuration.
-struct Table {
+struct Cluster {
     voters: Voters,
     now: Time,
-    seats: Vec<Seat>,
-    posts: Vec<Post>,
+    nodes: Vec<TestVoter>,
+    packets: Vec<Packet>,
     /// The (sender, recipient) pairs between which all messages are lost.
     apart: BTreeSet<(u64, u64)>,
     /// Selects messages to drop.
-    loses: Censor,
-    /// Selects messages to hold back until [`Table::let_go`].
-    delays: Censor,
-    late: Vec<Post>,
+    loses: Filter,
+    /// Selects messages to hold back until [`Cluster::release_delayed`].
+    delays: Filter,
+    late: Vec<Packet>,
     /// Random delays and losses for messages and saves, if enabled.
-    weather: Option<Weather>,
+    faults: Option<Faults>,
     /// Every cut that any voter has ever reported as committed.
     agreed: Vec<Cut>,
     /// When the lock leases of each voter expire.
-    lent: BTreeMap<u64, Time>,
+    lock_deadlines: BTreeMap<u64, Time>,
 }
 
-impl Table {
-    fn new(count: u64) -> Table {
-        Table::with(voters(1, count))
+impl Cluster {
+    fn new(count: u64) -> Cluster {
+        Cluster::with(voters(1, count))
     }
 
-    fn with(voters: Voters) -> Table {
-        let seats = voters.voters.iter().map(|_| Seat {
+    fn with(voters: Voters) -> Cluster {
+        let nodes = voters.voters.iter().map(|_| TestVoter {
             consensus: None,
             disk: BTreeMap::new(),
-            life: 0,
+            instance: 0,
             written: MessageId::FIRST,
             lease: LEASE,
             rate: 1000,
@@ -147,23 +147,23 @@ impl Table {
             hangs: false,
             saving: VecDeque::new(),
         });
-        let mut table = Table {
-            seats: seats.collect(),
+        let mut cluster = Cluster {
+            nodes: nodes.collect(),
             voters,
             now: Time::from_nanos(1_000_000_000),
-            posts: Vec::new(),
+            packets: Vec::new(),
             apart: BTreeSet::new(),
             loses: Box::new(|_, _, _| false),
             delays: Box::new(|_, _, _| false),
             late: Vec::new(),
-            weather: None,
+            faults: None,
             agreed: Vec::new(),
-            lent: BTreeMap::new(),
+            lock_deadlines: BTreeMap::new(),
         };
-        for number in table.numbers() {
-            table.start(number, false);
+        for number in cluster.numbers() {
+            cluster.start(number, false);
         }
-        table
+        cluster
     }
 
     fn numbers(&self) -> std::ops::RangeInclusive<u64> {
@@ -172,41 +172,41 @@ impl Table {
 
     /// The time on a voter's own clock.
     fn clock(&self, number: u64) -> Time {
-        let rate = self.seats[place(number)].rate;
+        let rate = self.nodes[place(number)].rate;
         Time::from_nanos(self.now.as_nanos() / 1000 * rate)
     }
 
-    fn seat(&mut self, number: u64) -> &mut Seat {
-        &mut self.seats[place(number)]
+    fn node(&mut self, number: u64) -> &mut TestVoter {
+        &mut self.nodes[place(number)]
     }
 
     fn consensus(&mut self, number: u64) -> &mut Consensus {
-        let consensus = self.seat(number).consensus.as_mut();
+        let consensus = self.node(number).consensus.as_mut();
         consensus.expect("the voter is running")
     }
 
     /// Starts a new instance of a voter from its disk.
     fn start(&mut self, number: u64, restarted: bool) {
         let (voters, now) = (self.voters.clone(), self.clock(number));
-        let seat = self.seat(number);
-        let stored: Vec<_> = seat.disk.clone().into_iter().collect();
+        let node = self.node(number);
+        let stored: Vec<_> = node.disk.clone().into_iter().collect();
         let settings = ConsensusSettings {
-            lease: seat.lease,
+            lease: node.lease,
             durable: true,
         };
         let me = voter(number);
         let consensus = Consensus::new(&voters, &me, &stored, restarted, settings, now);
-        seat.committed.clear();
-        seat.life += 1;
-        seat.consensus = Some(consensus.expect("the stored state is readable"));
+        node.committed.clear();
+        node.instance += 1;
+        node.consensus = Some(consensus.expect("the stored state is readable"));
         self.drain(number);
     }
 
     fn crash(&mut self, number: u64) {
-        let seat = self.seat(number);
-        seat.consensus = None;
-        seat.saving.clear();
-        self.posts.retain(|post| post.to != number);
+        let node = self.node(number);
+        node.consensus = None;
+        node.saving.clear();
+        self.packets.retain(|packet| packet.to != number);
     }
 
     fn restart(&mut self, number: u64) {
@@ -225,42 +225,42 @@ impl Table {
     /// Performs a voter's outputs, and checks the invariants.
     fn drain(&mut self, number: u64) {
         let now = self.clock(number);
-        while let Some(consensus) = &mut self.seat(number).consensus {
+        while let Some(consensus) = &mut self.node(number).consensus {
             let Some(output) = consensus.poll_output() else {
                 break;
             };
             match output {
                 Output::Save { ticket, writes } => {
-                    if self.seat(number).hangs {
+                    if self.node(number).hangs {
                         continue;
                     }
-                    if let Some(weather) = &mut self.weather {
-                        let at = self.now + weather.save(number);
-                        let saving = &mut self.seats[place(number)].saving;
+                    if let Some(faults) = &mut self.faults {
+                        let at = self.now + faults.save(number);
+                        let saving = &mut self.nodes[place(number)].saving;
                         let at = saving.back().map_or(at, |(last, _, _)| at.max(*last));
                         saving.push_back((at, ticket, writes));
                         continue;
                     }
-                    self.seat(number).store(writes);
+                    self.node(number).store(writes);
                     self.consensus(number).handle_saved(ticket, now);
                 }
-                Output::Send(message) => self.post(number, message.to.0, message.bytes),
-                Output::Committed(cut) => self.seat(number).committed.push(cut),
+                Output::Send(message) => self.send(number, message.to.0, message.bytes),
+                Output::Committed(cut) => self.node(number).committed.push(cut),
             }
         }
         self.check();
     }
 
-    fn post(&mut self, from: u64, to: u64, message: Vec<u8>) {
-        let seat = self.seat(from);
-        seat.written += 1;
+    fn send(&mut self, from: u64, to: u64, message: Vec<u8>) {
+        let node = self.node(from);
+        node.written += 1;
         let message_id = MessageId {
-            instance: Instance(seat.life),
-            number: seat.written,
+            instance: Instance(node.instance),
+            number: node.written,
             by_stream: false,
         };
-        let post = Post {
-            at: self.now + WAY,
+        let packet = Packet {
+            at: self.now + LATENCY,
             from,
             to,
             message_id,
@@ -269,50 +269,52 @@ impl Table {
         if self.apart.contains(&(from, to)) {
             return;
         }
-        if let Some(weather) = &mut self.weather {
-            let at = self.now + weather.travel(from, to);
-            if !weather.is_lost(from, to) {
-                self.posts.push(Post { at, ..post });
+        if let Some(faults) = &mut self.faults {
+            let at = self.now + faults.travel(from, to);
+            if !faults.is_lost(from, to) {
+                self.packets.push(Packet { at, ..packet });
             }
             return;
         }
-        let read = postcard::from_bytes(&post.message).expect("a voter's message decodes");
+        let read = postcard::from_bytes(&packet.message).expect("a voter's message decodes");
         if (self.loses)(from, to, &read) {
             return;
         }
         if (self.delays)(from, to, &read) {
-            self.late.push(post);
+            self.late.push(packet);
         } else {
-            self.posts.push(post);
+            self.packets.push(packet);
         }
     }
 
     /// Notifies the voter `to` that an instance of another voter has exited.
-    fn tell_gone(&mut self, to: u64, (number, life): (u64, Instance)) {
+    fn notify_exit(&mut self, to: u64, (number, instance): (u64, Instance)) {
         let now = self.clock(to);
-        self.consensus(to).on_gone(VoterNumber(number), life, now);
+        self.consensus(to)
+            .on_gone(VoterNumber(number), instance, now);
         self.drain(to);
     }
 
     /// Releases the messages that were held back.
-    fn let_go(&mut self) {
+    fn release_delayed(&mut self) {
         self.delays = Box::new(|_, _, _| false);
-        let at = self.now + WAY;
+        let at = self.now + LATENCY;
         let late = std::mem::take(&mut self.late).into_iter();
-        self.posts.extend(late.map(|post| Post { at, ..post }));
+        self.packets
+            .extend(late.map(|packet| Packet { at, ..packet }));
     }
 
     /// The time of the next event.
     fn next(&self) -> Option<Time> {
-        let posts = self.posts.iter().map(|post| post.at);
-        let seats = self.seats.iter();
-        let timers = seats.filter_map(|seat| {
-            let at = seat.consensus.as_ref()?.poll_timeout()?;
-            Some(Time::from_nanos(at.as_nanos().div_ceil(seat.rate) * 1000))
+        let packets = self.packets.iter().map(|packet| packet.at);
+        let nodes = self.nodes.iter();
+        let timers = nodes.filter_map(|node| {
+            let at = node.consensus.as_ref()?.poll_timeout()?;
+            Some(Time::from_nanos(at.as_nanos().div_ceil(node.rate) * 1000))
         });
-        let saving = self.seats.iter().filter_map(|seat| seat.saving.front());
+        let saving = self.nodes.iter().filter_map(|node| node.saving.front());
         let saving = saving.map(|(at, _, _)| *at);
-        posts.chain(timers).chain(saving).min()
+        packets.chain(timers).chain(saving).min()
     }
 
     fn step(&mut self) {
@@ -321,46 +323,46 @@ impl Table {
         for number in self.numbers() {
             let clock = self.clock(number);
             self.save_what_is_due(number);
-            let seat = self.seat(number).consensus.as_mut();
-            if let Some(consensus) = seat
+            let node = self.node(number).consensus.as_mut();
+            if let Some(consensus) = node
                 && consensus.poll_timeout().is_some_and(|at| at <= clock)
             {
                 consensus.handle_timeout(clock);
                 self.drain(number);
             }
         }
-        let (due, rest) = std::mem::take(&mut self.posts)
+        let (due, rest) = std::mem::take(&mut self.packets)
             .into_iter()
-            .partition(|post| post.at <= now);
-        self.posts = rest;
-        for post in due {
-            self.deliver(&post);
+            .partition(|packet| packet.at <= now);
+        self.packets = rest;
+        for packet in due {
+            self.deliver(&packet);
         }
     }
 
     fn save_what_is_due(&mut self, number: u64) {
         let (now, clock) = (self.now, self.clock(number));
         loop {
-            let saving = &mut self.seat(number).saving;
+            let saving = &mut self.node(number).saving;
             let is_due = saving.front().is_some_and(|(at, _, _)| *at <= now);
             if !is_due {
                 return;
             }
             let (_, ticket, writes) = saving.pop_front().expect("a save is due");
-            self.seat(number).store(writes);
+            self.node(number).store(writes);
             self.consensus(number).handle_saved(ticket, clock);
             self.drain(number);
         }
     }
 
-    fn deliver(&mut self, post: &Post) {
-        let now = self.clock(post.to);
-        if let Some(consensus) = &mut self.seat(post.to).consensus {
-            let number = VoterNumber(post.from);
-            let heard = consensus.handle_message(number, post.message_id, &post.message, now);
-            let read: Result<ConsensusMessage, _> = postcard::from_bytes(&post.message);
+    fn deliver(&mut self, packet: &Packet) {
+        let now = self.clock(packet.to);
+        if let Some(consensus) = &mut self.node(packet.to).consensus {
+            let number = VoterNumber(packet.from);
+            let heard = consensus.handle_message(number, packet.message_id, &packet.message, now);
+            let read: Result<ConsensusMessage, _> = postcard::from_bytes(&packet.message);
             assert_eq!(heard, Ok(()), "a valid message was rejected: {read:?}");
-            self.drain(post.to);
+            self.drain(packet.to);
         }
     }
 
@@ -374,7 +376,7 @@ impl Table {
     }
 
     /// Runs until a condition holds, and panics if that takes longer than `time`.
-    fn until(&mut self, time: Duration, holds: impl Fn(&Table) -> bool) {
+    fn until(&mut self, time: Duration, holds: impl Fn(&Cluster) -> bool) {
         let end = self.now + time;
         while !holds(self) {
             assert!(self.now <= end, "not within {time:?}");
@@ -391,20 +393,20 @@ impl Table {
     }
 
     fn leads(&self, number: u64) -> bool {
-        let consensus = self.seats[place(number)].consensus.as_ref();
+        let consensus = self.nodes[place(number)].consensus.as_ref();
         consensus.is_some_and(|consensus| consensus.leads(self.clock(number)))
     }
 
     /// Runs until there is a leader.
     fn elect(&mut self) -> u64 {
-        self.until(ms(20_000), |table| table.leader().is_some());
+        self.until(ms(20_000), |cluster| cluster.leader().is_some());
         self.leader().expect("there is a leader")
     }
 
     /// Makes a voter try to become the leader, if it is allowed to.
     fn campaign(&mut self, number: u64) {
         let now = self.clock(number);
-        if let Some(consensus) = &mut self.seat(number).consensus {
+        if let Some(consensus) = &mut self.node(number).consensus {
             consensus.campaign(now);
         }
         self.drain(number);
@@ -418,39 +420,41 @@ impl Table {
     }
 
     fn committed(&self, number: u64) -> &[Cut] {
-        &self.seats[place(number)].committed
+        &self.nodes[place(number)].committed
     }
 
     /// Proposes a cut, and runs until the voters `at` have committed it.
     fn commit(&mut self, number: u64, cut: Cut, at: &[u64]) {
         self.propose(number, cut.clone());
-        let know = |table: &Table| {
+        let know = |cluster: &Cluster| {
             let mut at = at.iter();
-            at.all(|number| table.committed(*number).last() == Some(&cut))
+            at.all(|number| cluster.committed(*number).last() == Some(&cut))
         };
         self.until(ms(10_000), know);
     }
 
     /// The time by which lock leases that a voter grants now must expire, if it may grant any.
-    fn loans_end(&self, number: u64) -> Option<Time> {
+    fn lock_deadline(&self, number: u64) -> Option<Time> {
         let now = self.clock(number);
-        let consensus = self.seats[place(number)].consensus.as_ref();
-        let ends = consensus.filter(|_| self.leads(number))?.loans_end(now)?;
+        let consensus = self.nodes[place(number)].consensus.as_ref();
+        let ends = consensus
+            .filter(|_| self.leads(number))?
+            .lock_deadline(now)?;
         Some(self.now + ends.since(now))
     }
 
     /// Checks that the leader knows when the lock leases of other voters expire.
-    fn check_loans(&mut self) {
+    fn check_lock_leases(&mut self) {
         let Some(leader) = self.leader() else {
             return;
         };
-        if let Some(ends) = self.loans_end(leader) {
-            let lent = self.lent.entry(leader).or_insert(ends);
-            *lent = ends.max(*lent);
+        if let Some(ends) = self.lock_deadline(leader) {
+            let lock_deadlines = self.lock_deadlines.entry(leader).or_insert(ends);
+            *lock_deadlines = ends.max(*lock_deadlines);
         }
         let now = self.clock(leader);
-        let known = self.now + self.consensus(leader).former_loans_end().since(now);
-        let others = self.lent.iter().filter(|(of, _)| **of != leader);
+        let known = self.now + self.consensus(leader).earlier_locks_end().since(now);
+        let others = self.lock_deadlines.iter().filter(|(of, _)| **of != leader);
         let latest = others.map(|(_, ends)| *ends).max();
         assert!(
             latest.is_none_or(|ends| ends <= known || ends <= self.now),
@@ -461,16 +465,16 @@ impl Table {
     /// Checks that there is at most one leader, and that all voters commit the same cuts, across
     /// restarts too.
     fn check(&mut self) {
-        self.check_loans();
-        for seat in &self.seats {
-            if let Some(news) = seat.committed.get(self.agreed.len()..) {
+        self.check_lock_leases();
+        for node in &self.nodes {
+            if let Some(news) = node.committed.get(self.agreed.len()..) {
                 self.agreed.extend_from_slice(news);
             }
             assert!(
-                self.agreed.starts_with(&seat.committed),
+                self.agreed.starts_with(&node.committed),
                 "voters committed different cuts"
             );
-            if let Some(consensus) = &seat.consensus {
+            if let Some(consensus) = &node.consensus {
                 consensus.check_invariants();
             }
         }

@@ -9,7 +9,7 @@ fn history() -> History {
 
 fn apply(history: &mut History, cut: Cut) {
     let bytes = cut.encoded();
-    history.apply((Arc::new(cut), Signature::made_up()), &bytes, Time::ZERO);
+    history.apply((Arc::new(cut), Signature::invalid()), &bytes, Time::ZERO);
     history.check_invariants();
 }
 
@@ -20,7 +20,7 @@ fn numbered(at: u64) -> Cut {
 
 /// Describes the catch-up for a member at `view`: the number of cuts, and the instance in the
 /// first.
-fn told(history: &History, view: u64) -> String {
+fn catch_up(history: &History, view: u64) -> String {
     match history.catch_up(Some(LINEAGE), View(view)) {
         CatchUp::Nothing => "nothing".to_owned(),
         CatchUp::Roster => "roster".to_owned(),
@@ -35,7 +35,7 @@ fn told(history: &History, view: u64) -> String {
 #[test]
 fn a_member_that_is_behind_gets_only_the_missing_cuts() {
     let mut history = history();
-    assert_eq!(told(&history, 0), "nothing");
+    assert_eq!(catch_up(&history, 0), "nothing");
     let most = limits::CUTS as u64;
     for at in 0..most + 10 {
         apply(&mut history, numbered(at));
@@ -45,17 +45,17 @@ fn a_member_that_is_behind_gets_only_the_missing_cuts() {
     for behind in 1..=most {
         let first = view - behind + 1;
         assert_eq!(
-            told(&history, view - behind),
+            catch_up(&history, view - behind),
             format!("{behind} from {first}"),
             "{behind} views behind"
         );
     }
     for too_far in [most + 1, most + 10] {
-        assert_eq!(told(&history, view - too_far), "roster");
+        assert_eq!(catch_up(&history, view - too_far), "roster");
     }
     // A member that is ahead needs nothing.
     for ahead in [view, view + 1, u64::MAX] {
-        assert_eq!(told(&history, ahead), "nothing");
+        assert_eq!(catch_up(&history, ahead), "nothing");
     }
 }
 
@@ -73,8 +73,8 @@ fn a_member_of_another_lineage_gets_the_whole_roster() {
     };
     for lineage in [None, Some(newer), Some(other)] {
         for view in [0, 1, 2, u64::MAX] {
-            let told = history.catch_up(lineage, View(view));
-            assert!(matches!(told, CatchUp::Roster), "{lineage:?} at {view}");
+            let catch_up = history.catch_up(lineage, View(view));
+            assert!(matches!(catch_up, CatchUp::Roster), "{lineage:?} at {view}");
         }
     }
 }
@@ -113,8 +113,8 @@ fn retained_cuts_stay_within_the_byte_limit() {
     }
     let view = history.view().0;
     let first = view - fit as u64 + 1;
-    assert_eq!(told(&history, first - 1), format!("{fit} from {first}"));
-    assert_eq!(told(&history, first - 2), "roster");
+    assert_eq!(catch_up(&history, first - 1), format!("{fit} from {first}"));
+    assert_eq!(catch_up(&history, first - 2), "roster");
 }
 
 #[test]
@@ -124,10 +124,10 @@ fn a_cut_over_the_byte_limit_is_not_retained() {
     let name = |n: usize| format!("{n:0>128}");
     let huge = cut((0..2200).map(|n| up(&name(n), 1)).collect());
     apply(&mut history, huge);
-    assert_eq!(told(&history, 1), "roster");
+    assert_eq!(catch_up(&history, 1), "roster");
     apply(&mut history, numbered(2));
-    assert_eq!(told(&history, 2), "1 from 3");
-    assert_eq!(told(&history, 1), "roster");
+    assert_eq!(catch_up(&history, 2), "1 from 3");
+    assert_eq!(catch_up(&history, 1), "roster");
 }
 
 #[test]
@@ -140,9 +140,9 @@ fn adopting_a_roster_discards_the_retained_cuts() {
     ahead.apply(&numbered(3));
     history.replace(ahead);
     history.check_invariants();
-    assert_eq!(told(&history, 3), "roster");
+    assert_eq!(catch_up(&history, 3), "roster");
     apply(&mut history, numbered(4));
-    assert_eq!(told(&history, 4), "1 from 5");
+    assert_eq!(catch_up(&history, 4), "1 from 5");
 }
 
 /// A member's cases, newest first: view, instance, whether it was removed, and the duration.
@@ -172,7 +172,7 @@ fn a_decided_case_outlives_its_member() {
     apply(&mut history, cut(vec![degraded("b", 10), left("a", 10)]));
     let at = Time::from_nanos(5);
     let cut = cut(vec![convicted("b", 7)]);
-    let signed = (Arc::new(cut.clone()), Signature::made_up());
+    let signed = (Arc::new(cut.clone()), Signature::invalid());
     history.apply(signed, &cut.encoded(), at);
     assert_eq!(files(&history, "a"), [], "a leave creates no case");
     let both = [(3, 10, true, 7), (2, 10, false, 0)];

@@ -3,7 +3,7 @@ use crate::agreement::Standing;
 use crate::limits;
 
 /// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.
-fn words(roster: &Roster) -> String {
+fn describe(roster: &Roster) -> String {
     let standing = |held: &Standing| {
         let mark = if held.degraded { "!" } else { "" };
         format!("{}{}{mark}", held.name, held.instance)
@@ -15,26 +15,28 @@ fn words(roster: &Roster) -> String {
 }
 
 /// Applies one change to a roster with `a10`, the degraded `b10`, and the dead `c10`.
-fn after(change: Change) -> (String, Vec<Turn>) {
+fn after(change: Change) -> (String, Vec<Transition>) {
     let mut roster = roster_of(&["a", "b", "c"]);
     roster.apply(&cut(vec![degraded("b", 10), dead("c", 10)]));
-    let turns = roster.apply(&cut(vec![change]));
+    let transitions = roster.apply(&cut(vec![change]));
     roster.check_invariants();
     assert_eq!(roster.head.view, View(3), "every cut advances the view");
-    (words(&roster), turns)
+    (describe(&roster), transitions)
 }
 
 #[test]
 fn a_change_takes_effect_only_where_it_applies() {
     const SAME: &str = "a10 b10! -c10dead";
     let of = |of: &str, instance| (name(of), Instance(instance));
-    let turned = |turn: fn(Name, Instance) -> Turn, at: (Name, Instance)| vec![turn(at.0, at.1)];
-    let gone = |at: (Name, Instance), verdict| vec![Turn::Gone(at.0, at.1, verdict)];
+    let turned = |transition: fn(Name, Instance) -> Transition, at: (Name, Instance)| {
+        vec![transition(at.0, at.1)]
+    };
+    let gone = |at: (Name, Instance), verdict| vec![Transition::Gone(at.0, at.1, verdict)];
     let cases = [
         (
             up("d", 1),
             "a10 b10! d1 -c10dead",
-            turned(Turn::Up, of("d", 1)),
+            turned(Transition::Up, of("d", 1)),
         ),
         (up("a", 10), SAME, vec![]),
         (up("a", 9), SAME, vec![]),
@@ -42,8 +44,8 @@ fn a_change_takes_effect_only_where_it_applies() {
             up("b", 11),
             "a10 b11 -c10dead",
             vec![
-                Turn::Replaced(name("b"), Instance(10)),
-                Turn::Up(name("b"), Instance(11)),
+                Transition::Replaced(name("b"), Instance(10)),
+                Transition::Up(name("b"), Instance(11)),
             ],
         ),
         (up("c", 10), SAME, vec![]),
@@ -51,7 +53,7 @@ fn a_change_takes_effect_only_where_it_applies() {
         (
             up("c", 11),
             "a10 b10! c11 -c10dead",
-            turned(Turn::Up, of("c", 11)),
+            turned(Transition::Up, of("c", 11)),
         ),
         (
             dead("a", 10),
@@ -72,7 +74,7 @@ fn a_change_takes_effect_only_where_it_applies() {
         (
             degraded("a", 10),
             "a10! b10! -c10dead",
-            turned(Turn::Degraded, of("a", 10)),
+            turned(Transition::Degraded, of("a", 10)),
         ),
         (degraded("a", 11), SAME, vec![]),
         (degraded("b", 10), SAME, vec![]),
@@ -80,15 +82,15 @@ fn a_change_takes_effect_only_where_it_applies() {
         (
             restored("b", 10),
             "a10 b10 -c10dead",
-            turned(Turn::Restored, of("b", 10)),
+            turned(Transition::Restored, of("b", 10)),
         ),
         (restored("b", 9), SAME, vec![]),
         (restored("a", 10), SAME, vec![]),
         (restored("x", 10), SAME, vec![]),
     ];
-    for (change, expected, turns) in cases {
+    for (change, expected, transitions) in cases {
         let about = format!("{change:?}");
-        assert_eq!(after(change), (expected.to_owned(), turns), "{about}");
+        assert_eq!(after(change), (expected.to_owned(), transitions), "{about}");
     }
 }
 
@@ -141,11 +143,15 @@ fn the_verdict_on_an_instance_comes_from_the_latest_change() {
         ("x", 10, None),
     ];
     for (of, instance, expected) in cases {
-        let life = Instance(instance);
+        let queried = Instance(instance);
         let expected = expected.map(|(verdict, view)| (verdict, View(view)));
-        assert_eq!(roster.verdict(of, life), expected, "{of} {instance}");
+        assert_eq!(roster.verdict(of, queried), expected, "{of} {instance}");
         let condemned = matches!(expected, Some((Verdict::Dead | Verdict::Left, _)));
-        assert_eq!(roster.is_condemned(of, life), condemned, "{of} {instance}");
+        assert_eq!(
+            roster.is_condemned(of, queried),
+            condemned,
+            "{of} {instance}"
+        );
     }
 }
 

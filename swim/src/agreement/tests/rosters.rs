@@ -5,21 +5,21 @@ use std::sync::Arc;
 use super::{LINEAGE, cut, name, roster_of, up};
 use crate::agreement::cut::{Change, Cut, View};
 use crate::agreement::roster::Roster;
-use crate::agreement::rosters::{Rosters, Told};
-use crate::agreement::signing::{Said, Signature, key_of};
+use crate::agreement::rosters::{CutBatch, RosterCache};
+use crate::agreement::signing::{Signature, SignedHash, key_of};
 
 fn encoded(cut: &Cut) -> Arc<[u8]> {
     cut.encoded()
 }
 
 /// Applies a private copy of the cut, as a history does after receiving it.
-fn apply(rosters: &Rosters, roster: &mut Arc<Roster>, cut: &Cut) {
+fn apply(rosters: &RosterCache, roster: &mut Arc<Roster>, cut: &Cut) {
     rosters.apply(roster, Arc::new(cut.clone()), &encoded(cut));
 }
 
 #[test]
 fn equal_histories_share_one_roster() {
-    let rosters = Rosters::shared();
+    let rosters = RosterCache::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     let mut second = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut first);
@@ -38,7 +38,7 @@ fn equal_histories_share_one_roster() {
 
 #[test]
 fn a_diverged_history_is_not_shared() {
-    let rosters = Rosters::shared();
+    let rosters = RosterCache::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     let mut astray = Arc::new(roster_of(&["a", "z"]));
     rosters.share(&mut first);
@@ -60,7 +60,7 @@ fn a_diverged_history_is_not_shared() {
 
 #[test]
 fn a_cached_batch_is_not_decoded_again() {
-    let rosters = Rosters::shared();
+    let rosters = RosterCache::shared();
     let mut first = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut first);
     let applied = Arc::new(cut(vec![up("c", 10)]));
@@ -73,30 +73,30 @@ fn a_cached_batch_is_not_decoded_again() {
     );
     let decode = |_: &[u8]| {
         let cut = Arc::new(cut(vec![up("c", 10)]));
-        Ok((LINEAGE, View(1), vec![(cut, Signature::made_up())]))
+        Ok((LINEAGE, View(1), vec![(cut, Signature::invalid())]))
     };
-    let never = |_: &[u8]| -> Result<Told, &str> { Err("decoded") };
-    let told = rosters.told(b"some", decode);
-    let (_, _, cuts) = told.clone().expect("it decodes");
+    let never = |_: &[u8]| -> Result<CutBatch, &str> { Err("decoded") };
+    let decoded = rosters.decoded(b"some", decode);
+    let (_, _, cuts) = decoded.clone().expect("it decodes");
     assert!(
         Arc::ptr_eq(&cuts[0].0, &applied),
         "it is the cut that was applied"
     );
-    assert_eq!(rosters.clone().told(b"some", never), told);
-    assert_eq!(rosters.told(b"others", never), Err("decoded"));
+    assert_eq!(rosters.clone().decoded(b"some", never), decoded);
+    assert_eq!(rosters.decoded(b"others", never), Err("decoded"));
     assert_eq!(
-        rosters.told(b"others", never),
+        rosters.decoded(b"others", never),
         Err("decoded"),
         "a failure is not remembered"
     );
-    let alone = Rosters::default();
-    assert_eq!(alone.told(b"some", decode), told);
-    assert_eq!(alone.told(b"some", never), Err("decoded"));
+    let alone = RosterCache::default();
+    assert_eq!(alone.decoded(b"some", decode), decoded);
+    assert_eq!(alone.decoded(b"some", never), Err("decoded"));
 }
 
 #[test]
 fn a_shared_roster_finds_just_its_members() {
-    let rosters = Rosters::shared();
+    let rosters = RosterCache::shared();
     let mut roster = Arc::new(roster_of(&["a", "b"]));
     rosters.share(&mut roster);
     roster.check_invariants();
@@ -114,30 +114,35 @@ fn a_shared_roster_finds_just_its_members() {
 
 fn roster_with(next: &Cut) -> Roster {
     let mut alone = Arc::new(roster_of(&["a", "b"]));
-    apply(&Rosters::default(), &mut alone, next);
+    apply(&RosterCache::default(), &mut alone, next);
     Arc::unwrap_or_clone(alone)
 }
 
 #[test]
 fn a_simulated_signature_is_valid_only_for_its_content_and_signer() {
-    let rosters = Rosters::shared();
-    let (said, other) = (
-        Said::cut(LINEAGE, View(7), b"cut"),
-        Said::cut(LINEAGE, View(8), b"cut"),
+    let rosters = RosterCache::shared();
+    let (signed_hash, other) = (
+        SignedHash::cut(LINEAGE, View(7), b"cut"),
+        SignedHash::cut(LINEAGE, View(8), b"cut"),
     );
     let (writer, another) = (key_of("a"), key_of("b"));
-    let signature = rosters.sign(&writer, said);
+    let signature = rosters.sign(&writer, signed_hash);
     assert_eq!(signature.voter(), writer.id());
-    assert!(rosters.holds(&signature, said) && rosters.clone().holds(&signature, said));
-    assert!(!rosters.holds(&signature, other));
     assert!(
-        !rosters.holds(&another.stand_in(&said), said),
+        rosters.verify(&signature, signed_hash) && rosters.clone().verify(&signature, signed_hash)
+    );
+    assert!(!rosters.verify(&signature, other));
+    assert!(
+        !rosters.verify(&another.simulated_signature(&signed_hash), signed_hash),
         "nobody signed with it"
     );
     rosters.sign(&another, other);
-    assert!(!rosters.holds(&Signature::made_up(), said));
+    assert!(!rosters.verify(&Signature::invalid(), signed_hash));
     // The substitute is valid only in the same cache. A real signature is valid everywhere.
-    assert!(!Rosters::default().holds(&signature, said));
-    assert!(rosters.holds(&writer.sign(&said), said));
-    assert!(Rosters::default().holds(&Rosters::default().sign(&writer, said), said));
+    assert!(!RosterCache::default().verify(&signature, signed_hash));
+    assert!(rosters.verify(&writer.sign(&signed_hash), signed_hash));
+    assert!(RosterCache::default().verify(
+        &RosterCache::default().sign(&writer, signed_hash),
+        signed_hash
+    ));
 }

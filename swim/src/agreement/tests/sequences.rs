@@ -32,16 +32,19 @@ fn any_cut() -> impl Strategy<Value = Cut> {
 }
 
 /// Asserts that a reported change matches the resulting roster.
-fn assert_told(roster: &Roster, turn: &Turn) {
-    match turn {
-        Turn::Up(of, _) | Turn::Degraded(of, _) | Turn::Restored(of, _) => {
+fn assert_matches_roster(roster: &Roster, transition: &Transition) {
+    match transition {
+        Transition::Up(of, _) | Transition::Degraded(of, _) | Transition::Restored(of, _) => {
             // A later change in the same cut may already have undone it.
             assert!(
                 roster.standing(of.as_str()).is_some() || roster.removal(of.as_str()).is_some()
             );
         }
-        Turn::Replaced(of, life) | Turn::Gone(of, life, _) => {
-            assert!(roster.is_condemned(of.as_str(), *life), "{turn:?}");
+        Transition::Replaced(of, instance) | Transition::Gone(of, instance, _) => {
+            assert!(
+                roster.is_condemned(of.as_str(), *instance),
+                "{transition:?}"
+            );
         }
     }
 }
@@ -62,11 +65,11 @@ proptest! {
                 latecomer = adopted(&roster);
             }
             let before = roster.clone();
-            let turns = roster.apply(cut);
+            let transitions = roster.apply(cut);
             roster.check_invariants();
             prop_assert_eq!(roster.head.view, before.head.view.next());
-            turns.iter().for_each(|turn| assert_told(&roster, turn));
-            if turns.is_empty() {
+            transitions.iter().for_each(|transition| assert_matches_roster(&roster, transition));
+            if transitions.is_empty() {
                 prop_assert_eq!(roster.standings(), before.standings(), "every change is reported");
             }
             if let Some(latecomer) = &mut latecomer {
@@ -90,7 +93,7 @@ proptest! {
         let mut history = History::new(genesis());
         let mut behind = genesis();
         for (at, cut) in cuts.iter().enumerate() {
-            let signed = (Arc::new(cut.clone()), Signature::made_up());
+            let signed = (Arc::new(cut.clone()), Signature::invalid());
             history.apply(signed, &cut.encoded(), Time::ZERO);
             history.check_invariants();
             if at < from {

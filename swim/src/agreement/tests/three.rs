@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::name;
 use crate::agreement::{
-    Catch, Context, Finding, Memory, Output, Quorum, Replica, SeedHosts, Surroundings, key_of,
+    Context, Finding, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings, key_of,
 };
 use crate::config::Config;
 use crate::event::Silence;
@@ -41,9 +41,9 @@ fn record(of: usize) -> Record {
 }
 
 /// A seed list of all three members.
-struct Same;
+struct SameSeeds;
 
-impl SeedHosts for Same {
+impl SeedHosts for SameSeeds {
     fn hosts(&self, _me: SocketAddr) -> Option<BTreeSet<String>> {
         Some((0..3).map(|of| addr(of).to_string()).collect())
     }
@@ -69,18 +69,18 @@ struct Member {
     last_seq: u32,
 }
 
-struct Three {
+struct Cluster {
     config: Config,
     cluster: Name,
     members: Vec<Member>,
     now: Time,
     /// Messages in flight, with sender and recipient.
-    under_way: VecDeque<(usize, usize, CoordinatorMessage)>,
+    in_flight: VecDeque<(usize, usize, CoordinatorMessage)>,
     cut_off: BTreeSet<usize>,
 }
 
-impl Three {
-    fn new() -> Three {
+impl Cluster {
+    fn new() -> Cluster {
         let (config, now) = (Config::default(), Time::ZERO);
         let member = |of: usize| {
             let alive = |of| Statement {
@@ -102,25 +102,25 @@ impl Three {
                 last_seq: 0,
             }
         };
-        let mut three = Three {
+        let mut cluster = Cluster {
             members: (0..3).map(member).collect(),
             config: config.clone(),
             cluster: name("c"),
             now,
-            under_way: VecDeque::new(),
+            in_flight: VecDeque::new(),
             cut_off: BTreeSet::new(),
         };
         for of in 0..3 {
-            three.call(of, Replica::look_for_founders);
+            cluster.call(of, Replica::look_for_founders);
         }
-        three
+        cluster
     }
 
     /// Calls a replica, and then performs its outputs as a node would, until no work is left.
     fn call<T>(&mut self, of: usize, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
         let result = self.ask(of, act);
         self.carry_out(of);
-        while self.ask(of, Replica::go_on) {
+        while self.ask(of, Replica::step) {
             self.carry_out(of);
         }
         result
@@ -136,7 +136,7 @@ impl Three {
                 me: &member.me,
                 lifecycle: Lifecycle::Member,
                 members: &member.table,
-                seeds: &Same,
+                seeds: &SameSeeds,
                 health: 0,
                 is_isolated: false,
                 socket: [true; 2],
@@ -191,17 +191,17 @@ impl Three {
                     });
                     self.carry_out(of);
                 }
-                Output::LivedLater { voter, life } => {
+                Output::LaterInstance { voter, instance } => {
                     let mut members = self.members.iter();
                     let late = members.position(|member| member.me.name == voter);
-                    self.live(late.expect("one of the three"), life.next());
+                    self.set_instance(late.expect("one of the three"), instance.next());
                 }
                 Output::Send { .. }
                 | Output::Save { .. }
                 | Output::Answered { .. }
                 | Output::Probe { .. }
-                | Output::VotesNoMore
-                | Output::HeirKnows
+                | Output::StoppedVoting
+                | Output::SuccessorInformed
                 | Output::Decides
                 | Output::Resigns { .. }
                 | Output::QuorumLost
@@ -213,7 +213,7 @@ impl Three {
     fn send(&mut self, from: usize, to: SocketAddr, message: CoordinatorMessage) {
         let to = (0..3).find(|of| addr(*of) == to).expect("one of the three");
         if !self.cut_off.contains(&from) && !self.cut_off.contains(&to) {
-            self.under_way.push_back((from, to, message));
+            self.in_flight.push_back((from, to, message));
         }
     }
 
@@ -222,13 +222,15 @@ impl Three {
         let other = (0..3)
             .find(|of| addr(*of) == from)
             .expect("one of the three");
-        self.members[of].replica.on_catch_up(Some(StreamId(1)));
+        self.members[of]
+            .replica
+            .on_catch_up_opened(Some(StreamId(1)));
         let (lineage, view) = {
             let replica = &self.members[of].replica;
             (replica.lineage(), replica.view())
         };
-        let frames = self.members[other].replica.tell_views(lineage, view);
-        let (mut reader, mut catch) = (FrameReader::default(), Catch::default());
+        let frames = self.members[other].replica.catch_up_frames(lineage, view);
+        let (mut reader, mut catch) = (FrameReader::default(), RosterParts::default());
         for frame in frames.into_iter().flatten() {
             reader.push(&frame);
         }
@@ -269,17 +271,19 @@ impl Three {
                 | Frame::Call(_) => panic!("a pull returns only cuts and rosters"),
             }
         }
-        self.ask(of, |replica, cx| replica.on_catch_over(StreamId(1), cx));
+        self.ask(of, |replica, cx| {
+            replica.on_catch_up_closed(StreamId(1), cx)
+        });
         self.carry_out(of);
     }
 
     /// Delivers one message, or advances to the next deadline.
     fn step(&mut self) {
-        if let Some((from, to, message)) = self.under_way.pop_front() {
+        if let Some((from, to, message)) = self.in_flight.pop_front() {
             self.now += Duration::from_micros(200);
             let outlook = self.ask(from, |replica, cx| replica.outlook(cx));
             let (by, at) = (NAMES[from], addr(from));
-            self.call(to, |replica, cx| replica.heed_outlook(outlook, by, at, cx));
+            self.call(to, |replica, cx| replica.on_outlook(outlook, by, at, cx));
             let tag = outlook.lineage;
             return self.call(to, |replica, cx| {
                 replica.on_message(message, by, tag, at, cx)
@@ -294,7 +298,7 @@ impl Three {
         self.call(of, Replica::handle_timeout);
     }
 
-    fn run_until(&mut self, patience: Duration, what: &str, holds: impl Fn(&Three) -> bool) {
+    fn run_until(&mut self, patience: Duration, what: &str, holds: impl Fn(&Cluster) -> bool) {
         let end = self.now + patience;
         while !holds(self) {
             assert!(self.now < end, "{what}");
@@ -314,7 +318,7 @@ impl Three {
             me: &member.me,
             lifecycle: Lifecycle::Member,
             members: &member.table,
-            seeds: &Same,
+            seeds: &SameSeeds,
             health: 0,
             is_isolated: false,
             socket: [true; 2],
@@ -324,8 +328,8 @@ impl Three {
     }
 
     /// Gives a member another instance, and erases the previous one from all member tables.
-    fn live(&mut self, of: usize, life: Instance) {
-        self.members[of].me.instance = life;
+    fn set_instance(&mut self, of: usize, instance: Instance) {
+        self.members[of].me.instance = instance;
         let records: Vec<Record> = self.members.iter().map(|one| one.me.clone()).collect();
         let alive = |record: &Record| Statement {
             record: Arc::new(record.clone()),
@@ -355,18 +359,22 @@ impl Three {
 }
 
 /// Runs until all three are voters of one history.
-fn formed() -> Three {
-    let mut three = Three::new();
-    three.run_until(Duration::from_secs(30), "all vote", |three| {
-        three.coordinator().is_some() && (0..3).all(|of| three.voters(of) == 3)
+fn formed() -> Cluster {
+    let mut cluster = Cluster::new();
+    cluster.run_until(Duration::from_secs(30), "all vote", |cluster| {
+        cluster.coordinator().is_some() && (0..3).all(|of| cluster.voters(of) == 3)
     });
-    three
+    cluster
 }
 
 #[test]
 fn three_members_with_the_same_seeds_form_one_history() {
-    let three = formed();
-    let marks: Vec<_> = three.members.iter().map(|one| one.replica.mark()).collect();
+    let cluster = formed();
+    let marks: Vec<_> = cluster
+        .members
+        .iter()
+        .map(|one| one.replica.mark())
+        .collect();
     assert!(marks[0].is_some());
     assert_eq!(
         marks[0].as_ref().map(|mark| mark.lineage),
@@ -380,55 +388,55 @@ fn three_members_with_the_same_seeds_form_one_history() {
 
 #[test]
 fn a_cut_off_coordinator_is_replaced_and_removed() {
-    let mut three = formed();
-    let old = three.coordinator().expect("there is a coordinator");
-    let epoch = three.members[old].replica.epoch();
-    three.cut_off.insert(old);
-    three.run_until(
+    let mut cluster = formed();
+    let old = cluster.coordinator().expect("there is a coordinator");
+    let epoch = cluster.members[old].replica.epoch();
+    cluster.cut_off.insert(old);
+    cluster.run_until(
         Duration::from_secs(10),
         "a new coordinator is elected",
-        |three| three.coordinator().is_some_and(|new| new != old),
+        |cluster| cluster.coordinator().is_some_and(|new| new != old),
     );
-    let new = three.coordinator().expect("there is a new coordinator");
-    assert!(three.members[new].replica.epoch() > epoch);
+    let new = cluster.coordinator().expect("there is a new coordinator");
+    assert!(cluster.members[new].replica.epoch() > epoch);
     let (subject, instance) = (name(NAMES[old]), record(old).instance);
     let others: Vec<usize> = (0..3).filter(|of| *of != old).collect();
     for of in &others {
-        three.call(*of, |replica, cx| {
+        cluster.call(*of, |replica, cx| {
             replica.report(&subject, instance, Silence::CutOff, cx);
         });
     }
-    three.run_until(Duration::from_secs(10), "it is removed", |three| {
+    cluster.run_until(Duration::from_secs(10), "it is removed", |cluster| {
         others.iter().all(|of| {
-            let roster = three.members[*of].replica.roster();
+            let roster = cluster.members[*of].replica.roster();
             roster.is_some_and(|roster| roster.standing(subject.as_str()).is_none())
         })
     });
-    assert_eq!(three.voters(new), 3, "its slot stays reserved");
+    assert_eq!(cluster.voters(new), 3, "its slot stays reserved");
 }
 
 /// The voter once ran with a clock that was ahead. Its messages now count as older than those from
 /// that time, until it is notified.
 #[test]
 fn a_voter_whose_clock_was_set_back_learns_of_its_later_instance() {
-    let mut three = formed();
-    let old = three.coordinator().expect("there is a coordinator");
-    three.cut_off.insert(old);
+    let mut cluster = formed();
+    let old = cluster.coordinator().expect("there is a coordinator");
+    cluster.cut_off.insert(old);
     let late = (0..3).rfind(|of| *of != old).expect("there are others");
-    let life = three.members[late].me.instance;
-    three.live(late, Instance(life.0 + 5000));
-    let (others, patience) = (three.cut_off.clone(), Duration::from_secs(20));
-    three.run_until(patience, "a new coordinator is elected", |three| {
-        three.coordinator().is_some()
+    let instance = cluster.members[late].me.instance;
+    cluster.set_instance(late, Instance(instance.0 + 5000));
+    let (others, patience) = (cluster.cut_off.clone(), Duration::from_secs(20));
+    cluster.run_until(patience, "a new coordinator is elected", |cluster| {
+        cluster.coordinator().is_some()
     });
-    three.cut_off.extend(0..3);
-    three.live(late, life);
-    three.run_until(patience, "there is no coordinator", |three| {
-        (0..3).all(|of| !three.decides(of))
+    cluster.cut_off.extend(0..3);
+    cluster.set_instance(late, instance);
+    cluster.run_until(patience, "there is no coordinator", |cluster| {
+        (0..3).all(|of| !cluster.decides(of))
     });
-    three.cut_off = others;
-    three.run_until(patience, "a coordinator is elected again", |three| {
-        three.coordinator().is_some()
+    cluster.cut_off = others;
+    cluster.run_until(patience, "a coordinator is elected again", |cluster| {
+        cluster.coordinator().is_some()
     });
-    assert!(three.members[late].me.instance.0 > life.0 + 5000);
+    assert!(cluster.members[late].me.instance.0 > instance.0 + 5000);
 }

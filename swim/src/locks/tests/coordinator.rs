@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::{name, requester};
-use crate::agreement::{Epoch, Lends, SeedHosts, Surroundings, VoterId, longest_loan};
+use crate::agreement::{Epoch, LockLimits, SeedHosts, Surroundings, VoterId, longest_lock_lease};
 use crate::config::Config;
 use crate::lifecycle::Lifecycle;
 use crate::locks::context::{Leading, LockContext};
@@ -91,9 +91,9 @@ impl Coordinator {
             family: Some(requester().family),
             leading: Some(Leading {
                 epoch: EPOCH,
-                lends: Lends {
+                lends: LockLimits {
                     since: Time::ZERO,
-                    until: self.now + longest_loan(self.lease),
+                    until: self.now + longest_lock_lease(self.lease),
                     former_until: Time::ZERO,
                     micros: 0,
                 },
@@ -155,10 +155,10 @@ fn held(response: &Response) -> Option<Token> {
 fn a_shorter_lease_does_not_shorten_a_granted_one() {
     let mut coordinator = Coordinator::new();
     coordinator.lease = Config::lan().lease;
-    let long = longest_loan(coordinator.lease);
+    let long = longest_lock_lease(coordinator.lease);
     let token = held(&coordinator.want(requester())).expect("it is free");
     coordinator.lease = Duration::from_millis(800);
-    let short = longest_loan(coordinator.lease);
+    let short = longest_lock_lease(coordinator.lease);
     assert!(short < long);
     let from = requester();
     let tokens = vec![token];

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::agreement::Catch;
+use crate::agreement::RosterParts;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::node::keys::Offer;
@@ -22,7 +22,7 @@ pub(in crate::node) enum Purpose {
     /// To compare tables.
     Pull(Box<Pull>),
     /// To catch up with the agreed views.
-    Catch(Box<Catch>),
+    Catch(Box<RosterParts>),
     /// To send one message of the consensus, encoded.
     Consensus(Wiped),
     /// A link that this node opens ([`links`](crate::node::links)).

@@ -5,7 +5,7 @@ use super::puppets::{Puppet, puppet};
 use super::{ms, name, secs};
 use crate::Quorum;
 use crate::agreement::{
-    Change, Cut, Lineage, Roster, Said, Signature, View, Voter, Voters, key_of,
+    Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
 };
 use crate::agreement::{ROSTER, encode_roster};
 use crate::config::Config;
@@ -80,7 +80,7 @@ impl Driven {
 
 fn next_cut() -> Frame {
     let cut = Cut::default();
-    let said = Said::cut(LINEAGE, VIEW.next(), &cut.encoded());
+    let said = SignedHash::cut(LINEAGE, VIEW.next(), &cut.encoded());
     Frame::Cuts {
         lineage: LINEAGE,
         first: VIEW.next(),
@@ -402,7 +402,7 @@ fn a_pushed_view_far_ahead_is_a_word_like_any_other() {
     let push = Message::Coordinator(CoordinatorMessage::Cut {
         view: View(VIEW.0 + 9),
         cut: vec![],
-        signature: Signature::made_up(),
+        signature: Signature::invalid(),
     });
     let bytes = liar.datagram_showing(outlook(VIEW.0 + 9), node.node.digest(), &push, &[]);
     node.call(|node, now| node.handle_datagram(liar.addr, &bytes, now));
@@ -454,7 +454,7 @@ fn came_over() -> (Driven, Roster) {
         }],
         ..Cut::default()
     });
-    let said = Said::roster(alone.head.lineage, alone.head.view, &encode_roster(&alone));
+    let said = SignedHash::roster(alone.head.lineage, alone.head.view, &encode_roster(&alone));
     let signature = Some(key_of("a").sign(&said));
     node.agree(|replica, cx| replica.consider(alone, signature, cx));
     assert!(
@@ -536,7 +536,7 @@ fn a_cut_of_another_history_is_left_alone_and_is_no_forgery() {
     };
     let bytes = Cut::default().encoded();
     for (lineage, forged) in [(other, 0), (LINEAGE, 1)] {
-        let signature = key_of("a").sign(&Said::cut(other, VIEW.next(), &bytes));
+        let signature = key_of("a").sign(&SignedHash::cut(other, VIEW.next(), &bytes));
         let tag = LineageTag::of(lineage);
         node.agree(|replica, cx| replica.on_cut(tag, VIEW.next(), (&bytes, signature), cx));
         assert_eq!(node.view(), VIEW);

@@ -6,10 +6,10 @@ use super::driven::{Driven, identity};
 use super::puppets::{KNOWS_NO_VIEW, Puppet, puppet};
 use super::{ms, name, secs};
 use crate::agreement::encode_roster;
-use crate::agreement::weight;
+use crate::agreement::encoded_size_bound;
 use crate::agreement::{
-    Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Said,
-    Signed, Standing, Testimony, Verdict, View, Voter, Voters, key_of,
+    Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Signed,
+    SignedHash, Standing, Testimony, Verdict, View, Voter, Voters, key_of,
 };
 use crate::config::Config;
 use crate::limits;
@@ -110,7 +110,7 @@ fn follows_with(
         head.view,
     );
     let roster = Roster::from_parts(head.clone(), lists.0, lists.1);
-    let said = roster.map(|roster| Said::roster(lineage, view, &encode_roster(&roster)));
+    let said = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
     let told = Frame::Roster {
         head: Box::new(head.clone()),
         standings,
@@ -138,7 +138,7 @@ fn pushed(node: &mut Driven, from: &Puppet, cut: Vec<u8>) -> (u64, u64) {
     let view = node.node.agreement(node.now).view;
     let message = Message::Coordinator(CoordinatorMessage::Cut {
         view: view.next(),
-        signature: key_of("a").sign(&Said::cut(LINEAGE, view.next(), &cut)),
+        signature: key_of("a").sign(&SignedHash::cut(LINEAGE, view.next(), &cut)),
         cut,
     });
     hear(node, from, shows(LINEAGE, view.0), &message);
@@ -152,7 +152,7 @@ pub(super) fn signed(first: u64, cuts: &[Cut]) -> Vec<Signed> {
     numbered
         .map(|(cut, number)| {
             let view = View(first.saturating_add(number));
-            let said = Said::cut(LINEAGE, view, &cut.encoded());
+            let said = SignedHash::cut(LINEAGE, view, &cut.encoded());
             (Arc::new(cut.clone()), key_of("a").sign(&said))
         })
         .collect()
@@ -405,7 +405,10 @@ fn no_change_takes_more_than_its_weight() {
                     }),
                 };
                 let bytes = postcard::to_stdvec(&change).expect("it serializes").len();
-                assert!(bytes <= weight(&change), "{bytes} bytes: {change:?}");
+                assert!(
+                    bytes <= encoded_size_bound(&change),
+                    "{bytes} bytes: {change:?}"
+                );
             }
         }
     }

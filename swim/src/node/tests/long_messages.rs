@@ -4,7 +4,7 @@ use super::agreed::{LINEAGE, voting};
 use super::driven::Driven;
 use super::name;
 use super::puppets::puppet;
-use crate::agreement::{MessageId, Said, key_of};
+use crate::agreement::{MessageId, SignedHash, key_of};
 use crate::limits;
 use crate::members::Instance;
 use crate::node::{Action, StreamEnd, StreamId};
@@ -22,7 +22,7 @@ fn message(from: &str, configuration: u32, bytes: usize) -> Vec<u8> {
         cluster: name("test"),
         from: name(from),
         tag: LineageTag::of(LINEAGE),
-        signature: key_of(from).sign(&Said::message(
+        signature: key_of(from).sign(&SignedHash::message(
             LINEAGE,
             configuration,
             key_of("me").id(),

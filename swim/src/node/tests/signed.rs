@@ -11,8 +11,8 @@ use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
 use crate::agreement::{
-    Change, Cut, Lineage, MessageId, Roster, RosterHead, Said, Signature, View, VoterId, VoterKey,
-    key_of,
+    Change, Cut, Lineage, MessageId, Roster, RosterHead, Signature, SignedHash, View, VoterId,
+    VoterKey, key_of,
 };
 use crate::limits;
 use crate::members::{Incarnation, Instance, Record, Status};
@@ -51,20 +51,24 @@ fn a_view_that_no_voter_signed_is_none() {
     let liar = puppet("b", 12);
     node.meet(&[&liar]);
     let cut = removal_of("a", 1011);
-    let said = Said::cut(LINEAGE, View(8), &cut.encoded());
+    let said = SignedHash::cut(LINEAGE, View(8), &cut.encoded());
     let other_history = Lineage {
         generation: LINEAGE.generation + 1,
         ..LINEAGE
     };
     let wrong = [
-        Signature::made_up(),
+        Signature::invalid(),
         // By a member that does not vote.
         key_of("b").sign(&said),
         // By a voter, and of something else.
-        key_of("a").sign(&Said::cut(LINEAGE, View(9), &cut.encoded())),
-        key_of("a").sign(&Said::cut(other_history, View(8), &cut.encoded())),
-        key_of("a").sign(&Said::cut(LINEAGE, View(8), &Cut::default().encoded())),
-        key_of("a").sign(&Said::roster(LINEAGE, View(8), &cut.encoded())),
+        key_of("a").sign(&SignedHash::cut(LINEAGE, View(9), &cut.encoded())),
+        key_of("a").sign(&SignedHash::cut(other_history, View(8), &cut.encoded())),
+        key_of("a").sign(&SignedHash::cut(
+            LINEAGE,
+            View(8),
+            &Cut::default().encoded(),
+        )),
+        key_of("a").sign(&SignedHash::roster(LINEAGE, View(8), &cut.encoded())),
     ];
     node.events();
     for (at, signature) in wrong.into_iter().enumerate() {
@@ -99,7 +103,7 @@ fn a_signature_travels_with_its_view() {
     let b = puppet("b", 12);
     node.meet(&[&b]);
     let cut = removal_of("x", 5);
-    let signature = key_of("a").sign(&Said::cut(LINEAGE, View(8), &cut.encoded()));
+    let signature = key_of("a").sign(&SignedHash::cut(LINEAGE, View(8), &cut.encoded()));
     assert_eq!(push(&mut node, &a, &cut, signature), View(8));
     let passed_on: Vec<_> = node
         .messages_to(b.addr)
@@ -143,9 +147,9 @@ impl Writing {
         Writing { node, a }
     }
 
-    fn said(configuration: u32, to: &str, message_id: MessageId) -> Said {
+    fn said(configuration: u32, to: &str, message_id: MessageId) -> SignedHash {
         let (lineage, to) = (super::agreed::LINEAGE, key_of(to).id());
-        Said::message(lineage, configuration, to, message_id, &Writing::BYTES)
+        SignedHash::message(lineage, configuration, to, message_id, &Writing::BYTES)
     }
 
     fn write(&mut self, message_id: MessageId, signature: Signature) -> (u64, u64, u64) {
@@ -187,7 +191,7 @@ fn a_message_that_its_voter_did_not_sign_is_not_read() {
     let mark = mark(1011, 1);
     let said = |configuration, to| Writing::said(configuration, to, mark);
     for (about, signature) in [
-        ("nobody signed", Signature::made_up()),
+        ("nobody signed", Signature::invalid()),
         ("by another", key_of("b").sign(&said(3, "me"))),
         ("to another", key_of("a").sign(&said(3, "b"))),
         ("of before", key_of("a").sign(&said(2, "me"))),
@@ -225,7 +229,7 @@ fn tell_roster(node: &mut Driven, stream: StreamId, by: Option<&VoterKey>) -> Vi
     let standings = vec![standing("a", 1011), standing("me", 100)];
     let roster = Roster::from_parts(head.clone(), standings.clone(), Vec::new());
     let bytes = encode_roster(&roster.expect("it fits together"));
-    let said = Said::roster(LINEAGE, View(900), &bytes);
+    let said = SignedHash::roster(LINEAGE, View(900), &bytes);
     let frame = Frame::Roster {
         head: Box::new(head),
         standings,
@@ -335,7 +339,7 @@ fn a_voter_believes_nobody_as_long_as_another_answers() {
     node.agree(|replica, cx| replica.consider(ahead.clone(), None, cx));
     assert_eq!(node.node.replica.view(), VIEW);
     assert_eq!(node.node.stats().dropped.forged, 1);
-    let said = Said::roster(ahead.head.lineage, ahead.head.view, &encode_roster(&ahead));
+    let said = SignedHash::roster(ahead.head.lineage, ahead.head.view, &encode_roster(&ahead));
     let signature = key_of("a").sign(&said);
     node.agree(|replica, cx| replica.consider(ahead.clone(), Some(signature), cx));
     assert_eq!(node.node.replica.view(), ahead.head.view);
@@ -423,9 +427,9 @@ fn who_can_signs_the_roster_that_it_tells_for_those_that_follow_it() {
     let lineage = Some(super::agreed::LINEAGE);
     let signature = whole(&mut node, lineage).expect("it votes");
     let roster = node.node.replica.roster().expect("it has one");
-    let said = Said::roster(roster.head.lineage, VIEW, &encode_roster(roster));
+    let said = SignedHash::roster(roster.head.lineage, VIEW, &encode_roster(roster));
     assert_eq!(signature.voter(), key_of("me").id());
-    assert!(signature.holds(&said));
+    assert!(signature.verify(&said));
 }
 
 /// Whoever has the key of the cluster can say of a voter that it has another number, its own.

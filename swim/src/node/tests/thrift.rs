@@ -6,7 +6,7 @@ use super::hearsay::{LINEAGE, head, shows, signed, standing};
 use super::puppets::{Puppet, puppet};
 use super::suspecting::{claimed, said_of};
 use super::{ms, name, secs};
-use crate::agreement::{Change, Cut, Epoch, Leader, Roster, Said, View, key_of};
+use crate::agreement::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
 use crate::event::Silence;
 use crate::members::{Instance, Status};
 use crate::node::StreamId;
@@ -56,7 +56,7 @@ fn next_cut() -> Message {
     let cut = Cut::default().encoded();
     Message::Coordinator(CoordinatorMessage::Cut {
         view: View(8),
-        signature: key_of("a").sign(&Said::cut(LINEAGE, View(8), &cut)),
+        signature: key_of("a").sign(&SignedHash::cut(LINEAGE, View(8), &cut)),
         cut: cut.to_vec(),
     })
 }

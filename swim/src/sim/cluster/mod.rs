@@ -28,7 +28,7 @@ use super::network::{Faults, Network};
 use super::process::{Pid, Process};
 use super::streams::{Medium, Streams};
 use super::trace::Trace;
-use crate::agreement::Rosters;
+use crate::agreement::RosterCache;
 use crate::event::Event;
 use crate::members::Records;
 
@@ -104,7 +104,7 @@ pub struct Cluster {
     /// What the tables of all nodes are made of.
     records: Records,
     /// And their histories.
-    rosters: Rosters,
+    rosters: RosterCache,
     names: BTreeMap<String, Vec<SocketAddr>>,
     /// Whether copies of the processes can be made.
     has_twins: bool,
@@ -143,7 +143,7 @@ impl Cluster {
             processes: Vec::new(),
             listeners: HashMap::new(),
             records: Records::shared(),
-            rosters: Rosters::shared(),
+            rosters: RosterCache::shared(),
             names: BTreeMap::new(),
             has_twins: false,
             unnamed: BTreeSet::new(),

@@ -35,7 +35,7 @@ fn foreign_bytes(kind: u8, body: &[u8]) -> Result<Frame, DropReason> {
 }
 
 fn cuts(cuts: Vec<Cut>) -> Result<Frame, DropReason> {
-    let signed = |cut: Cut| (cut, Signature::made_up());
+    let signed = |cut: Cut| (cut, Signature::invalid());
     let cuts: Vec<_> = cuts.into_iter().map(signed).collect();
     foreign(CUTS, &(samples::lineage(), View(1), cuts))
 }
@@ -202,12 +202,12 @@ fn a_list_that_claims_to_be_huge_is_malformed() {
                 configuration: 1,
                 message_id: MESSAGE_ID,
                 bytes: Vec::new(),
-                signature: Signature::made_up(),
+                signature: Signature::invalid(),
             },
             CoordinatorMessage::Cut {
                 view: View(1),
                 cut: Vec::new(),
-                signature: Signature::made_up(),
+                signature: Signature::invalid(),
             },
         ] {
             let mut bytes = datagram(&HEADER(), &Message::Coordinator(message), &[]);

@@ -49,12 +49,12 @@ pub(super) fn message_after(message: &CoordinatorMessage) -> Option<CoordinatorM
             configuration: 300,
             message_id: message_id(),
             bytes: vec![0, 1, 200, 255],
-            signature: Signature::made_up(),
+            signature: Signature::invalid(),
         }),
         CoordinatorMessage::Consensus { .. } => Some(CoordinatorMessage::Cut {
             view: View(300),
             cut: postcard::to_stdvec(&cut()).expect("a cut serializes"),
-            signature: Signature::made_up(),
+            signature: Signature::invalid(),
         }),
         CoordinatorMessage::Cut { .. } => Some(CoordinatorMessage::Ask {
             seq,
@@ -301,7 +301,7 @@ fn cuts() -> Vec<Signed> {
         ..Cut::default()
     };
     [cut(), each_reason, Cut::default()]
-        .map(|cut| (Arc::new(cut), Signature::made_up()))
+        .map(|cut| (Arc::new(cut), Signature::invalid()))
         .to_vec()
 }
 
@@ -412,7 +412,7 @@ pub(super) fn roster() -> Frame {
         standings: vec![standing("n1", false), standing("n4", true)],
         removed: vec![removal("n2", Verdict::Dead), removal("n3", Verdict::Left)],
         last: true,
-        signature: Some(Signature::made_up()),
+        signature: Some(Signature::invalid()),
     }
 }
 
@@ -432,7 +432,7 @@ pub(super) fn message() -> Frame {
         configuration: 2,
         message_id: message_id(),
         bytes: (0..=255).collect(),
-        signature: Signature::made_up(),
+        signature: Signature::invalid(),
     }
 }
 

@@ -193,12 +193,12 @@ fn the_largest_message_and_cut_of_a_datagram_fit() {
                 by_stream: true,
             },
             bytes: vec![255; limits::DATAGRAM_CONSENSUS_BYTES],
-            signature: Signature::made_up(),
+            signature: Signature::invalid(),
         },
         CoordinatorMessage::Cut {
             view: View(u64::MAX),
             cut: vec![255; limits::DATAGRAM_CUT_BYTES],
-            signature: Signature::made_up(),
+            signature: Signature::invalid(),
         },
         CoordinatorMessage::Report {
             seq: u32::MAX,
@@ -247,7 +247,7 @@ fn the_largest_part_of_a_roster_keeps_its_limit() {
         standings,
         removed,
         last: true,
-        signature: Some(Signature::made_up()),
+        signature: Some(Signature::invalid()),
     };
     for frame in [part(standings, Vec::new()), part(Vec::new(), removed)] {
         let bytes = encode_frame(&frame);
@@ -276,7 +276,7 @@ fn all_cuts_that_are_kept_fit_into_one_frame() {
             ..Cut::default()
         };
         let bytes = cut.encoded();
-        history.apply((Arc::new(cut), Signature::made_up()), &bytes, Time::ZERO);
+        history.apply((Arc::new(cut), Signature::invalid()), &bytes, Time::ZERO);
         let kept = (1..=limits::CUTS as u64).rev().find_map(|behind| {
             let view = View(history.view().0.checked_sub(behind)?);
             match history.catch_up(Some(samples::lineage()), view) {

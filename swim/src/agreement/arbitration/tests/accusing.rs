@@ -71,7 +71,7 @@ fn one_faulty_observer_convicts_nobody_whatever_its_weight() {
 fn a_starved_accuser_among_three_counts_little() {
     // The accuser has 20 of 120 in weight, so the member counts as reached.
     let mut bench = Bench::new(3, 3);
-    bench.report_in_health(at(0), 1, 2, Silence::CutOff, 8);
+    bench.report_with_health(at(0), 1, 2, Silence::CutOff, 8);
     bench.run(at(5_000));
     assert!(bench.cuts.is_empty());
     assert!(bench.arbitration.open_case(&name(2)).is_none());

@@ -84,7 +84,7 @@ pub(super) fn name(number: usize) -> Name {
 }
 
 /// The instance that every member starts with.
-pub(super) const LIFE: Instance = Instance(1);
+pub(super) const INSTANCE: Instance = Instance(1);
 
 impl Bench {
     /// Creates members from `n0000` up. The first is the coordinator, and the first `voters` vote.
@@ -124,10 +124,10 @@ impl Bench {
 
     /// Schedules a report by one member about another.
     pub(super) fn report(&mut self, when: Time, by: usize, subject: usize, silence: Silence) {
-        self.report_in_health(when, by, subject, silence, 0);
+        self.report_with_health(when, by, subject, silence, 0);
     }
 
-    pub(super) fn report_in_health(
+    pub(super) fn report_with_health(
         &mut self,
         when: Time,
         by: usize,
@@ -137,7 +137,7 @@ impl Bench {
     ) {
         let report = Report {
             subject: name(subject),
-            instance: LIFE,
+            instance: INSTANCE,
             by: name(by),
             silence,
             health,
@@ -271,24 +271,25 @@ impl Bench {
     }
 
     /// Simulates a brief gap in the lease, with the same voters afterwards.
-    pub(super) fn hear_again(&mut self, now: Time) {
+    pub(super) fn recheck_cases(&mut self, now: Time) {
         let voters: Vec<Name> = (0..self.voters).map(name).collect();
-        self.arbitration.hear_again(&voters, now);
+        self.arbitration.recheck_cases(&voters, now);
         self.drain();
     }
 
     /// Simulates a view that marks the member as degraded.
     pub(super) fn degraded_in_view(&mut self, number: usize) {
-        self.arbitration.on_degraded(&name(number), LIFE, self.now);
+        self.arbitration
+            .on_degraded(&name(number), INSTANCE, self.now);
         self.drain();
     }
 
     /// Simulates a removed member that responds again as a new instance.
     pub(super) fn candidate(&mut self, number: usize, removals: u8) {
-        let life = Instance(LIFE.0 + u64::from(removals));
+        let instance = Instance(INSTANCE.0 + u64::from(removals));
         if self
             .arbitration
-            .on_candidate(&name(number), life, removals, self.now)
+            .on_candidate(&name(number), instance, removals, self.now)
         {
             self.plan_probes(&name(number));
         }

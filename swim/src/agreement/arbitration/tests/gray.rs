@@ -1,6 +1,6 @@
 //! Tests of gray failures: members that only some observers can reach.
 
-use super::bench::{Bench, Condition, LIFE, at, ms, name};
+use super::bench::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::Reason;
 use crate::event::Silence;
 use crate::time::Time;
@@ -164,7 +164,9 @@ fn a_committed_restoration_closes_the_case() {
     let mut bench = Bench::new(50, 5);
     bench.degraded_in_view(20);
     bench.run(at(3_000));
-    bench.arbitration.on_restored(&name(20), LIFE, bench.now);
+    bench
+        .arbitration
+        .on_restored(&name(20), INSTANCE, bench.now);
     assert!(bench.arbitration.open_case(&name(20)).is_none());
     bench.run(at(60_000));
     assert!(bench.restored().is_empty(), "it was restored before");
@@ -187,7 +189,7 @@ fn a_ruling_of_degraded_survives_a_lease_gap() {
     bench.run(at(when.since(Time::ZERO).as_millis() as u64 - 1));
     assert_eq!(bench.degraded(), []);
     bench.arbitration.handle_timeout(when);
-    bench.hear_again(when);
+    bench.recheck_cases(when);
     bench.run(when + ms(1_000));
     assert_eq!(bench.degraded().len(), 1, "{:?}", bench.cuts);
 }

@@ -1,6 +1,6 @@
 //! Tests that the arbitration's state is bounded.
 
-use super::bench::{Bench, LIFE, at, name};
+use super::bench::{Bench, INSTANCE, at, name};
 use crate::agreement::arbitration::{Order, ProbePlan, Report, Ruling};
 use crate::event::Silence;
 use crate::limits;
@@ -9,7 +9,7 @@ use crate::members::{Instance, Name};
 fn report(by: usize, subject: usize) -> Report {
     Report {
         subject: name(subject),
-        instance: LIFE,
+        instance: INSTANCE,
         by: name(by),
         silence: Silence::CutOff,
         health: 0,
@@ -58,7 +58,11 @@ fn witnesses_observers_and_testimonies_have_maxima() {
     }
     let file = bench.arbitration.open_case(&name(400)).expect("it is open");
     assert_eq!(file.testimonies.len(), limits::TESTIMONIES);
-    let accusers = file.testimonies.iter().filter(|word| !word.asked).count();
+    let accusers = file
+        .testimonies
+        .iter()
+        .filter(|observation| !observation.asked)
+        .count();
     let most = limits::OBSERVERS - limits::WITNESSES - limits::VOTERS;
     assert_eq!(accusers, most, "failure reports are kept first");
 }
@@ -68,7 +72,7 @@ fn too_many_rulings_are_split_into_several_cuts() {
     let mut arbitration = Bench::new(10, 5).arbitration;
     let restored = |number| Ruling::Restore {
         name: name(number),
-        instance: LIFE,
+        instance: INSTANCE,
     };
     (arbitration.rulings).extend((0..=limits::CUT_CHANGES).map(restored));
     arbitration.finish(at(0));

@@ -16,7 +16,7 @@ use crate::time::Time;
 enum Step {
     Report {
         subject: usize,
-        life: u64,
+        instance: u64,
         by: usize,
         silence: Silence,
         health: u8,
@@ -29,7 +29,7 @@ enum Step {
     },
     ReportProbe {
         subject: usize,
-        life: u64,
+        instance: u64,
         by: usize,
         finding: Finding,
         health: u8,
@@ -47,18 +47,18 @@ enum Step {
     },
     Removed {
         subject: usize,
-        life: u64,
+        instance: u64,
     },
     Admitted {
         subject: usize,
     },
     Degraded {
         subject: usize,
-        life: u64,
+        instance: u64,
     },
     Candidate {
         subject: usize,
-        life: u64,
+        instance: u64,
         removals: u8,
     },
     Wait {
@@ -69,7 +69,7 @@ enum Step {
         millis: u64,
     },
     /// Simulates a brief gap in the lease.
-    HearAgain,
+    LeaseGap,
 }
 
 fn any_silence() -> impl Strategy<Value = Silence> {
@@ -91,13 +91,13 @@ fn any_finding() -> impl Strategy<Value = Finding> {
 
 fn any_step() -> impl Strategy<Value = Step> {
     let who = || 0usize..12;
-    let life = || 1u64..3;
+    let instance = || 1u64..3;
     let some = || prop::collection::vec(0usize..30, 0..24);
     prop_oneof![
-        8 => (who(), life(), who(), any_silence(), 0u8..12).prop_map(
-            |(subject, life, by, silence, health)| Step::Report {
+        8 => (who(), instance(), who(), any_silence(), 0u8..12).prop_map(
+            |(subject, instance, by, silence, health)| Step::Report {
                 subject,
-                life,
+                instance,
                 by,
                 silence,
                 health,
@@ -111,10 +111,10 @@ fn any_step() -> impl Strategy<Value = Step> {
                 members,
             }
         ),
-        4 => (who(), life(), who(), any_finding(), 0u8..12).prop_map(
-            |(subject, life, by, finding, health)| Step::ReportProbe {
+        4 => (who(), instance(), who(), any_finding(), 0u8..12).prop_map(
+            |(subject, instance, by, finding, health)| Step::ReportProbe {
                 subject,
-                life,
+                instance,
                 by,
                 finding,
                 health,
@@ -123,17 +123,17 @@ fn any_step() -> impl Strategy<Value = Step> {
         6 => (1usize..20, any_finding()).prop_map(|(many, finding)| Step::Answer { many, finding }),
         2 => who().prop_map(|subject| Step::Refute { subject }),
         1 => who().prop_map(|subject| Step::Gone { subject }),
-        1 => (who(), life()).prop_map(|(subject, life)| Step::Removed { subject, life }),
+        1 => (who(), instance()).prop_map(|(subject, instance)| Step::Removed { subject, instance }),
         1 => who().prop_map(|subject| Step::Admitted { subject }),
-        1 => (who(), life()).prop_map(|(subject, life)| Step::Degraded { subject, life }),
-        1 => (who(), life(), any::<u8>()).prop_map(
-            |(subject, life, removals)| Step::Candidate { subject, life, removals }
+        1 => (who(), instance()).prop_map(|(subject, instance)| Step::Degraded { subject, instance }),
+        1 => (who(), instance(), any::<u8>()).prop_map(
+            |(subject, instance, removals)| Step::Candidate { subject, instance, removals }
         ),
         6 => prop::sample::select(vec![0u64, 1, 49, 50, 300, 1_000, 1_300, 6_000, 70_000])
             .prop_map(|millis| Step::Wait { millis }),
         1 => prop::sample::select(vec![1u64, 1_000, 20_000])
             .prop_map(|millis| Step::Sleep { millis }),
-        1 => Just(Step::HearAgain),
+        1 => Just(Step::LeaseGap),
     ]
 }
 
@@ -174,14 +174,14 @@ impl Monkey {
         match step {
             Step::Report {
                 subject,
-                life,
+                instance,
                 by,
                 silence,
                 health,
             } => {
                 let report = Report {
                     subject: name(*subject),
-                    instance: Instance(*life),
+                    instance: Instance(*instance),
                     by: name(*by),
                     silence: *silence,
                     health: *health,
@@ -203,15 +203,15 @@ impl Monkey {
             }
             Step::ReportProbe {
                 subject,
-                life,
+                instance,
                 by,
                 finding,
                 health,
             } => {
-                let life = Instance(*life);
+                let instance = Instance(*instance);
                 (self.arbitration).on_probe_report(
                     &name(*subject),
-                    life,
+                    instance,
                     &name(*by),
                     *finding,
                     *health,
@@ -220,10 +220,10 @@ impl Monkey {
             }
             Step::Answer { many, finding } => {
                 let from = self.asked.len().saturating_sub(*many);
-                for (by, subject, life) in self.asked.split_off(from) {
+                for (by, subject, instance) in self.asked.split_off(from) {
                     (self.arbitration).on_probe_report(
                         &name(subject),
-                        life,
+                        instance,
                         &name(by),
                         *finding,
                         0,
@@ -234,25 +234,25 @@ impl Monkey {
             }
             Step::Refute { subject } => self.arbitration.on_refutation(&name(*subject), now),
             Step::Gone { subject } => self.arbitration.on_gone(&name(*subject), now),
-            Step::Removed { subject, life } => {
+            Step::Removed { subject, instance } => {
                 self.arbitration
-                    .on_removed(&name(*subject), Instance(*life), now);
+                    .on_removed(&name(*subject), Instance(*instance), now);
             }
             Step::Admitted { subject } => self.arbitration.on_admitted(&name(*subject), now),
-            Step::Degraded { subject, life } => {
+            Step::Degraded { subject, instance } => {
                 self.arbitration
-                    .on_degraded(&name(*subject), Instance(*life), now);
+                    .on_degraded(&name(*subject), Instance(*instance), now);
             }
             Step::Candidate {
                 subject,
-                life,
+                instance,
                 removals,
             } => {
-                let life = Instance(*life);
-                let _ = (self.arbitration).on_candidate(&name(*subject), life, *removals, now);
+                let instance = Instance(*instance);
+                let _ = (self.arbitration).on_candidate(&name(*subject), instance, *removals, now);
             }
             Step::Wait { millis } => self.wait(Duration::from_millis(*millis)),
-            Step::HearAgain => self.arbitration.hear_again(&[name(0), name(1)], now),
+            Step::LeaseGap => self.arbitration.recheck_cases(&[name(0), name(1)], now),
             Step::Sleep { millis } => {
                 self.now = now + Duration::from_millis(*millis);
                 self.arbitration.handle_timeout(self.now);
@@ -311,19 +311,20 @@ impl Monkey {
             return;
         };
         assert_ne!(*name, super::bench::name(0), "nobody judges itself");
-        let words = &evidence.testimonies;
+        let observations = &evidence.testimonies;
         assert!(
-            words
+            observations
                 .iter()
-                .all(|word| word.by != *name && word.weight <= 100)
+                .all(|observation| observation.by != *name && observation.weight <= 100)
         );
         assert!(
-            words
+            observations
                 .windows(2)
                 .all(|pair| pair[0].after_ms <= pair[1].after_ms)
         );
-        let unreached = |word: &&Testimony| matches!(word.finding, Finding::Unreached(_));
-        let by = words.iter().filter(unreached).count();
+        let unreached =
+            |observation: &&Testimony| matches!(observation.finding, Finding::Unreached(_));
+        let by = observations.iter().filter(unreached).count();
         let convicts = matches!(ruling, Ruling::Convict { .. });
         assert!(
             !convicts || by >= 2 || self.fewest <= 2,

@@ -1,6 +1,6 @@
 //! Tests of the readmission of removed members.
 
-use super::bench::{Bench, Condition, LIFE, at, ms, name, secs};
+use super::bench::{Bench, Condition, INSTANCE, at, ms, name, secs};
 use crate::agreement::arbitration::readmit::wait;
 use crate::agreement::arbitration::{Report, removals_after};
 use crate::event::Silence;
@@ -103,7 +103,7 @@ fn one_faulty_observer_keeps_nobody_out() {
         bench.run(at(half * 500 + 250));
         let report = Report {
             subject: name(20),
-            instance: Instance(LIFE.0 + 1),
+            instance: Instance(INSTANCE.0 + 1),
             by: name(19),
             silence: Silence::CutOff,
             health: 0,
@@ -125,12 +125,12 @@ fn without_witnesses_a_report_restarts_the_wait() {
     assert!(
         bench
             .arbitration
-            .on_candidate(&name(20), LIFE, 1, bench.now)
+            .on_candidate(&name(20), INSTANCE, 1, bench.now)
     );
     bench.run(at(3_000));
     let report = Report {
         subject: name(20),
-        instance: LIFE,
+        instance: INSTANCE,
         by: name(19),
         silence: Silence::CutOff,
         health: 0,

@@ -1,6 +1,6 @@
 //! Tests of the three kinds of failure (refused, cut off and stalled), and of refutations.
 
-use super::bench::{Bench, Condition, LIFE, at, ms, name};
+use super::bench::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::arbitration::Ruling;
 use crate::agreement::{Finding, Reason, Testimony};
 use crate::event::Silence;
@@ -58,7 +58,7 @@ fn the_evidence_records_who_found_what_and_when() {
     else {
         panic!("it is convicted alone: {rulings:?}");
     };
-    assert_eq!((of, *instance), (&name(20), LIFE));
+    assert_eq!((of, *instance), (&name(20), INSTANCE));
     assert_eq!(evidence.reason, Reason::Unreached);
     let first = &evidence.testimonies[0];
     assert_eq!(
@@ -67,7 +67,7 @@ fn the_evidence_records_who_found_what_and_when() {
     );
     assert_eq!(first.finding, Finding::Unreached(Silence::Refused));
     // No other buddy reported the exit, so witnesses are asked after 20 ms. One of them is enough.
-    let told = |word: &&Testimony| word.asked && word.weight == 100;
+    let told = |observation: &&Testimony| observation.asked && observation.weight == 100;
     let witness = evidence.testimonies.iter().find(told);
     assert_eq!(witness.expect("one was asked").after_ms, 21);
     let mute = evidence.testimonies.last().expect("there are testimonies");
@@ -196,7 +196,7 @@ fn the_stall_timeout_survives_a_lease_gap() {
     bench.set(20, Condition::Stalled(at(1_000_000)));
     bench.buddies_report(at(0), 20, Silence::Stalled, ms(5));
     bench.run(at(5_000));
-    bench.hear_again(at(5_000));
+    bench.recheck_cases(at(5_000));
     bench.run(at(6_350));
     assert_eq!(bench.gone(), [20]);
 }
@@ -211,7 +211,7 @@ fn a_pending_conviction_is_rechecked_after_a_lease_gap() {
     assert_eq!(bench.gone(), [20]);
     // It responds again before the ruling is committed.
     bench.set(20, Condition::Well);
-    bench.hear_again(at(600));
+    bench.recheck_cases(at(600));
     bench.run(at(3_000));
     assert_eq!(bench.gone(), [20], "nothing more was decided");
     assert!(bench.arbitration.open_case(&name(20)).is_none());
@@ -227,7 +227,7 @@ fn a_timed_out_witness_is_not_awaited_after_a_lease_gap() {
     bench.report(at(0), 19, 20, Silence::CutOff);
     bench.run(at(1_400));
     assert_eq!(bench.convicted().len(), 1, "after the full timeout");
-    bench.hear_again(at(1_400));
+    bench.recheck_cases(at(1_400));
     bench.run(at(1_910));
     assert_eq!(bench.convicted().len(), 2, "two rounds are enough");
 }
@@ -239,7 +239,7 @@ fn a_witness_keeps_its_deadline_across_a_lease_gap() {
     bench.set(21, Condition::Mute);
     bench.report(at(0), 19, 20, Silence::CutOff);
     bench.run(at(200));
-    bench.hear_again(at(200));
+    bench.recheck_cases(at(200));
     bench.run(at(1_250));
     assert_eq!(bench.gone(), [], "one witness has not answered");
     bench.run(at(1_350));
@@ -259,7 +259,11 @@ fn testimonies_are_listed_in_order_of_arrival() {
         .arbitration
         .open_case(&name(20))
         .expect("21 is waited for");
-    let times: Vec<u32> = case.testimonies.iter().map(|word| word.after_ms).collect();
+    let times: Vec<u32> = case
+        .testimonies
+        .iter()
+        .map(|observation| observation.after_ms)
+        .collect();
     assert!(
         times.is_sorted() && times.contains(&100) && times.contains(&200),
         "{times:?}"
@@ -370,7 +374,7 @@ fn reports_about_another_instance_do_not_count() {
         .map(|file| file.testimonies);
     assert_eq!(before, after);
     // Reports about a removed instance do not count either.
-    bench.arbitration.on_removed(&name(4), LIFE, bench.now);
+    bench.arbitration.on_removed(&name(4), INSTANCE, bench.now);
     bench.report(at(10), 3, 4, Silence::Refused);
     bench.run(at(20));
     assert!(bench.arbitration.open_case(&name(4)).is_none());

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::agreement::arbitration::weigh::{
-    Doubts, Outcome, Patience, Tally, judge, needs_voters, voters_agree, weight,
+    Discounts, FailureKind, Outcome, Tally, judge, needs_voters, voters_agree, weight,
 };
 use crate::event::Silence;
 
@@ -28,12 +28,12 @@ fn weight_depends_on_health_accusations_and_refutations() {
         (8, true, secs(0), 1),
     ];
     for (health, accused, refuted, expected) in table {
-        let doubts = Doubts {
+        let discounts = Discounts {
             health,
             accused,
             refuted,
         };
-        assert_eq!(weight(doubts), expected, "{doubts:?}");
+        assert_eq!(weight(discounts), expected, "{discounts:?}");
     }
 }
 
@@ -41,9 +41,9 @@ fn weight_depends_on_health_accusations_and_refutations() {
 fn an_observer_regains_its_weight_evenly() {
     let mut last = 0;
     for second in 0..=60 {
-        let weight = weight(Doubts {
+        let weight = weight(Discounts {
             refuted: Some(Duration::from_secs(second)),
-            ..Doubts::default()
+            ..Discounts::default()
         });
         assert!(weight >= last && weight - last <= 30, "{second}: {weight}");
         last = weight;
@@ -115,17 +115,17 @@ fn with_two_members_only_the_coordinators_finding_counts() {
 fn the_heaviest_failure_kind_wins_and_ties_go_to_the_longer_wait() {
     let table = [
         // stalled, cut off, refused, patience
-        (1, 0, 0, Patience::Stalled),
-        (0, 1, 0, Patience::CutOff),
-        (0, 0, 1, Patience::Refused),
-        (100, 100, 0, Patience::Stalled),
-        (100, 0, 100, Patience::Stalled),
-        (0, 100, 100, Patience::CutOff),
-        (100, 100, 100, Patience::Stalled),
-        (100, 101, 0, Patience::CutOff),
-        (100, 0, 101, Patience::Refused),
-        (100, 100, 101, Patience::Refused),
-        (100, 150, 149, Patience::CutOff),
+        (1, 0, 0, FailureKind::Stalled),
+        (0, 1, 0, FailureKind::CutOff),
+        (0, 0, 1, FailureKind::Refused),
+        (100, 100, 0, FailureKind::Stalled),
+        (100, 0, 100, FailureKind::Stalled),
+        (0, 100, 100, FailureKind::CutOff),
+        (100, 100, 100, FailureKind::Stalled),
+        (100, 101, 0, FailureKind::CutOff),
+        (100, 0, 101, FailureKind::Refused),
+        (100, 100, 101, FailureKind::Refused),
+        (100, 150, 149, FailureKind::CutOff),
     ];
     for (stalled, cut_off, refused, expected) in table {
         let tally = Tally {
@@ -134,12 +134,12 @@ fn the_heaviest_failure_kind_wins_and_ties_go_to_the_longer_wait() {
             refused,
             ..Tally::default()
         };
-        assert_eq!(tally.patience(), expected, "{tally:?}");
+        assert_eq!(tally.kind(), expected, "{tally:?}");
     }
-    assert_eq!(Patience::from(Silence::Replaced), Patience::Refused);
-    assert_eq!(Patience::from(Silence::Refused), Patience::Refused);
-    assert_eq!(Patience::from(Silence::CutOff), Patience::CutOff);
-    assert_eq!(Patience::from(Silence::Stalled), Patience::Stalled);
+    assert_eq!(FailureKind::from(Silence::Replaced), FailureKind::Refused);
+    assert_eq!(FailureKind::from(Silence::Refused), FailureKind::Refused);
+    assert_eq!(FailureKind::from(Silence::CutOff), FailureKind::CutOff);
+    assert_eq!(FailureKind::from(Silence::Stalled), FailureKind::Stalled);
 }
 
 #[test]
@@ -172,8 +172,8 @@ fn a_majority_of_all_but_one_voter_is_a_majority_of_all() {
             .filter(|others| *others > 0)
         {
             for unreached in 0..=others {
-                let agree = voters_agree(unreached, others);
-                assert_eq!(agree, unreached >= majority, "{unreached} of {voters}");
+                let confirmed = voters_agree(unreached, others);
+                assert_eq!(confirmed, unreached >= majority, "{unreached} of {voters}");
             }
         }
     }

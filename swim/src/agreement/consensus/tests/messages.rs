@@ -180,11 +180,11 @@ proptest! {
         at in 1..4u64,
         messages in prop::collection::vec((0..5u64, message(), 0..900u64), 1..60),
     ) {
-        let mut table = Table::new(3);
-        let leader = table.elect();
-        table.commit(leader, cut(1), &[1, 2, 3]);
-        let mut now = table.now;
-        let consensus = table.consensus(at);
+        let mut cluster = Cluster::new(3);
+        let leader = cluster.elect();
+        cluster.commit(leader, cut(1), &[1, 2, 3]);
+        let mut now = cluster.now;
+        let consensus = cluster.consensus(at);
         for (number, (from, message, later)) in (1..).zip(messages) {
             now += ms(later);
             consensus.handle_timeout(now);
@@ -200,17 +200,17 @@ proptest! {
 
     #[test]
     fn garbage_is_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
-        let mut table = Table::new(3);
-        let now = table.now;
-        let _ = table.consensus(1).handle_message(VoterNumber(2), written(1), &bytes, now);
-        drain(table.consensus(1), now);
+        let mut cluster = Cluster::new(3);
+        let now = cluster.now;
+        let _ = cluster.consensus(1).handle_message(VoterNumber(2), written(1), &bytes, now);
+        drain(cluster.consensus(1), now);
     }
 }
 
 #[test]
 fn invalid_messages_are_refused() {
-    let mut table = Table::new(3);
-    let now = table.now;
+    let mut cluster = Cluster::new(3);
+    let now = cluster.now;
     let mine = Ballot::with(1, 2, 0, 1);
     let theirs = Ballot::with(1, 2, 0, 2);
     let ask = |ballot| ConsensusMessage::Ask {
@@ -265,13 +265,14 @@ fn invalid_messages_are_refused() {
     ];
     for (number, message) in (1..).zip(&wrong) {
         let bytes = postcard::to_allocvec(message).expect("it serializes");
-        let heard = table
-            .consensus(1)
-            .handle_message(VoterNumber(2), written(number), &bytes, now);
+        let heard =
+            cluster
+                .consensus(1)
+                .handle_message(VoterNumber(2), written(number), &bytes, now);
         assert_eq!(heard, Err(DropReason::Malformed), "{message:?}");
     }
     let right = postcard::to_allocvec(&ask(theirs)).expect("it serializes");
-    let consensus = table.consensus(1);
+    let consensus = cluster.consensus(1);
     let heard = consensus.handle_message(VoterNumber(2), written(2), &right, now);
     assert_eq!(heard, Ok(()));
     let myself = postcard::to_allocvec(&ask(mine)).expect("it serializes");

@@ -10,7 +10,7 @@ use super::*;
 use crate::rng::Rng;
 
 /// The random behaviour of a run's links and disks.
-pub(super) struct Weather {
+pub(super) struct Faults {
     rng: Rng,
     /// One entry per link, with a row for each sender.
     links: Vec<Link>,
@@ -30,8 +30,8 @@ struct Link {
 
 const MOST_VOTERS: u64 = 5;
 
-impl Weather {
-    fn new(rng: &mut Rng) -> Weather {
+impl Faults {
+    fn new(rng: &mut Rng) -> Faults {
         let usual = [1, 20, 100][rng.below(3)];
         let late = [20, 1_000, 3_000][rng.below(3)];
         let (rarely, loss) = ([5, 30, 200][rng.below(3)], [0, 2, 20][rng.below(3)]);
@@ -48,7 +48,7 @@ impl Weather {
         }
         let slow = [0, 5, 300][rng.below(3)];
         let disks = (0..MOST_VOTERS).map(|_| ms([0, slow][rng.below(2)]));
-        Weather {
+        Faults {
             disks: disks.collect(),
             rng: Rng::new(rng.below(usize::MAX) as u64),
             links,
@@ -80,47 +80,49 @@ impl Weather {
 fn run(seed: u64) {
     let mut rng = Rng::new(seed);
     let count = [2, 3, 3, 5][rng.below(4)];
-    let mut table = Table::new(count);
-    table.weather = Some(Weather::new(&mut rng));
+    let mut cluster = Cluster::new(count);
+    cluster.faults = Some(Faults::new(&mut rng));
     let mut epoch = 0;
     let restarts = [0, 4, 12][rng.below(3)];
     let mut news = Rng::new(seed);
     for _ in 0..40 {
-        table.run_for(rng.up_to(ms(400)));
+        cluster.run_for(rng.up_to(ms(400)));
         if rng.below(20) < restarts {
             let number = 1 + rng.below(place(count + 1)) as u64;
-            let gone = Instance(table.seat(number).life);
-            table.restart(number);
-            for other in table.numbers().filter(|other| *other != number) {
+            let gone = Instance(cluster.node(number).instance);
+            cluster.restart(number);
+            for other in cluster.numbers().filter(|other| *other != number) {
                 // Some voters learn from their kernel that the old process has exited.
                 if news.below(2) == 0 {
-                    table.tell_gone(other, (number, gone));
+                    cluster.notify_exit(other, (number, gone));
                 }
             }
         }
         if rng.below(10) == 0 {
             let (one, other) = (1 + rng.below(2) as u64, count);
-            table.apart.clear();
-            table
+            cluster.apart.clear();
+            cluster
                 .apart
                 .extend([(one, other), (other, one)].iter().take(1 + rng.below(2)));
         }
         epoch += 1;
-        table.try_propose(cut(epoch));
+        cluster.try_propose(cut(epoch));
     }
-    table.weather = None;
-    table.apart.clear();
-    table.posts.clear();
-    table.save_all();
-    table.until(ms(30_000), |table| {
-        table.leader().is_some_and(|leader| table.is_calm(leader))
+    cluster.faults = None;
+    cluster.apart.clear();
+    cluster.packets.clear();
+    cluster.save_all();
+    cluster.until(ms(30_000), |cluster| {
+        cluster
+            .leader()
+            .is_some_and(|leader| cluster.is_idle_leader(leader))
     });
-    let leader = table.elect();
-    let all: Vec<u64> = table.numbers().collect();
-    table.commit(leader, cut(epoch + 1), &all);
+    let leader = cluster.elect();
+    let all: Vec<u64> = cluster.numbers().collect();
+    cluster.commit(leader, cut(epoch + 1), &all);
 }
 
-impl Table {
+impl Cluster {
     fn try_propose(&mut self, cut: Cut) {
         let leader = self.numbers().find(|number| self.leads(*number));
         if let Some(leader) = leader {
@@ -133,7 +135,7 @@ impl Table {
 
     fn save_all(&mut self) {
         for number in self.numbers() {
-            for entry in &mut self.seat(number).saving {
+            for entry in &mut self.node(number).saving {
                 entry.0 = Time::ZERO;
             }
             self.save_what_is_due(number);
@@ -141,8 +143,8 @@ impl Table {
     }
 
     /// Whether this voter leads and has no proposal in flight.
-    fn is_calm(&self, number: u64) -> bool {
-        let consensus = self.seats[place(number)].consensus.as_ref();
+    fn is_idle_leader(&self, number: u64) -> bool {
+        let consensus = self.nodes[place(number)].consensus.as_ref();
         self.leads(number) && consensus.is_some_and(Consensus::is_idle)
     }
 }

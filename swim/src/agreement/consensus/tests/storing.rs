@@ -133,8 +133,8 @@ proptest! {
         let keys: [&[u8]; 6] = [b"promise", b"accepted", b"decided", b"lease", b"cut/\0\0\0\0", b""];
         let key = if keys[known].is_empty() { key } else { keys[known].to_vec() };
         if let Ok(log) = load(&Disk::from([(key, value)])) {
-            let kept = log.lock();
-            prop_assert!(kept.decided() <= kept.cuts.len());
+            let state = log.lock();
+            prop_assert!(state.decided() <= state.cuts.len());
         }
     }
 }

@@ -10,7 +10,7 @@ use super::super::puppets::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
 use crate::agreement::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
-    Said, Signature, Standing, Testimony, Verdict, View, Voter, VoterId, Voters, key_of,
+    Signature, SignedHash, Standing, Testimony, Verdict, View, Voter, VoterId, Voters, key_of,
 };
 use crate::event::Silence;
 use crate::limits;
@@ -140,14 +140,14 @@ pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
             configuration,
             message_id: message_id(configuration),
             bytes,
-            signature: Signature::made_up(),
+            signature: Signature::invalid(),
         });
     let told = any_cut().prop_map(|cut| postcard::to_stdvec(&cut).expect("it serializes"));
     let cut = prop_oneof![4 => told, 1 => bytes()];
     let cut = (any_view(), cut).prop_map(|(view, cut)| CoordinatorMessage::Cut {
         view,
         cut,
-        signature: Signature::made_up(),
+        signature: Signature::invalid(),
     });
     let question = prop_oneof![
         Just(Question::Current),
@@ -324,7 +324,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
             standings: here,
             removed,
             last,
-            signature: last.then(Signature::made_up),
+            signature: last.then(Signature::invalid),
         }
     })
 }
@@ -332,7 +332,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
 pub(super) fn any_frame() -> impl Strategy<Value = Frame> {
     let cluster = || any_of(&["test", "test", "test", "other"]).prop_map(name);
     let catch = (cluster(), prop::option::of(any_lineage()), any_view());
-    let signed = any_cut().prop_map(|cut| (Arc::new(cut), Signature::made_up()));
+    let signed = any_cut().prop_map(|cut| (Arc::new(cut), Signature::invalid()));
     let cuts = prop::collection::vec(signed, 0..4);
     let bytes = prop::collection::vec(any::<u8>(), 0..2000);
     prop_oneof![
@@ -355,7 +355,7 @@ pub(super) fn any_frame() -> impl Strategy<Value = Frame> {
                 configuration,
                 message_id: message_id(configuration),
                 bytes,
-                signature: Signature::made_up(),
+                signature: Signature::invalid(),
             }
         ),
     ]
@@ -371,14 +371,14 @@ fn message_id(number: u32) -> MessageId {
 }
 
 /// A voter of the node's roster signs this, if there is one whose key is known.
-fn sign(node: &Node, said: impl Fn(Lineage) -> Said) -> Signature {
+fn sign(node: &Node, said: impl Fn(Lineage) -> SignedHash) -> Signature {
     let head = node.replica.roster().map(|roster| &roster.head);
     let signed = head.and_then(|head| {
         let mut voters = head.voters.voters.iter();
         let voter = voters.find(|voter| voter.id == key_of(voter.name.as_str()).id())?;
         Some(key_of(voter.name.as_str()).sign(&said(head.lineage)))
     });
-    signed.unwrap_or(Signature::made_up())
+    signed.unwrap_or(Signature::invalid())
 }
 
 /// Makes a message of somebody such that it is about the node's present view.
@@ -394,7 +394,7 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
                 fit_cut(&mut told, node);
                 *cut = postcard::to_stdvec(&told).expect("it serializes");
             }
-            *signature = sign(node, |lineage| Said::cut(lineage, *view, cut));
+            *signature = sign(node, |lineage| SignedHash::cut(lineage, *view, cut));
         }
         CoordinatorMessage::Consensus {
             configuration,
@@ -405,7 +405,7 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
             if let Some(roster) = node.replica.roster() {
                 *configuration = roster.head.voters.configuration;
                 let (lineage, to) = (roster.head.lineage, node.replica.voter_id());
-                let said = Said::message(lineage, *configuration, to, *message_id, bytes);
+                let said = SignedHash::message(lineage, *configuration, to, *message_id, bytes);
                 *signature = key_of(from).sign(&said);
             }
         }
@@ -472,7 +472,7 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
             if let Some((cut, signature)) = cuts.first_mut() {
                 fit_cut(Arc::make_mut(cut), node);
                 let (first, bytes) = (*first, cut.encoded());
-                *signature = sign(node, |lineage| Said::cut(lineage, first, &bytes));
+                *signature = sign(node, |lineage| SignedHash::cut(lineage, first, &bytes));
             }
         }
         Frame::Roster { head, .. } => {
@@ -495,7 +495,7 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
             *tag = LineageTag::of(ours.lineage);
             *configuration = ours.voters.configuration;
             let to = node.replica.voter_id();
-            let said = Said::message(ours.lineage, *configuration, to, *message_id, bytes);
+            let said = SignedHash::message(ours.lineage, *configuration, to, *message_id, bytes);
             *signature = key_of(from.as_str()).sign(&said);
         }
         Frame::Ping { .. }
