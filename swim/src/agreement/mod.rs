@@ -12,50 +12,53 @@
 //! 3. The voters commit the cut through `Consensus`, which produces the next view.
 //! 4. The cut is pushed to every member's `History`. A member that misses it pulls it later.
 
+mod api;
 mod arbitration;
-mod asking;
-mod catching;
+mod catch_up;
+mod configuration;
 mod consensus;
+mod coordinator;
 mod cut;
-mod cutting;
 mod evidence;
-mod following;
-mod founding;
-mod heirs;
+mod failure_reports;
+mod formation;
+mod handover;
 mod history;
+mod history_merge;
 mod index;
-mod leading;
-mod meeting;
+mod next_cut;
 mod outbox;
 mod output;
 mod prospects;
-mod recovering;
+mod queries;
+mod recovery;
 mod replica;
-mod report;
-mod reporting;
+mod requests;
 mod roster;
-mod rosters;
-mod saving;
-mod seats;
-mod signing;
-mod stands;
+mod roster_cache;
+mod signatures;
+mod storage;
 mod surroundings;
-mod telling;
 mod term;
 mod timers;
+mod views;
+mod visible_state;
+mod voter_slots;
 mod voters;
-mod voting;
 
 #[cfg(test)]
 mod tests;
 
+pub use api::{
+    Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
+    Ticket, Write,
+};
 #[cfg(feature = "sim")]
 pub(crate) use arbitration::readmission_wait;
 pub(crate) use arbitration::{
     Arbitration, FIRST_REPORTERS, Order, ProbePlan, Report, Ruling, removals_after,
 };
-pub(crate) use asking::Outcome;
-pub(crate) use catching::RosterParts;
+pub(crate) use catch_up::RosterParts;
 #[cfg(feature = "sim")]
 pub(crate) use consensus::SHORTEST_LEASE;
 pub(crate) use consensus::{
@@ -63,33 +66,30 @@ pub(crate) use consensus::{
 };
 pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
 pub use cut::{Epoch, Lineage, Verdict, View, VoterId};
-#[cfg(test)]
-pub(crate) use cutting::encoded_size_bound;
 pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
-pub(crate) use founding::FORMS_BY_LIST;
+pub(crate) use formation::FORMS_BY_LIST;
 pub(crate) use history::{CatchUp, History, Signed};
-pub(crate) use meeting::{Meeting, is_alone, meet};
+pub(crate) use history_merge::{Meeting, is_alone, meet};
+#[cfg(test)]
+pub(crate) use next_cut::encoded_size_bound;
 pub(crate) use output::{Adopted, Applied, Output};
+#[cfg(feature = "sim")]
+pub(crate) use queries::VoterLog;
 pub(crate) use replica::Replica;
-pub use report::{
-    Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
-    Ticket, Write,
-};
+pub(crate) use requests::Outcome;
 pub use roster::Standing;
 pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
-pub(crate) use rosters::RosterCache;
+pub(crate) use roster_cache::RosterCache;
+pub use signatures::VoterKey;
 #[cfg(test)]
-pub(crate) use saving::{ROSTER, encode_roster};
-pub use signing::VoterKey;
+pub(crate) use signatures::key_of;
+pub(crate) use signatures::{MessageId, Signature, SignedHash};
 #[cfg(test)]
-pub(crate) use signing::key_of;
-pub(crate) use signing::{MessageId, Signature, SignedHash};
-pub(crate) use stands::{VisibleState, state_with_verdict};
+pub(crate) use storage::{ROSTER, encode_roster};
 pub(crate) use surroundings::{Context, SeedHosts, Surroundings};
-#[cfg(feature = "sim")]
-pub(crate) use telling::VoterLog;
 pub(crate) use term::LockLimits;
 use timers::Timer;
+pub(crate) use visible_state::{VisibleState, state_with_verdict};
 pub(crate) use voters::{
     Candidate, Presence, choose as choose_voters, suitable as suitable_voters,
 };

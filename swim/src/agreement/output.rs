@@ -3,9 +3,9 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::asking::Outcome;
-use super::report::{SaveTicket, Ticket, Write};
-use super::stands::VisibleState;
+use super::api::{SaveTicket, Ticket, Write};
+use super::requests::Outcome;
+use super::visible_state::VisibleState;
 use super::{Cut, Leader, Signature, Transition, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;

@@ -5,19 +5,19 @@ use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::asking::Requests;
-use super::catching::CatchUpState;
-use super::founding::Founding;
-use super::heirs::Handover;
-use super::leading::Term;
+use super::api::Memory;
+use super::catch_up::CatchUpState;
+use super::configuration::Voting;
+use super::coordinator::Term;
+use super::failure_reports::PendingReports;
+use super::formation::Founding;
+use super::handover::Handover;
 use super::outbox::Outbox;
 use super::output::Output;
-use super::report::Memory;
-use super::reporting::PendingReports;
-use super::saving::Saves;
+use super::requests::Requests;
+use super::storage::Saves;
 use super::surroundings::{Context, Surroundings};
 use super::timers::Timer;
-use super::voting::Voting;
 #[cfg(test)]
 use super::{Cut, Signature};
 use super::{Epoch, History, Lineage, Roster, RosterCache, View, VoterId, VoterKey};

@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
-use super::leading::{REVIEW_INTERVAL, Term};
+use super::coordinator::{REVIEW_INTERVAL, Term};
 use super::prospects::Prospects;
-use super::seats::VotersChecked;
 use super::surroundings::{Context, Surroundings};
+use super::voter_slots::VotersChecked;
 use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;

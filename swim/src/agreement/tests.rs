@@ -1,11 +1,11 @@
 //! Tests of rosters, histories, the choice of voters and whole replicas, with their shared helpers.
 
 mod history;
+mod replicas;
 mod roster;
 #[cfg(feature = "sim")]
-mod rosters;
+mod roster_cache;
 mod sequences;
-mod three;
 mod voters;
 
 use std::sync::Arc;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::weigh::{CORROBORATED, FailureKind, Tally};
+use super::weights::{CORROBORATED, FailureKind, Tally};
 use crate::agreement::evidence::{Evidence, Finding, Reason, Testimony};
 use crate::event::Silence;
 use crate::limits;
@@ -297,7 +297,8 @@ impl Case {
         }
     }
 
-    /// Starts a new inquiry. With `new_witnesses`, the witnesses are replaced, but the accusers stay.
+    /// Starts a new inquiry. With `new_witnesses`, the witnesses are replaced, but the accusers
+    /// stay.
     pub(super) fn begin(&mut self, new_witnesses: bool, now: Time) {
         self.inquiry = self.inquiry.saturating_add(1);
         self.inquiry_started = now;

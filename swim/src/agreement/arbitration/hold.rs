@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::case::{Case, Stage};
-use super::weigh::{self, FailureKind};
+use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
 use crate::agreement::evidence::Reason;
 use crate::limits;
@@ -128,7 +128,7 @@ impl Arbitration {
             .filter(|case| is_being_removed(case))
             .count();
         removing > 0
-            && weigh::needs_voters(removing + self.removed.instances.len(), self.removed.view)
+            && weights::needs_voters(removing + self.removed.instances.len(), self.removed.view)
     }
 
     /// Asks the voters to probe every member that may be removed.
@@ -211,5 +211,5 @@ fn is_being_removed(case: &Case) -> bool {
 /// Whether a majority of the voters failed to reach the subject themselves.
 fn voters_agree(case: &Case) -> bool {
     let unreached = case.voters.iter().filter(|voter| case.unreached_for(voter));
-    weigh::voters_agree(unreached.count(), case.voters.len())
+    weights::voters_agree(unreached.count(), case.voters.len())
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::case::{Case, Cause, Degraded, Stage};
-use super::weigh::CORROBORATED;
+use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
 use crate::agreement::evidence::Finding;
 use crate::limits;

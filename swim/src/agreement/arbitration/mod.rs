@@ -15,12 +15,12 @@
 //! chooses witnesses, performs the orders, and reports what was committed.
 
 mod case;
-mod closing;
-mod credit;
 mod hold;
 mod inquiry;
-mod readmit;
-mod weigh;
+mod outcome;
+mod readmission;
+mod trust;
+mod weights;
 
 #[cfg(test)]
 mod tests;
@@ -36,12 +36,12 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use case::Case;
-use credit::Trust;
 use hold::Removed;
-use readmit::Candidates;
+use readmission::Candidates;
 #[cfg(feature = "sim")]
-pub(crate) use readmit::wait as readmission_wait;
-pub(crate) use weigh::FIRST_REPORTERS;
+pub(crate) use readmission::wait as readmission_wait;
+use trust::Trust;
+pub(crate) use weights::FIRST_REPORTERS;
 
 /// The time that witnesses have to answer, in addition to two probe timeouts.
 const WITNESS_SLACK: Duration = Duration::from_millis(300);
@@ -239,7 +239,7 @@ impl Arbitration {
         self.clock = now;
         let before = std::mem::replace(&mut self.members, plan.members);
         // Whether any other member can corroborate a report affects every case.
-        self.needs_recheck |= weigh::is_alone(before) != weigh::is_alone(self.members);
+        self.needs_recheck |= weights::is_alone(before) != weights::is_alone(self.members);
         self.removed.expire(now);
         self.removed.note_view(plan.members);
         if self.candidates.contains(subject) {

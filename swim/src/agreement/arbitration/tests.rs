@@ -1,13 +1,13 @@
 //! Tests of the arbitration: tables for the pure rules, scenarios in virtual time, and random
 //! input.
 
-mod accusing;
-mod bench;
+mod accusers;
 mod cuts;
+mod failure_kinds;
 mod gray;
-mod guard;
+mod harness;
 mod limits;
-mod monkey;
-mod readmitting;
-mod silences;
-mod weighing;
+mod mass_removal;
+mod random_input;
+mod readmission;
+mod weights;

@@ -26,7 +26,7 @@ use std::time::Duration;
 
 use omnipaxos::ballot_leader_election::Ballot;
 
-use super::loans::LockLeases;
+use super::lock_leases::LockLeases;
 use crate::members::Instance;
 use crate::time::Time;
 

@@ -42,8 +42,8 @@ pub(super) enum ConsensusMessage {
 }
 
 impl ConsensusMessage {
-    /// Encodes the message. `lock_expiry`, the time until all lock leases have expired, is appended after
-    /// it, where an earlier release ignores it.
+    /// Encodes the message. `lock_expiry`, the time until all lock leases have expired, is appended
+    /// after it, where an earlier release ignores it.
     pub(super) fn write(&self, lock_expiry: Option<Duration>) -> Vec<u8> {
         let mut bytes = postcard::to_allocvec(self).expect("messages serialize into memory");
         if let Some(lock_expiry) = lock_expiry {

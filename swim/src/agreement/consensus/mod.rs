@@ -5,13 +5,13 @@
 //! module adds saving state before sending (`storage`), validating messages (`message`), and a
 //! lease on top of the ballot (`lease`).
 
-mod asking;
+mod election_pace;
 mod lease;
-mod loans;
+mod lease_length;
+mod lease_requests;
+mod lock_leases;
 mod message;
-mod need;
 mod outputs;
-mod pace;
 mod session;
 mod storage;
 #[cfg(test)]
@@ -35,13 +35,13 @@ use crate::limits;
 use crate::members::Instance;
 use crate::time::Time;
 use crate::wire::DropReason;
+use election_pace::Pace;
 use lease::Leases;
-pub(crate) use loans::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
-use message::{ConsensusMessage, Facts};
-use need::LeaseLength;
+use lease_length::LeaseLength;
 #[cfg(feature = "sim")]
-pub(crate) use need::SHORTEST as SHORTEST_LEASE;
-use pace::Pace;
+pub(crate) use lease_length::SHORTEST as SHORTEST_LEASE;
+pub(crate) use lock_leases::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
+use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
 

@@ -1,12 +1,12 @@
 //! A test harness: one configuration of voters with simulated disks and a scripted network. Each
 //! test controls which messages arrive, and when each voter is up.
 
-mod changing;
-mod electing;
-mod leasing;
+mod elections;
+mod leases;
 mod messages;
 mod random;
-mod storing;
+mod reconfiguration;
+mod storage;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

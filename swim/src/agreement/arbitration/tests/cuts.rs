@@ -1,7 +1,7 @@
 //! Tests that simultaneous failures are removed in one cut, and that no conviction is held for
 //! long.
 
-use super::bench::{Bench, Condition, at, ms};
+use super::harness::{Bench, Condition, at, ms};
 use crate::event::Silence;
 
 #[test]

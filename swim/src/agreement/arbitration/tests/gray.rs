@@ -1,6 +1,6 @@
 //! Tests of gray failures: members that only some observers can reach.
 
-use super::bench::{Bench, Condition, INSTANCE, at, ms, name};
+use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::Reason;
 use crate::event::Silence;
 use crate::time::Time;

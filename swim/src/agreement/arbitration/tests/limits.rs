@@ -1,6 +1,6 @@
 //! Tests that the arbitration's state is bounded.
 
-use super::bench::{Bench, INSTANCE, at, name};
+use super::harness::{Bench, INSTANCE, at, name};
 use crate::agreement::arbitration::{Order, ProbePlan, Report, Ruling};
 use crate::event::Silence;
 use crate::limits;

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::case::{Case, Cause, Degraded, Observation, Stage};
 use super::inquiry::RECESS;
-use super::weigh::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
+use super::weights::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
 use crate::agreement::evidence::{Evidence, Reason};
 use crate::members::Name;
@@ -73,7 +73,7 @@ impl Arbitration {
             return;
         };
         let tally = self.tally(case, now);
-        let outcome = weigh::judge(&tally, self.members);
+        let outcome = weights::judge(&tally, self.members);
         let refused = outcome == Outcome::Unreached && tally.kind() == FailureKind::Refused;
         let refused = refused && !case.refuted;
         let (close, convict) = match &case.stage {
@@ -280,7 +280,7 @@ impl Arbitration {
     }
 
     fn weight(&self, by: &Name, observation: &Observation, now: Time) -> u32 {
-        weigh::weight(Discounts {
+        weights::weight(Discounts {
             health: observation.health,
             accused: self.is_in_flux(by),
             refuted: self.trust.refuted(by, now),

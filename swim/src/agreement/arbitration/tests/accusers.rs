@@ -1,6 +1,6 @@
 //! Tests of how much accusers are trusted, and how much work a faulty one can cause.
 
-use super::bench::{Bench, Condition, at, ms, name, number};
+use super::harness::{Bench, Condition, at, ms, name, number};
 use crate::event::Silence;
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::report::{AskError, Quorum, Ticket};
+use super::api::{AskError, Quorum, Ticket};
 use super::surroundings::Context;
 use super::{Output, Replica, Timer, View};
 use crate::limits;

@@ -1,6 +1,6 @@
 //! Tests that removing more than a minority needs the voters' confirmation.
 
-use super::bench::{Bench, Condition, at, ms, name, secs};
+use super::harness::{Bench, Condition, at, ms, name, secs};
 use crate::event::Silence;
 
 /// Cuts off the members in `gone`, and schedules the reports about them.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::weigh::REFUTED_FOR;
+use super::weights::REFUTED_FOR;
 use crate::limits;
 use crate::members::Name;
 use crate::time::Time;

@@ -1,7 +1,7 @@
 //! Recovers a quorum after a majority of the voters is permanently lost. This happens only on an
 //! operator's explicit request (design: Voters).
 
-use super::report::{Quorum, RecoverError};
+use super::api::{Quorum, RecoverError};
 use super::surroundings::{Context, Surroundings};
 use super::{Epoch, Leader, Replica, View, Voter, VoterId};
 use crate::members::{Name, Status};

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use super::api::Write;
 use super::consensus::Output as ConsensusOutput;
-use super::report::Write;
-use super::saving::CONSENSUS;
+use super::storage::CONSENSUS;
 use super::surroundings::{Context, Surroundings};
 use super::{
     Consensus, ConsensusSettings, Cut, History, Lineage, MessageId, Output, Replica, Signature,

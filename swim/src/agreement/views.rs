@@ -4,9 +4,9 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::report::Quorum;
-use super::stands::VisibleState;
+use super::api::Quorum;
 use super::surroundings::{Context, Surroundings};
+use super::visible_state::VisibleState;
 use super::{
     Adopted, Applied, History, Output, Replica, Roster, Signed, Timer, Transition, Verdict,
 };

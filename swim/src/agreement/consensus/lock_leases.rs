@@ -73,8 +73,8 @@ impl LockLeases {
         longest_lock_lease(lease.min(self.longest)).min(self.longest)
     }
 
-    /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value, which
-    /// counts as the maximum.
+    /// Records that all lock leases expire within `lock_expiry`. An earlier release sends no value,
+    /// which counts as the maximum.
     pub(super) fn record(&mut self, lock_expiry: Option<Duration>, now: Time) {
         let lock_expiry = lock_expiry.unwrap_or(self.longest);
         self.lock_expiry = self

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Order;
-use super::weigh::CORROBORATED;
+use super::weights::CORROBORATED;
 use crate::agreement::evidence::Finding;
 use crate::limits;
 use crate::members::{Instance, Name};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::bench::name;
+use super::harness::name;
 use crate::agreement::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
 use crate::agreement::{Finding, Testimony};
 use crate::config::Config;
@@ -123,9 +123,11 @@ fn any_step() -> impl Strategy<Value = Step> {
         6 => (1usize..20, any_finding()).prop_map(|(many, finding)| Step::Answer { many, finding }),
         2 => who().prop_map(|subject| Step::Refute { subject }),
         1 => who().prop_map(|subject| Step::Gone { subject }),
-        1 => (who(), instance()).prop_map(|(subject, instance)| Step::Removed { subject, instance }),
+        1 => (who(), instance())
+            .prop_map(|(subject, instance)| Step::Removed { subject, instance }),
         1 => who().prop_map(|subject| Step::Admitted { subject }),
-        1 => (who(), instance()).prop_map(|(subject, instance)| Step::Degraded { subject, instance }),
+        1 => (who(), instance())
+            .prop_map(|(subject, instance)| Step::Degraded { subject, instance }),
         1 => (who(), instance(), any::<u8>()).prop_map(
             |(subject, instance, removals)| Step::Candidate { subject, instance, removals }
         ),
@@ -283,7 +285,7 @@ impl Monkey {
                     instance,
                 } => {
                     assert_ne!(witness, subject);
-                    let number = super::bench::number;
+                    let number = super::harness::number;
                     self.asked
                         .push((number(&witness), number(&subject), instance));
                 }
@@ -310,7 +312,7 @@ impl Monkey {
         else {
             return;
         };
-        assert_ne!(*name, super::bench::name(0), "nobody judges itself");
+        assert_ne!(*name, super::harness::name(0), "nobody judges itself");
         let observations = &evidence.testimonies;
         assert!(
             observations

@@ -56,7 +56,8 @@ impl LeaseLength {
         self.lasts
     }
 
-    /// Adapts the length to a lease request. `round_trip` is the round-trip time to the leader, if known.
+    /// Adapts the length to a lease request. `round_trip` is the round-trip time to the leader, if
+    /// known.
     pub(super) fn on_ask(&mut self, ballot: Ballot, round_trip: Option<Duration>, now: Time) {
         let before = self.heard.replace((ballot, now));
         let Some((_, at)) = before.filter(|(of, _)| *of == ballot) else {

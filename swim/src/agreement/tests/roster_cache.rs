@@ -5,8 +5,8 @@ use std::sync::Arc;
 use super::{LINEAGE, cut, name, roster_of, up};
 use crate::agreement::cut::{Change, Cut, View};
 use crate::agreement::roster::Roster;
-use crate::agreement::rosters::{CutBatch, RosterCache};
-use crate::agreement::signing::{Signature, SignedHash, key_of};
+use crate::agreement::roster_cache::{CutBatch, RosterCache};
+use crate::agreement::signatures::{Signature, SignedHash, key_of};
 
 fn encoded(cut: &Cut) -> Arc<[u8]> {
     cut.encoded()

@@ -6,8 +6,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::report::Quorum;
-use super::saving::encode_roster;
+use super::api::Quorum;
+use super::storage::encode_roster;
 use super::surroundings::{Context, Surroundings};
 use super::{
     CatchUp, Cut, Lineage, Meeting, Output, Removal, Replica, Roster, RosterHead, Signature,

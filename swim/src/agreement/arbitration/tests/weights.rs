@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::agreement::arbitration::weigh::{
+use crate::agreement::arbitration::weights::{
     Discounts, FailureKind, Outcome, Tally, judge, needs_voters, voters_agree, weight,
 };
 use crate::event::Silence;

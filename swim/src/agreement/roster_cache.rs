@@ -12,7 +12,7 @@ use super::cut::VoterId;
 use super::cut::{Cut, Lineage, View};
 use super::history::Signed;
 use super::roster::{Roster, Transition};
-use super::signing::{Signature, SignedHash, VoterKey};
+use super::signatures::{Signature, SignedHash, VoterKey};
 
 /// Applies cuts to rosters. If the histories of a simulation share it, each cut is applied to each
 /// roster only once, and they all hold the same result. Rosters are compared by content, not by

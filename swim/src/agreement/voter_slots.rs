@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::leading::Term;
+use super::coordinator::Term;
 use super::prospects::{Check, PROBE_INTERVAL};
 use super::surroundings::{Context, Surroundings};
 use super::{

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::prospects::Prospects;
-use super::seats::VotersChecked;
 use super::surroundings::{Context, Surroundings};
+use super::voter_slots::VotersChecked;
 use super::{
     Arbitration, Change, Cut, Epoch, Evidence, Finding, Order, Output, ProbePlan, Reason, Replica,
     Report, Ruling, Timer, Transition, Verdict,

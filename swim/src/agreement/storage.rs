@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::report::{Memory, NewError, SaveTicket, Write};
+use super::api::{Memory, NewError, SaveTicket, Write};
+use super::configuration::Voting;
 use super::surroundings::{Context, Surroundings};
-use super::voting::Voting;
 use super::{
     Consensus, Output, Removal, Replica, Roster, RosterHead, Standing, Timer, Voter, VoterId,
 };

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::report::{Agreement, CaseFile, Mark, Quorum, Role};
+use super::api::{Agreement, CaseFile, Mark, Quorum, Role};
 use super::surroundings::Surroundings;
 use super::{History, Lineage, OpenCase, Replica, Standing};
 #[cfg(feature = "sim")]

@@ -1,7 +1,7 @@
 //! Tests of the readmission of removed members.
 
-use super::bench::{Bench, Condition, INSTANCE, at, ms, name, secs};
-use crate::agreement::arbitration::readmit::wait;
+use super::harness::{Bench, Condition, INSTANCE, at, ms, name, secs};
+use crate::agreement::arbitration::readmission::wait;
 use crate::agreement::arbitration::{Report, removals_after};
 use crate::event::Silence;
 use crate::members::Instance;

@@ -1,6 +1,6 @@
 //! Tests of the three kinds of failure (refused, cut off and stalled), and of refutations.
 
-use super::bench::{Bench, Condition, INSTANCE, at, ms, name};
+use super::harness::{Bench, Condition, INSTANCE, at, ms, name};
 use crate::agreement::arbitration::Ruling;
 use crate::agreement::{Finding, Reason, Testimony};
 use crate::event::Silence;
@@ -97,7 +97,7 @@ fn silent_witnesses_are_replaced() {
     let mut bench = Bench::new(50, 5);
     bench.set(30, Condition::CutOff);
     for witness in bench.buddies(&name(30)) {
-        bench.set(super::bench::number(&witness), Condition::CutOff);
+        bench.set(super::harness::number(&witness), Condition::CutOff);
     }
     // The only accuser is not a buddy, and most of the witnesses are cut off too.
     bench.report(at(0), 10, 30, Silence::CutOff);
