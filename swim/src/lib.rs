@@ -93,7 +93,8 @@ pub use event::{
     UnreachableCause,
 };
 pub use ledgers::{
-    LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick, LedgerTicket, NewLedger,
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
+    NewLedger,
 };
 pub use locks::{
     InvalidLockSecret, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockNews,

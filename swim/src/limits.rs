@@ -360,6 +360,12 @@ pub const LEDGERS_HELD_BYTES: usize = 96 * 1024 * 1024;
 /// How long an orphaned ledger is kept.
 pub const LEDGER_KEPT: Duration = Duration::from_secs(24 * 3600);
 
+/// Maximum number of attachments that a ledger remembers as its owners, over restarts of the agent.
+pub const LEDGER_OWNERS: usize = 16;
+
+/// Maximum time for which the ledger of a stopped agent's app is withheld from takers.
+pub const RESTART_GRACE: Duration = Duration::from_secs(3600);
+
 /// Maximum number of ledger writes per member that wait for replication.
 pub const LEDGER_WRITES: usize = 1024;
 

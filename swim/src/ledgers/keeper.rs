@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
+use std::time::Duration;
 
 use super::message::{Entry, FOUND_BYTES, HOLDERS, Keep, Part, Refusal, Request, Response};
 use super::scene::{Scene, distance};
@@ -44,10 +45,7 @@ impl Ledgers {
     /// What another member, or this one itself, asks.
     pub(super) fn respond(&mut self, request: Request, cx: &Scene<'_>) -> Response {
         match request {
-            Request::Keep(keep) => match self.keep(keep, cx) {
-                Ok(()) => Response::Done,
-                Err(why) => Response::Refused(why),
-            },
+            Request::Keep(keep) => outcome(self.store(keep, true, cx)),
             Request::Witness { id } => {
                 let is_new = !self.held.contains_key(&id) && !self.own.contains_key(&id);
                 if is_new && self.held.len() < limits::LEDGERS_HELD {
@@ -63,7 +61,10 @@ impl Ledgers {
                 if let Some((name, Some(gone))) = &of {
                     self.close_life(name, *gone, cx.now);
                 }
-                self.found(of.map(|(name, _)| name), after)
+                let is_list = of.is_none();
+                let (mut entries, more) = self.found(of.map(|(name, _)| name), after);
+                self.offer(&mut entries, is_list, cx);
+                Response::Found { entries, more }
             }
             Request::Fetch { id } => {
                 let own = self.own.get(&id).map(|own| (own.version, &own.body));
@@ -83,10 +84,26 @@ impl Ledgers {
                 self.drop_ledger(&id, version, cx);
                 Response::Done
             }
+            Request::Reserve { id, grace_ms } => {
+                self.reserve(id, Duration::from_millis(grace_ms.into()), cx);
+                Response::Done
+            }
+            Request::Claim { ids, by } => self.vote(&ids, &by, cx),
+            Request::Replace { from, keep } => outcome(self.replace(&from, keep, cx)),
+            Request::Release { ids, by } => {
+                self.release(&ids, &by);
+                Response::Done
+            }
         }
     }
 
-    fn keep(&mut self, keep: Keep, cx: &Scene<'_>) -> Result<(), Refusal> {
+    /// Stores a copy. One that replaces another does not need room of its own.
+    pub(super) fn store(
+        &mut self,
+        keep: Keep,
+        needs_room: bool,
+        cx: &Scene<'_>,
+    ) -> Result<(), Refusal> {
         if self.leaves {
             return Err(Refusal::Leaving);
         }
@@ -115,7 +132,14 @@ impl Ledgers {
                 let stand = copy.holders.iter().filter(|holder| cx.stands(holder));
                 holders.extend(stand.cloned());
             }
-            Some(What::Witness | What::Done(_)) | None => self.check_place(&keep.id, &keep.body)?,
+            Some(What::Witness | What::Done(_)) | None => {
+                if needs_room {
+                    self.check_place(&keep.id, &keep.body)?;
+                }
+                if keep.is_over {
+                    self.note_forwarded(&keep.id, cx.now);
+                }
+            }
         }
         while holders.len() > HOLDERS {
             holders.pop_first();
@@ -150,11 +174,15 @@ impl Ledgers {
         Ok(())
     }
 
-    /// What this member has: of one member, or of all whose writers are gone.
-    fn found(&self, of: Option<Name>, after: Option<LedgerId>) -> Response {
+    /// What this member has: of one member, or of all whose writers are gone. The flag is set if
+    /// there is more than fits into one answer.
+    fn found(&self, of: Option<Name>, after: Option<LedgerId>) -> (Vec<Entry>, bool) {
         let mut entries = Vec::new();
         let mut room = FOUND_BYTES;
-        let from = after.map_or(Bound::Unbounded, Bound::Excluded);
+        let claimed = self.claimed_entries().filter(|entry| {
+            of.as_ref() == Some(&entry.id.member) && after.as_ref() < Some(&entry.id)
+        });
+        let from = after.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let is_wanted = |id: &LedgerId| of.as_ref().is_none_or(|name| id.member == *name);
         let held = self.held.range((from.clone(), Bound::Unbounded));
         let held = held.filter(|(id, held)| is_wanted(id) && (of.is_some() || held.over.is_some()));
@@ -162,23 +190,17 @@ impl Ledgers {
         let own = self.own.range((from, Bound::Unbounded));
         let own = own.filter(|(id, own)| is_wanted(id) && (of.is_some() || own.left.is_some()));
         let own = own.map(|(id, own)| own.entry(id));
-        let mut all: Vec<Entry> = held.chain(own).collect();
+        let mut all: Vec<Entry> = held.chain(own).chain(claimed).collect();
         all.sort_by(|one, other| one.id.cmp(&other.id));
         for entry in all {
             let weight = entry.weight();
             if weight > room {
-                return Response::Found {
-                    entries,
-                    more: true,
-                };
+                return (entries, true);
             }
             room -= weight;
             entries.push(entry);
         }
-        Response::Found {
-            entries,
-            more: false,
-        }
+        (entries, false)
     }
 
     /// Lives of a member are over, up to this one: nothing is written to their ledgers any more.
@@ -188,10 +210,11 @@ impl Ledgers {
         for (_, held) in of_life {
             held.over.get_or_insert(now);
         }
+        self.lapse_reservations(name, gone, now);
     }
 
     /// Somebody is done with a ledger.
-    fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &Scene<'_>) {
+    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &Scene<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
             && let Some(own) = self.own.remove(id)
         {
@@ -209,6 +232,9 @@ impl Ledgers {
         }
         let over = held.and_then(|held| held.over);
         let over = over.or(cx.is_over(id).then_some(cx.now));
+        if over.is_some() {
+            self.note_deleted(id, cx.now);
+        }
         let what = What::Done(version);
         self.held.insert(id.clone(), Held { what, over });
         self.sweep_later(cx.now);
@@ -241,14 +267,8 @@ impl Ledgers {
                 !copy.holders.contains(other) && self.avoids(&other.name, cx.now).is_none()
             });
             if let Some(next) = next {
-                let keep = Keep {
-                    id: id.clone(),
-                    version: copy.version,
-                    copies: copy.copies,
-                    holders: copy.holders.iter().chain([next]).cloned().collect(),
-                    is_over: true,
-                    body: copy.body.clone(),
-                };
+                let mut keep = copy.to_keep(id);
+                keep.holders.push(next.clone());
                 wanted.push((keep, next.clone()));
             }
         }
@@ -299,8 +319,8 @@ impl Ledgers {
     }
 
     /// Whether something is on its way to others before this member leaves.
-    pub(crate) fn hands_on(&self) -> bool {
-        self.leaves && !self.refills.is_empty()
+    pub(crate) fn hands_on(&self, now: Time) -> bool {
+        (self.leaves && !self.refills.is_empty()) || self.is_reserving(now)
     }
 
     /// How many copies it holds.
@@ -322,11 +342,7 @@ impl Ledgers {
         let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
             // A verdict may have been missed.
-            let writer = Holder {
-                name: id.member.clone(),
-                instance: id.instance,
-            };
-            if !cx.stands(&writer) {
+            if !cx.stands(&id.writer()) {
                 held.over.get_or_insert(cx.now);
             }
         }
@@ -334,13 +350,36 @@ impl Ledgers {
         self.own.retain(|_, own| !own.left.is_some_and(is_old));
         let bytes = self.held.values().map(Held::bytes);
         self.held_bytes = bytes.sum();
-        if !self.held.is_empty() || !self.own.is_empty() {
+        self.sweep_reservations(cx);
+        if !self.held.is_empty() || !self.own.is_empty() || !self.reservations.is_empty() {
             self.sweep_later(cx.now);
         }
     }
 }
 
+fn outcome(result: Result<(), Refusal>) -> Response {
+    result.map_or_else(Response::Refused, |()| Response::Done)
+}
+
+impl Copy {
+    /// The copy of an orphaned ledger, as a message.
+    pub(super) fn to_keep(&self, id: &LedgerId) -> Keep {
+        Keep {
+            id: id.clone(),
+            version: self.version,
+            copies: self.copies,
+            holders: self.holders.iter().cloned().collect(),
+            is_over: true,
+            body: self.body.clone(),
+        }
+    }
+}
+
 impl Held {
+    pub(super) fn is_over(&self) -> bool {
+        self.over.is_some()
+    }
+
     fn bytes(&self) -> usize {
         match &self.what {
             What::Copy(copy) => copy.body.len(),

@@ -29,6 +29,43 @@ pub(super) enum Request {
     Fetch { id: LedgerId },
     /// "Nobody needs it any more, up to this version."
     Done { id: LedgerId, version: u64 },
+    /// Withhold this ledger from takers until `grace_ms` after its writer has ended.
+    Reserve { id: LedgerId, grace_ms: u32 },
+    /// Vote on whether the instance `by` may continue the ledger, which has one of these `ids`.
+    Claim {
+        #[serde(deserialize_with = "at_most::<{ limits::LEDGER_OWNERS }, _, _>")]
+        ids: Vec<LedgerId>,
+        by: Holder,
+    },
+    /// Store `keep` and delete the claimed ledgers `from`, in one step.
+    Replace {
+        #[serde(deserialize_with = "at_most::<{ limits::LEDGER_OWNERS }, _, _>")]
+        from: Vec<LedgerId>,
+        keep: Keep,
+    },
+    /// The claim of `by` is settled.
+    Release {
+        #[serde(deserialize_with = "at_most::<{ limits::LEDGER_OWNERS }, _, _>")]
+        ids: Vec<LedgerId>,
+        by: Holder,
+    },
+}
+
+impl Request {
+    /// Whether only members with [`SINCE`](super::resume::SINCE) understand it.
+    pub(super) fn is_about_restarts(&self) -> bool {
+        match self {
+            Request::Keep(_)
+            | Request::Witness { .. }
+            | Request::Find { .. }
+            | Request::Fetch { .. }
+            | Request::Done { .. } => false,
+            Request::Reserve { .. }
+            | Request::Claim { .. }
+            | Request::Replace { .. }
+            | Request::Release { .. } => true,
+        }
+    }
 }
 
 /// A ledger on its way to who is to hold it.
@@ -68,6 +105,38 @@ pub(super) enum Response {
         #[serde(with = "bounded::bytes")]
         body: Vec<u8>,
     },
+    /// A vote for each ledger of a claim, and the newest copy that is granted.
+    Votes {
+        #[serde(deserialize_with = "at_most::<{ limits::LEDGER_OWNERS }, _, _>")]
+        votes: Vec<Vote>,
+        copy: Option<Keep>,
+    },
+}
+
+impl Response {
+    /// See [`Request::is_about_restarts`].
+    pub(super) fn is_about_restarts(&self) -> bool {
+        match self {
+            Response::Done | Response::Refused(_) | Response::Body { .. } => false,
+            Response::Found { entries, .. } => entries.iter().any(|one| one.part == Part::Reserved),
+            Response::Votes { .. } => true,
+        }
+    }
+}
+
+/// A member's answer to a claim.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Vote {
+    /// It does not know the ledger.
+    Unknown,
+    /// It knows the ledger, but not whether a taker has seen it.
+    Abstains,
+    /// It has a copy from the writer, and no taker has seen that.
+    Granted,
+    /// A taker has seen its copy.
+    Offered,
+    /// The ledger was deleted after its writer had ended.
+    Deleted,
 }
 
 /// Why a member does not hold a ledger.
@@ -113,6 +182,8 @@ pub(super) enum Part {
     Witness,
     /// It knows that nobody needs it.
     Done,
+    /// It withholds the ledger, because its app may return.
+    Reserved,
 }
 
 /// Room for so many bytes of entries in one answer.

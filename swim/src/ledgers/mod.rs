@@ -4,9 +4,15 @@
 //! says that it is written. The keeper holds ledgers of others, and passes them on when others that
 //! hold them are gone. The search finds what a life left behind. They speak by calls between the
 //! members. Nothing here does any IO: what is to be done comes out as [`LedgerOutput`]s.
+//!
+//! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
+//! `reservations` the holder's.
 
 mod keeper;
 mod message;
+mod outbox;
+mod reservations;
+mod resume;
 mod scene;
 mod search;
 mod writer;
@@ -27,6 +33,10 @@ use crate::time::Time;
 use crate::timers::Timers;
 use keeper::Held;
 use message::{Request, Response};
+use outbox::Outgoing;
+use reservations::Reservation;
+pub use resume::LedgerHistory;
+use resume::{Replaced, Resumed, Stopping};
 pub(crate) use scene::Scene;
 use search::Search;
 #[cfg(test)]
@@ -58,6 +68,15 @@ pub struct LedgerId {
     pub attachment: Attachment,
     /// Its name.
     pub name: Name,
+}
+
+impl LedgerId {
+    fn writer(&self) -> Holder {
+        Holder {
+            name: self.member.clone(),
+            instance: self.instance,
+        }
+    }
 }
 
 /// What a program writes; [`Node::write_ledger`](crate::Node::write_ledger) has an example.
@@ -291,6 +310,8 @@ enum Errand {
     Refill { id: LedgerId },
     /// To answer a search, at this step.
     Search(LedgerTicket, u32),
+    /// To answer this request of the outbox.
+    Outbox(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -353,6 +374,13 @@ pub(crate) struct Ledgers {
     own: BTreeMap<LedgerId, Own>,
     held: BTreeMap<LedgerId, Held>,
     held_bytes: usize,
+    reservations: BTreeMap<LedgerId, Reservation>,
+    /// Apps that were attached to an earlier instance of this member.
+    resumed: BTreeMap<Attachment, Resumed>,
+    /// Ledgers of earlier instances that are still to be deleted, by their successors.
+    replaced: BTreeMap<LedgerId, Replaced>,
+    stopping: Option<Stopping>,
+    outbox: BTreeMap<u64, Outgoing>,
     /// Ledgers that are on their way to one more member.
     refills: BTreeSet<LedgerId>,
     searches: BTreeMap<LedgerTicket, Search>,
@@ -405,12 +433,17 @@ impl Ledgers {
 
     /// Whether there is nothing that a change of the members could matter to.
     pub(crate) fn is_idle(&self) -> bool {
-        self.own.is_empty() && self.held.is_empty() && self.searches.is_empty()
+        self.own.is_empty()
+            && self.held.is_empty()
+            && self.searches.is_empty()
+            && self.outbox.is_empty()
+            && !self.has_claims()
     }
 
     /// Another member wants something; gives the answer.
     pub(crate) fn handle_request(&mut self, body: &[u8], cx: &Scene<'_>) -> Vec<u8> {
-        let response = match message::decode(body) {
+        let is_known = |request: &Request| speaks(request.is_about_restarts(), cx);
+        let response = match message::decode(body).filter(is_known) {
             Some(request) => self.respond(request, cx),
             None => Response::Refused(message::Refusal::None),
         };
@@ -426,13 +459,16 @@ impl Ledgers {
             CallOutcome::Answered { body, .. } => message::decode(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
-        let result = response.ok_or(outcome);
+        let is_known = |response: &Response| speaks(response.is_about_restarts(), cx);
+        let result = response.filter(is_known).ok_or(outcome);
         match errand {
             Errand::Write { id, version } => self.on_written(&id, version, &to, result, cx),
             Errand::Witness => {}
             Errand::Refill { id } => self.on_refilled(&id, to, result, cx),
             Errand::Search(ticket, turn) => self.on_searched((ticket, turn), &to, result, cx),
+            Errand::Outbox(number) => self.on_delivered(number, result, cx.now),
         }
+        self.advance_restarts(cx);
     }
 
     /// Who is a member has changed. `gone`: a life that is over.
@@ -450,7 +486,7 @@ impl Ledgers {
 
     /// This process has begun another life: that of the one before is over, and others may have
     /// written since what it holds for them.
-    pub(crate) fn handle_new_life(&mut self) {
+    pub(crate) fn handle_new_life(&mut self, cx: &Scene<'_>) {
         for (_, own) in std::mem::take(&mut self.own) {
             self.refuse_writes(own.waiting, &LedgerError::Closed);
         }
@@ -458,6 +494,8 @@ impl Ledgers {
         self.held_bytes = 0;
         self.refills.clear();
         self.confirmed = None;
+        self.reservations.clear();
+        self.restart_claims(cx);
     }
 
     /// Looks again at all that waits for members.
@@ -470,16 +508,17 @@ impl Ledgers {
             self.pursue(&id, cx);
         }
         self.refill(cx);
+        self.advance_restarts(cx);
         let searches: Vec<LedgerTicket> = self.searches.keys().copied().collect();
         for ticket in searches {
             self.search_on(ticket, cx);
         }
     }
 
-    /// Whether somebody waits for a write or a search.
+    /// Whether somebody waits for a write, a search or a claim.
     fn is_awaited(&self) -> bool {
         let mut own = self.own.values();
-        !self.searches.is_empty() || own.any(|own| !own.waiting.is_empty())
+        !self.searches.is_empty() || self.has_claims() || own.any(|own| !own.waiting.is_empty())
     }
 
     fn next(&mut self) -> u64 {
@@ -521,6 +560,11 @@ impl Ledgers {
         self.avoided.insert(name.clone(), Avoided { why, until });
         self.wake_at(until);
     }
+}
+
+/// Whether the protocol version of this member includes a message.
+fn speaks(is_about_restarts: bool, cx: &Scene<'_>) -> bool {
+    !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 
 /// Why a member did not answer, in words that follow its name.

@@ -47,6 +47,12 @@ impl Scene<'_> {
         roster.is_some_and(|roster| roster.is_condemned(id.member.as_str(), id.instance))
     }
 
+    /// Whether a verdict has removed this instance.
+    pub(super) fn has_ended(&self, holder: &Holder) -> bool {
+        let (name, roster) = (holder.name.as_str(), self.roster);
+        roster.is_some_and(|roster| roster.is_condemned(name, holder.instance))
+    }
+
     /// The last life of a name that is over.
     pub(super) fn last_gone(&self, name: &Name) -> Option<Instance> {
         let roster = self.roster?;

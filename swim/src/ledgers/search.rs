@@ -18,13 +18,14 @@ use super::{
 use crate::calls::{CallOutcome, NotDone};
 use crate::members::{Instance, Name};
 use crate::time::Time;
-use choosing::has_writer;
+pub(super) use choosing::MISSING;
+use choosing::{Wanted, has_writer};
 
 /// Lives that ended a moment ago, and when that was heard.
 type Ended = BTreeMap<Name, (Instance, Time)>;
 
 /// So many members are asked first.
-const NEAREST: usize = 8;
+pub(super) const NEAREST: usize = 8;
 
 /// How long all are waited for who are asked what was left behind.
 const LIST: std::time::Duration = std::time::Duration::from_secs(2);
@@ -42,6 +43,7 @@ pub(super) struct Search {
     began: Time,
     /// Not before that it is said that there is none: the writer may still say that it wrote.
     rests_until: Option<Time>,
+    wanted: Wanted,
     step: Step,
     /// Counts the steps: what comes to an earlier one is late.
     turn: u32,
@@ -130,6 +132,7 @@ impl Ledgers {
             reach,
             began: cx.now,
             rests_until: None,
+            wanted: Wanted::Unhindered,
             step: Step::Asking,
             turn: 0,
         };
@@ -431,6 +434,9 @@ impl Search {
             }
             return Some(Next::Over(Ok(self.all_left(Vec::new(), cx))));
         };
+        if self.waits_for_reservation(&pick, cx) {
+            return Some(Next::Wait);
+        }
         // More may be named now.
         let mut circle = self.circle(cx).into_iter();
         if !circle.all(|one| self.asked.contains_key(&one)) {
@@ -567,7 +573,9 @@ impl Search {
         if matches!(self.task, Task::List) && !self.asked.is_empty() {
             return Ok(self.all_left(silent, cx));
         }
-        Err(match silent.pop() {
+        let reserved = self.pick().filter(|_| self.wanted != Wanted::Unhindered);
+        let writer = reserved.map(|pick| pick.member.clone());
+        Err(match silent.pop().or(writer) {
             Some(name) => LedgerError::Silent(name),
             None => LedgerError::NoQuorum,
         })

@@ -1,6 +1,8 @@
 //! What members say about ledgers: its bytes, and what of it is refused.
 
-use super::message::{Entry, HOLDERS, Keep, Part, Refusal, Request, Response, decode, encode};
+use super::message::{
+    Entry, HOLDERS, Keep, Part, Refusal, Request, Response, Vote, decode, encode,
+};
 use super::{Holder, LedgerId};
 use crate::members::{Attachment, Instance, Name};
 
@@ -49,7 +51,23 @@ fn request_after(request: &Request) -> Option<Request> {
             id: id(),
             version: 300,
         }),
-        Request::Done { .. } => None,
+        Request::Done { .. } => Some(Request::Reserve {
+            id: id(),
+            grace_ms: 10_000,
+        }),
+        Request::Reserve { .. } => Some(Request::Claim {
+            ids: vec![id()],
+            by: holder(3),
+        }),
+        Request::Claim { .. } => Some(Request::Replace {
+            from: vec![id()],
+            keep: keep(2),
+        }),
+        Request::Replace { .. } => Some(Request::Release {
+            ids: vec![id()],
+            by: holder(3),
+        }),
+        Request::Release { .. } => None,
     }
 }
 
@@ -71,7 +89,17 @@ fn response_after(response: &Response) -> Option<Response> {
             version: 300,
             body: b"4711".to_vec(),
         }),
-        Response::Body { .. } => None,
+        Response::Body { .. } => Some(Response::Votes {
+            votes: vec![
+                Vote::Unknown,
+                Vote::Abstains,
+                Vote::Granted,
+                Vote::Offered,
+                Vote::Deleted,
+            ],
+            copy: Some(keep(2)),
+        }),
+        Response::Votes { .. } => None,
     }
 }
 

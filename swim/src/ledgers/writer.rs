@@ -59,7 +59,39 @@ pub(super) struct Write {
 }
 
 impl Own {
-    fn holders(&self) -> Vec<Holder> {
+    /// A ledger that was claimed from an earlier instance, and that `holders` have stored.
+    pub(super) fn adopted<'a>(
+        version: u64,
+        copy: Keep,
+        holders: impl Iterator<Item = &'a Holder>,
+    ) -> Own {
+        let place = |holder: &Holder| Place {
+            instance: holder.instance,
+            kept: version - 1,
+            may_have: true,
+            is_asked: false,
+            again: Time::ZERO,
+        };
+        Own {
+            version,
+            body: copy.body,
+            copies: usize::from(copy.copies).min(limits::LEDGER_COPIES),
+            holders: holders.map(|one| (one.name.clone(), place(one))).collect(),
+            has_witnesses: false,
+            waiting: Vec::new(),
+            left: None,
+        }
+    }
+
+    pub(super) fn is_stored_anywhere(&self) -> bool {
+        self.holders.values().any(|place| place.kept > 0)
+    }
+
+    pub(super) fn is_stored_everywhere(&self) -> bool {
+        self.holders.values().all(|place| place.kept > 0)
+    }
+
+    pub(super) fn holders(&self) -> Vec<Holder> {
         let holders = self.holders.iter();
         let holders = holders.map(|(name, place)| Holder {
             name: name.clone(),
@@ -101,22 +133,30 @@ impl Ledgers {
         if !cx.lifecycle.stays() || self.leaves {
             return Err(LedgerError::Stopped);
         }
-        let is_of_another = new
-            .instance
-            .is_some_and(|instance| instance != cx.me.instance)
-            || new.attachment.is_some_and(|wanted| wanted != attachment);
-        if is_of_another {
-            return Err(LedgerError::Closed);
-        }
         let id = LedgerId {
             member: cx.me.name.clone(),
             instance: cx.me.instance,
             attachment,
-            name: new.name,
+            name: new.name.clone(),
         };
-        self.check_room(&id)?;
+        self.check_owner(&id, &new)?;
+        match self.is_claiming(attachment) {
+            true => self.delay_write(attachment, new, cx),
+            false => self.begin_write(&id, new, None, cx),
+        }
+    }
+
+    /// Sends a new version to the holders. A write that was delayed has its `ticket` already.
+    pub(super) fn begin_write(
+        &mut self,
+        id: &LedgerId,
+        new: NewLedger,
+        ticket: Option<LedgerTicket>,
+        cx: &Scene<'_>,
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.check_room(id)?;
         let version = self.next();
-        let ticket = LedgerTicket(version);
+        let ticket = ticket.unwrap_or(LedgerTicket(version));
         let own = self.own.entry(id.clone()).or_insert_with(|| Own {
             version,
             body: Vec::new(),
@@ -136,7 +176,7 @@ impl Ledgers {
         });
         self.timers.set(Timer::Write(ticket), cx.now + PATIENCE);
         self.is_member_still(cx);
-        self.pursue(&id, cx);
+        self.pursue(id, cx);
         Ok(ticket)
     }
 
@@ -220,6 +260,7 @@ impl Ledgers {
         for (_, own) in of_app {
             own.left.get_or_insert(cx.now);
         }
+        self.end_resumed(attachment);
         self.sweep_later(cx.now);
     }
 
@@ -408,7 +449,10 @@ impl Ledgers {
             // The verdict on the life that was asked is on its way here.
             Ok(Response::Refused(Refusal::OtherLife)) => Some(SILENT),
             Ok(
-                Response::Refused(Refusal::None) | Response::Found { .. } | Response::Body { .. },
+                Response::Refused(Refusal::None)
+                | Response::Found { .. }
+                | Response::Body { .. }
+                | Response::Votes { .. },
             ) => Some("says what this release cannot read"),
             Err(outcome @ CallOutcome::NotDone(_)) => Some(why(outcome)),
             Err(_) => {

@@ -75,6 +75,16 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn attach(&mut self, app: &str, now: Time) -> Result<Attachment, AppError> {
+        self.attach_as(app, AppHealth::Passing, "", now)
+    }
+
+    pub(super) fn attach_as(
+        &mut self,
+        app: &str,
+        health: AppHealth,
+        note: &str,
+        now: Time,
+    ) -> Result<Attachment, AppError> {
         self.enter(now);
         match self.lifecycle {
             Lifecycle::Joining | Lifecycle::Member => {}
@@ -86,7 +96,9 @@ impl Node {
             return Err(AppError::Attached(app.to_owned()));
         }
         let attachment = Attachment(self.attachments.last.0 + 1);
-        self.put_app(app, App::attached(attachment), now)?;
+        let note = note.into();
+        let state = AppState::Up { health, note };
+        self.put_app(app, App { attachment, state }, now)?;
         self.attachments.last = attachment;
         Ok(attachment)
     }

@@ -6,9 +6,10 @@ use super::{Node, Timer};
 use crate::agreement::{Surroundings, Ticket};
 use crate::calls::Service;
 use crate::ledgers::{
-    LedgerAnswer, LedgerError, LedgerOutput, LedgerPick, LedgerTicket, Ledgers, NewLedger, Scene,
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerOutput, LedgerPick, LedgerTicket,
+    Ledgers, NewLedger, Scene,
 };
-use crate::members::{App, Attachment, Instance, Name};
+use crate::members::{App, AppError, AppHealth, Attachment, Instance, Name};
 use crate::time::Time;
 use crate::wire::Question;
 
@@ -69,6 +70,82 @@ impl Node {
             .filter(|app| app.is_up())
             .map_or(Attachment::default(), |app: &App| app.attachment);
         self.ledgers_do(|ledgers, cx| ledgers.write(ledger, attachment, cx))
+    }
+
+    /// Attaches an app that was attached before the agent restarted, with the health that it had.
+    /// It keeps its ledger unless a taker was first; then its writes fail with
+    /// [`LedgerError::Closed`]. `history` is the last one from [`Node::ledger_history`].
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{AppHealth, LedgerHistory};
+    ///
+    /// let mut history = LedgerHistory::default();
+    /// history.is_closed = true;
+    /// node.resume_app("web", AppHealth::Failing, "no database", history, now)?;
+    /// drain(&mut node);
+    /// assert!(node.ledger_history("web").is_some_and(|history| history.is_closed));
+    /// node.reserve_ledgers(std::time::Duration::from_secs(10), now);
+    /// drain(&mut node);
+    /// node.leave(now);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn resume_app(
+        &mut self,
+        app: &str,
+        health: AppHealth,
+        note: &str,
+        history: LedgerHistory,
+        now: Time,
+    ) -> Result<Attachment, AppError> {
+        let attachment = self.attach_as(app, health, note, now)?;
+        if let Some(id) = self.ledger_of(app) {
+            self.ledgers_do(|ledgers, cx| ledgers.resume(id, history, cx));
+        }
+        Ok(attachment)
+    }
+
+    /// What an attached app must present to [`Node::resume_app`], which has an example. It changes
+    /// while the app runs.
+    pub fn ledger_history(&self, app: &str) -> Option<LedgerHistory> {
+        Some(self.ledgers.history(&self.ledger_of(app)?))
+    }
+
+    /// Withholds the ledgers of the attached apps from takers until `grace` after this instance has
+    /// ended. Call it before [`Node::leave`]; see the example of [`Node::resume_app`].
+    pub fn reserve_ledgers(&mut self, grace: Duration, now: Time) {
+        self.enter(now);
+        self.ledgers_do(|ledgers, cx| ledgers.reserve_own(grace, cx));
+    }
+
+    fn ledger_of(&self, app: &str) -> Option<LedgerId> {
+        let attached = self.me.apps.get(app).filter(|app| app.is_up())?;
+        Some(LedgerId {
+            member: self.me.name.clone(),
+            instance: self.me.instance,
+            attachment: attached.attachment,
+            name: Name::new(app).ok()?,
+        })
     }
 
     /// Finds all ledgers that were left behind.

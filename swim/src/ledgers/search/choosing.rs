@@ -1,21 +1,57 @@
 //! Which of the ledgers that were found is meant.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::{Asked, Search};
 use crate::ledgers::message::{Entry, Part};
 use crate::ledgers::scene::Scene;
-use crate::ledgers::{Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick};
+use crate::ledgers::{AGAIN, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick};
 use crate::members::Name;
 
 /// So many of those that are asked may be silent when what is found is told: all others know of
 /// each ledger, too.
-const MISSING: usize = 2;
+pub(in crate::ledgers) const MISSING: usize = 2;
+
+/// How long a search may take if its ledger is reserved: longer than the default grace period, and
+/// shorter than the timeout of the client libraries.
+const RESERVED: Duration = Duration::from_secs(15);
+
+/// How a reservation has affected a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Wanted {
+    /// It has met none.
+    Unhindered,
+    /// It waited for the claim of an app that was attached already.
+    Any,
+    /// It began while the app was away, so it is a taker's. If the app returns, the taker must not
+    /// get the ledger that the app goes on writing.
+    Orphan,
+}
 
 /// What each member told of a ledger.
 type Told = BTreeMap<Holder, Entry>;
 
 impl Search {
+    /// If the ledger is reserved, arranges to ask again in a moment.
+    pub(super) fn waits_for_reservation(&mut self, pick: &LedgerPick, cx: &Scene<'_>) -> bool {
+        let has = |by: &Told, part| by.values().any(|entry| entry.part == part);
+        let reserved = self.found.iter().rev();
+        let mut reserved = reserved
+            .filter(|(id, by)| pick.matches(id) && has(by, Part::Reserved) && !has(by, Part::Done));
+        let Some((newest, _)) = reserved.next() else {
+            return false;
+        };
+        if self.wanted == Wanted::Unhindered {
+            let is_back = cx.stands(&newest.writer());
+            self.wanted = if is_back { Wanted::Any } else { Wanted::Orphan };
+        }
+        self.until = self.since + RESERVED;
+        self.rests_until = Some(cx.now + AGAIN);
+        self.begin_anew();
+        true
+    }
+
     /// Whether what is found can be told before all have answered: each ledger is known to several
     /// of those that are asked first, and those that hold this one have answered.
     pub(super) fn knows_enough(&self, cx: &Scene<'_>) -> bool {
@@ -44,18 +80,15 @@ impl Search {
         let Some(pick) = self.pick() else {
             return Vec::new();
         };
-        let is_it = |id: &LedgerId| {
-            id.name == pick.name
-                && id.member == pick.member
-                && pick.instance.is_none_or(|instance| id.instance == instance)
-                && pick.attachment.is_none_or(|one| id.attachment == one)
-        };
         let is_done =
             |by: &Told| by.values().any(|entry| entry.part == Part::Done) && !has_writer(by);
         let known = self.found.iter().rev();
-        let known = known.filter(|(id, by)| is_it(id) && !is_done(by));
+        let known = known.filter(|(id, by)| pick.matches(id) && !is_done(by));
         let (left, written): (Vec<_>, Vec<_>) = known.partition(|(id, by)| is_left(id, by, cx));
-        if left.is_empty() { written } else { left }
+        match left.is_empty() && self.wanted != Wanted::Orphan {
+            true => written,
+            false => left,
+        }
     }
 
     pub(super) fn all_left(&self, silent: Vec<Name>, cx: &Scene<'_>) -> LedgerAnswer {
@@ -86,6 +119,13 @@ impl Search {
 }
 
 impl LedgerPick {
+    fn matches(&self, id: &LedgerId) -> bool {
+        id.name == self.name
+            && id.member == self.member
+            && self.instance.is_none_or(|instance| id.instance == instance)
+            && self.attachment.is_none_or(|one| id.attachment == one)
+    }
+
     /// Whether there is no doubt which one is to be dropped.
     pub(super) fn is_exact(
         &self,
@@ -125,11 +165,7 @@ impl Part {
 
 /// Whether its writer is gone, or its app.
 fn is_left(id: &LedgerId, by: &Told, cx: &Scene<'_>) -> bool {
-    let writer = Holder {
-        name: id.member.clone(),
-        instance: id.instance,
-    };
-    !cx.stands(&writer) || by.values().any(|entry| entry.part == Part::Heir)
+    !cx.stands(&id.writer()) || by.values().any(|entry| entry.part == Part::Heir)
 }
 
 /// Whether the member that wrote it answered for it: then that one knows best.

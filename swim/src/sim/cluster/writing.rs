@@ -1,7 +1,12 @@
 //! Ledgers of simulated processes.
 
+use std::time::Duration;
+
 use super::Cluster;
-use crate::ledgers::{LedgerAnswer, LedgerError, LedgerPick, LedgerTicket, NewLedger};
+use crate::ledgers::{
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, NewLedger,
+};
+use crate::members::{AppError, AppHealth, Attachment};
 use crate::sim::Pid;
 
 impl Cluster {
@@ -12,6 +17,23 @@ impl Cluster {
         ledger: NewLedger,
     ) -> Result<LedgerTicket, LedgerError> {
         self.command(pid, |node, now| node.write_ledger(ledger, now))
+    }
+
+    /// Attaches a passing app again after its node has restarted.
+    pub fn resume_app(
+        &mut self,
+        pid: Pid,
+        app: &str,
+        history: LedgerHistory,
+    ) -> Result<Attachment, AppError> {
+        self.command(pid, |node, now| {
+            node.resume_app(app, AppHealth::Passing, "", history, now)
+        })
+    }
+
+    /// Reserves the ledgers of a node's apps, before it leaves.
+    pub fn reserve_ledgers(&mut self, pid: Pid, grace: Duration) {
+        self.command(pid, |node, now| node.reserve_ledgers(grace, now));
     }
 
     /// Has a node find what was left behind.

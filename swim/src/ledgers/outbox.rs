@@ -1,0 +1,80 @@
+//! Requests that are repeated until their receiver answers or is no longer a member.
+
+use super::message::{Request, Response};
+use super::scene::Scene;
+use super::{AGAIN, Errand, Holder, Ledgers};
+use crate::calls::{CallOutcome, NotDone};
+use crate::members::Attachment;
+use crate::time::Time;
+
+#[derive(Debug)]
+pub(super) struct Outgoing {
+    pub(super) to: Holder,
+    pub(super) request: Request,
+    /// The attachment whose claim waits for the answer.
+    pub(super) claim: Option<Attachment>,
+    /// When it is sent next; `None` while it is in flight.
+    due: Option<Time>,
+}
+
+impl Ledgers {
+    /// Queues a request for [`Ledgers::flush_outbox`].
+    pub(super) fn post(&mut self, to: Holder, request: Request, claim: Option<Attachment>) {
+        let outgoing = Outgoing {
+            to,
+            request,
+            claim,
+            due: Some(Time::ZERO),
+        };
+        let number = self.next();
+        self.outbox.insert(number, outgoing);
+    }
+
+    pub(super) fn flush_outbox(&mut self, cx: &Scene<'_>) {
+        self.outbox.retain(|_, outgoing| cx.stands(&outgoing.to));
+        let mut due = Vec::new();
+        for (number, outgoing) in &mut self.outbox {
+            if outgoing.due.take_if(|at| *at <= cx.now).is_some() {
+                due.push((*number, outgoing.to.clone(), outgoing.request.clone()));
+            }
+        }
+        for (number, to, request) in due {
+            if to == cx.myself() {
+                let response = self.respond(request, cx);
+                self.on_delivered(number, Ok(response), cx.now);
+            } else {
+                self.call(Errand::Outbox(number), &to, &request);
+            }
+        }
+        if let Some(at) = self.outbox.values().filter_map(|one| one.due).min() {
+            self.wake_at(at.max(cx.now));
+        }
+    }
+
+    pub(super) fn on_delivered(
+        &mut self,
+        number: u64,
+        result: Result<Response, &CallOutcome>,
+        now: Time,
+    ) {
+        let Some(mut outgoing) = self.outbox.remove(&number) else {
+            return;
+        };
+        let response = match result {
+            Ok(response) => response,
+            // Its release has no ledgers.
+            Err(CallOutcome::NotDone(NotDone::Earlier)) => Response::Found {
+                entries: Vec::new(),
+                more: false,
+            },
+            Err(_) => {
+                outgoing.due = Some(now + AGAIN);
+                self.outbox.insert(number, outgoing);
+                return;
+            }
+        };
+        if let Some(attachment) = outgoing.claim {
+            self.on_claim_answer(attachment, outgoing.to, &outgoing.request, response);
+        }
+    }
+}
