@@ -879,6 +879,9 @@ void muster_member_free(muster_member *member);
  it is not. It lives as long as the handle, and no longer than the process. `body` is the
  JSON of `POST /v1/apps/{app}`, or NULL. Free it with `muster_attached_free`, which detaches.
 
+ If the agent restarts, a thread of the library attaches the app again, with its health and
+ its ledger. That thread blocks all signals.
+
  The app belongs to the calling process: a child of `fork` does not keep it attached. A
  daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
  whose exit also ends the app.
@@ -900,7 +903,15 @@ muster_status muster_client_attach(const muster_client *client,
 int32_t muster_attached_fd(const muster_attached *attached);
 
 /*
- Whether the app still is attached; an error when it is not, as after a restart of the agent.
+ The number of the app's current attachment, which can change when the agent restarts. 0
+ while the app is not attached.
+ */
+uint64_t muster_attached_attachment(const muster_attached *attached);
+
+/*
+ Whether the app is still attached. A short restart of the agent is no error. The status is
+ `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been gone for more than
+ three seconds, and while the app's ledger is closed because of a takeover.
  Never waits. For one thread at a time: another one gets `MUSTER_STATUS_BUSY`.
  */
 muster_status muster_attached_check(const muster_attached *attached, muster_error **error);

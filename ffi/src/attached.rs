@@ -1,9 +1,9 @@
 //! An app that lives as long as a handle.
 
 use std::os::fd::{AsFd, AsRawFd, RawFd};
-use std::sync::Mutex;
+use std::sync::{Mutex, PoisonError};
 
-use muster_client::{Error, question};
+use muster_client::{AttachmentState, question};
 
 use crate::client::Client;
 use crate::deadline::patience;
@@ -47,13 +47,26 @@ impl Attached {
         }
     }
 
+    /// The number of the current attachment; 0 while there is none.
+    pub(crate) fn attachment(&self) -> u64 {
+        if !self.origin.is_here() {
+            return 0;
+        }
+        let app = self.app.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_attached = matches!(
+            app.state(),
+            AttachmentState::Attached | AttachmentState::LedgerClosed
+        );
+        if is_attached { app.attachment() } else { 0 }
+    }
+
     /// Nothing while the app is up; else why it no longer is.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.origin.check("attached app", MAKE_ONE)?;
         let mut app = self.app.try_lock().map_err(|_| Failure::busy("app"))?;
         match app.check() {
             Ok(None) => Ok(()),
-            Ok(Some(_)) | Err(Error::Broken { .. }) => {
+            Ok(Some(_)) => {
                 let text = "the agent ended it: attach it again";
                 Err(Failure::new(Status::Broken, text))
             }

@@ -151,7 +151,7 @@ fn the_header_is_what_the_sources_say() {
 
 /// The names that came after the first version, each with the version that has it: a program that
 /// uses one says so to the linker, and an older library is refused at its start.
-const LATER: [(&str, &[&str]); 2] = [
+const LATER: [(&str, &[&str]); 3] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
         "MUSTER_0_2",
@@ -162,6 +162,14 @@ const LATER: [(&str, &[&str]); 2] = [
             "muster_lines_free",
             "muster_lines_is_agreed",
             "muster_lines_next",
+        ],
+    ),
+    (
+        "MUSTER_0_3",
+        &[
+            "muster_attached_attachment",
+            "muster_lines_cancel",
+            "muster_lines_is_resuming",
         ],
     ),
 ];

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import signal
+import socket
 import subprocess
 import threading
 import time
@@ -27,7 +29,9 @@ class Sidecar:
 
     def start(self) -> None:
         binary = os.environ["MUSTER_BIN"]
-        command = [binary, "agent", "--bind=127.0.0.1:0", "--cluster=test", "--preset=local"]
+        command = [binary, "agent", "--cluster=test", "--preset=local"]
+        if not any(flag.startswith("--bind=") for flag in self._more):
+            command.append("--bind=127.0.0.1:0")
         command += [f"--name={self.name}", f"--socket={self.socket}", "--exit-with-parent"]
         self.process = subprocess.Popen([*command, *self._more], stdout=subprocess.DEVNULL)
         muster.Client(self.socket, wait=20)
@@ -38,6 +42,13 @@ class Sidecar:
     @property
     def addr(self) -> str:
         return self.client().member(self.name).addr
+
+    def stop(self) -> None:
+        """Stops it gracefully."""
+        if self.process is not None:
+            self.process.terminate()
+            self.process.wait()
+            self.process = None
 
     def kill(self) -> None:
         if self.process is not None:
@@ -67,6 +78,22 @@ def sidecar(cluster: Callable[..., Sidecar]) -> Sidecar:
     one = cluster("n1")
     one.client().coordinator(wait=20)
     return one
+
+
+@pytest.fixture
+def trio(cluster: Callable[..., Sidecar], tmp_path: Path) -> List[Sidecar]:
+    """Three voters that find each other again after a restart."""
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
+        addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
+    seeds = [f"--join={address}" for address in addresses]
+    sidecars = [
+        cluster(f"n{number}", f"--bind={address}", f"--data-dir={tmp_path}/n{number}", *seeds)
+        for number, address in enumerate(addresses, 1)
+    ]
+    client = sidecars[0].client()
+    eventually(lambda: sum(member.voter for member in client.members()) == 3, 60)
+    return sidecars
 
 
 class Programs:

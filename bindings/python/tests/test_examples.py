@@ -249,6 +249,22 @@ def test_a_pool_loses_no_job_and_runs_only_those_of_the_dead_twice(
         hosts.end()
 
 
+def test_a_pool_runs_no_job_twice_while_its_agents_restart(
+    trio: List[Sidecar], programs: Programs, tmp_path: Path
+) -> None:
+    results, pool = tmp_path / "results.txt", [sys.executable, EXAMPLES / "pool/pool.py"]
+    options = ["--results", results, "--seconds", "0.05"]
+    workers = [programs.start(*pool, "--socket", one.socket, *options)[1] for one in trio]
+    subprocess.run([*pool, "--socket", trio[0].socket, "--jobs", "400"], check=True)
+    for turn, sidecar in enumerate(trio, 1):
+        eventually(lambda: done_of(results) >= 100 * turn, 60)
+        sidecar.stop()
+        sidecar.start()
+    eventually(lambda: done_of(results) == 400, 60)
+    assert [worker.process.poll() for worker in workers] == [None] * 3, [w.lines for w in workers]
+    assert twice_of(results, []) == 0
+
+
 def test_celery_on_redis_loses_no_task_and_runs_only_those_of_the_dead_twice(
     programs: Programs, tmp_path: Path
 ) -> None:

@@ -12,6 +12,7 @@ import subprocess
 import sys
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, Iterator, List
 
@@ -363,3 +364,17 @@ def test_tasks_let_go_when_they_are_cancelled(sidecar: Any) -> None:
         await third
 
     asyncio.run(asyncio.wait_for(main(), 60))
+
+
+def test_many_lock_requests_at_once_leave_the_agent_running(cluster: Any) -> None:
+    cluster("a").client().coordinator(wait=20)
+    client = cluster("b").client()
+    eventually(lambda: len(client.members()) == 2)
+
+    def take_turns(name: str) -> None:
+        for _ in range(100):
+            client.lock(name, timeout=20).close()
+
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(take_turns, "abcdef"))
+    assert client.status()["name"] == "b"

@@ -4,7 +4,7 @@ use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::attached::{Attached, Attaching};
+use crate::attached::{Attached, Attaching, AttachmentState, Changing};
 use crate::calls::{Call, Calling, Inbox, Outcomes};
 use crate::client::{Client, VERSION_PATIENCE};
 use crate::error::Error;
@@ -102,7 +102,9 @@ impl AsyncClient {
         let question = question::attach(app, pid);
         let mut attaching = Attaching::new(self.socket(), question.request());
         match finish_async(&mut attaching, self.patience()).await {
-            Ok(attached) => Ok(AsyncAttached(attached)),
+            Ok(opened) => {
+                Attached::start(self.socket(), question.request(), opened).map(AsyncAttached)
+            }
             Err(error) => Err(self.explained(error).await),
         }
     }
@@ -235,6 +237,17 @@ impl AsyncAttached {
     /// Which attachment it is: what [`Ended`](crate::shapes::Ended) names.
     pub fn attachment(&self) -> u64 {
         self.0.attachment()
+    }
+
+    /// See [`Attached::state`].
+    pub fn state(&self) -> AttachmentState {
+        self.0.state()
+    }
+
+    /// Waits until the state differs from `known`, and returns it. Returns immediately if the app
+    /// is detached.
+    pub async fn changed(&mut self, known: AttachmentState) -> Result<AttachmentState, Error> {
+        finish_async(&mut Changing(&mut self.0, known), Duration::MAX).await
     }
 
     /// Waits until the app has ended, and says how. An error says that the agent holds it no more,

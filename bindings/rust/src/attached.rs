@@ -1,17 +1,38 @@
-//! An app that lives as long as the request that attached it.
+//! An app that stays attached as long as its handle exists, also across restarts of the agent.
 
-use std::os::fd::{AsFd, BorrowedFd};
-use std::path::Path;
-use std::time::Duration;
+mod keeper;
+mod registry;
 
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::panic::AssertUnwindSafe;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
+
+use muster_peer::fork::{ProcessLocal, without_signals};
+use rustix::event::{EventfdFlags, eventfd};
+use serde::Deserialize;
+
+use crate::cancel::Canceller;
+use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Line, Lines, Opening};
 use crate::shapes::{App, AttachedLine};
 use crate::waiting::{Awaited, Work, finish};
+use keeper::Keeper;
+pub(crate) use registry::mark_write;
+
+/// How long the agent may take to notice that a superseded handle has closed its request.
+const SUPERSEDING: Duration = Duration::from_secs(1);
 
 /// An app of the agent's member, up as long as this lives:
 /// [`Client::attach`](crate::Client::attach) gives it.
+///
+/// If the agent restarts, a background thread attaches the app again, with its health and its
+/// ledger. An app that the agent has ended, or whose name another process took, stays detached.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -26,36 +47,233 @@ use crate::waiting::{Awaited, Work, finish};
 /// ```
 #[derive(Debug)]
 pub struct Attached {
-    lines: Lines<AttachedLine>,
+    socket: PathBuf,
+    shared: Arc<Shared>,
+    keeper: AssertUnwindSafe<Option<JoinHandle<()>>>,
+}
+
+/// The state of an [`Attached`] app.
+///
+/// ```no_run
+/// use muster_client::{AttachmentState, Client};
+///
+/// let web = Client::find(None)?.attach("web", None)?;
+/// if web.state() == AttachmentState::LedgerClosed {
+///     println!("another worker has taken over the jobs");
+/// }
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum AttachmentState {
+    /// It is attached.
+    Attached,
+    /// It is attached again after a restart, but its ledger was offered for takeover meanwhile.
+    LedgerClosed,
+    /// The agent is gone. The app is attached again when the agent is back.
+    Reattaching,
+    /// It is detached permanently.
+    Detached,
+}
+
+/// What the handle and its thread share.
+#[derive(Debug)]
+struct Shared {
+    status: Mutex<Status>,
+    /// Readable from a change of the status until the program has looked at it.
+    changed: ProcessLocal<OwnedFd>,
+    /// Readable once the thread must exit.
+    stop: ProcessLocal<OwnedFd>,
+    canceller: Canceller,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Status {
+    phase: Phase,
     attachment: u64,
+    is_ledger_closed: bool,
+    /// Whether the agent is of release 0.2.
+    is_legacy: bool,
+    was_interrupted: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Attached,
+    Reattaching {
+        is_late: bool,
+    },
+    Ended(App),
+    Failed(String),
+}
+
+/// A line of the response to a request with `Muster-Resume`.
+#[derive(Debug, Deserialize)]
+pub(crate) struct AppLine {
+    #[serde(flatten)]
+    line: AttachedLine,
+    resume: Option<String>,
+    #[serde(default)]
+    ledger_closed: bool,
+}
+
+impl Status {
+    fn note(&mut self, line: &AppLine) {
+        self.phase = Phase::Attached;
+        self.attachment = line.line.app.attachment;
+        self.is_ledger_closed = line.ledger_closed;
+        self.is_legacy = line.resume.is_none();
+    }
+
+    fn state(&self) -> AttachmentState {
+        match self.phase {
+            Phase::Attached if self.is_ledger_closed => AttachmentState::LedgerClosed,
+            Phase::Attached => AttachmentState::Attached,
+            Phase::Reattaching { .. } => AttachmentState::Reattaching,
+            Phase::Ended(_) | Phase::Failed(_) => AttachmentState::Detached,
+        }
+    }
+}
+
+impl Shared {
+    /// `None` in a forked child, where the mutex may be locked forever.
+    fn read<T>(&self, look: impl FnOnce(&Status) -> T) -> Option<T> {
+        let lock = || self.status.lock().unwrap_or_else(PoisonError::into_inner);
+        (!self.changed.is_inherited()).then(|| look(&lock()))
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Status)) {
+        let mut status = self.status.lock().unwrap_or_else(PoisonError::into_inner);
+        let before = status.clone();
+        change(&mut status);
+        if *status != before {
+            ring(&self.changed);
+        }
+    }
+
+    /// The status, which the program has seen from now on.
+    fn acknowledge(&self) -> Result<Status, Error> {
+        let status = self.read(|status| {
+            if status.state() != AttachmentState::Detached {
+                let _ = rustix::io::read(&self.changed, &mut [0; 8]);
+            }
+            status.clone()
+        });
+        status.ok_or_else(Error::inherited)
+    }
+
+    /// Closes the request and stops the thread.
+    fn close(&self) {
+        self.canceller.cancel();
+        ring(&self.stop);
+    }
+}
+
+fn ring(bell: &ProcessLocal<OwnedFd>) {
+    // It fails only if the counter is full, and then the descriptor is readable.
+    let _ = rustix::io::write(bell, &1_u64.to_ne_bytes());
 }
 
 impl Attached {
-    /// Which attachment it is: what [`Ended`](crate::shapes::Ended) names.
+    /// Starts the thread that keeps the app attached.
+    pub(crate) fn start(
+        socket: &Path,
+        request: &Request<'_>,
+        (lines, first): (Lines<AppLine>, AppLine),
+    ) -> Result<Attached, Error> {
+        let system = |error: io::Error| Error::System {
+            what: "start the thread that keeps an app attached",
+            error,
+        };
+        let bell =
+            || ProcessLocal::open(|| eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK));
+        let mut status = Status::default();
+        status.note(&first);
+        let shared = Arc::new(Shared {
+            status: Mutex::new(status),
+            changed: bell().map_err(system)?,
+            stop: bell().map_err(system)?,
+            canceller: lines.lines.canceller(),
+        });
+        let name = first.line.name.clone();
+        let keeper = Keeper {
+            client: Client::at(socket),
+            request: request.to_static(),
+            shared: Arc::clone(&shared),
+            resume: String::new(),
+            app: App::default(),
+        };
+        let builder = thread::Builder::new().name("muster-attach".to_owned());
+        let thread = without_signals(|| builder.spawn(move || keeper.run(lines, first)));
+        let keeper = AssertUnwindSafe(Some(thread.map_err(system)?));
+        registry::add(socket, &name, &shared);
+        Ok(Attached {
+            socket: socket.to_owned(),
+            shared,
+            keeper,
+        })
+    }
+
+    /// The number of the latest attachment, which [`Ended`](crate::shapes::Ended) names. It can
+    /// change when the agent restarts. 0 in a forked child.
     pub fn attachment(&self) -> u64 {
-        self.attachment
+        let attachment = self.shared.read(|status| status.attachment);
+        attachment.unwrap_or_default()
     }
 
-    /// How the app ended; none while it is up. Never waits: when the descriptor is readable there
-    /// may be something to see. An error says that the agent holds it no more, as after a restart.
+    /// Whether the app is attached now. See the example of [`AttachmentState`].
+    pub fn state(&self) -> AttachmentState {
+        let state = self.shared.read(Status::state);
+        state.unwrap_or(AttachmentState::Detached)
+    }
+
+    /// How the app ended, or `None` while it is up. Never blocks: call it when the descriptor is
+    /// readable.
+    ///
+    /// A short restart of the agent is no error. It fails while the agent has been gone for more
+    /// than three seconds, while the app's ledger is closed because of a takeover, and if the app
+    /// could not be attached again.
     pub fn check(&mut self) -> Result<Option<App>, Error> {
-        while let Some(line) = next_line(&mut self.lines)? {
-            if line.app.state == "down" {
-                return Ok(Some(line.app));
+        let status = self.shared.acknowledge()?;
+        let why = match status.phase {
+            Phase::Attached if status.is_ledger_closed => {
+                "it restarted, and the app's ledger was offered for takeover meanwhile".to_owned()
             }
-        }
-        Ok(None)
+            Phase::Attached | Phase::Reattaching { is_late: false } => return Ok(None),
+            Phase::Reattaching { is_late: true } => {
+                "it is gone, and the app is not attached until it is back".to_owned()
+            }
+            Phase::Ended(app) => return Ok(Some(app)),
+            Phase::Failed(why) => why,
+        };
+        Err(Error::broken(&self.socket, why))
     }
 
-    /// Waits until the app has ended, and says how.
+    /// Waits until the app has ended, and returns how. Fails when [`check`](Attached::check) does.
     pub fn ended(&mut self) -> Result<App, Error> {
         finish(self, Duration::MAX)
     }
 }
 
+impl Drop for Attached {
+    fn drop(&mut self) {
+        registry::remove(&self.shared);
+        let keeper = self.keeper.take();
+        if self.shared.stop.is_inherited() {
+            // The thread exists only in the parent.
+            return std::mem::forget(keeper);
+        }
+        self.shared.close();
+        if let Some(keeper) = keeper {
+            let _ = keeper.join();
+        }
+    }
+}
+
 impl AsFd for Attached {
     fn as_fd(&self) -> BorrowedFd<'_> {
-        self.lines.as_fd()
+        self.shared.changed.as_fd()
     }
 }
 
@@ -67,45 +285,89 @@ impl Work for Attached {
     }
 
     fn awaits(&self) -> Awaited<'_> {
-        Awaited::from(self.lines.as_fd())
+        Awaited::from(self.as_fd())
     }
 
     fn late(&mut self, waited: Duration) -> Error {
-        self.lines.late(waited)
+        Error::silent(&self.socket, waited)
     }
 }
 
-/// The request that attaches an app, until the agent has agreed.
+/// Waits until an app is no longer in this state.
+#[cfg(feature = "async")]
+pub(crate) struct Changing<'a>(pub(crate) &'a mut Attached, pub(crate) AttachmentState);
+
+#[cfg(feature = "async")]
+impl Work for Changing<'_> {
+    type Output = AttachmentState;
+
+    fn advance(&mut self) -> Result<Option<AttachmentState>, Error> {
+        let state = self.0.shared.acknowledge()?.state();
+        Ok((state != self.1 || state == AttachmentState::Detached).then_some(state))
+    }
+
+    fn awaits(&self) -> Awaited<'_> {
+        self.0.awaits()
+    }
+
+    fn late(&mut self, waited: Duration) -> Error {
+        self.0.late(waited)
+    }
+}
+
+/// The request that attaches an app, until its first line has arrived.
 pub(crate) struct Attaching<'a> {
-    opening: Opening<'a, AttachedLine>,
-    lines: Option<Lines<AttachedLine>>,
+    opening: Opening<'a, AppLine>,
+    lines: Option<Lines<AppLine>>,
+    /// Until then, the name may still belong to a handle that this request has superseded.
+    retries_until: Option<Instant>,
 }
 
 impl<'a> Attaching<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Attaching<'a> {
+        let supersedes = registry::supersede(socket, request);
         Attaching {
-            opening: Opening::new(socket, request, "it attaches no apps"),
-            lines: None,
+            retries_until: supersedes.then(|| Instant::now() + SUPERSEDING),
+            ..Attaching::resuming(socket, request, "new", Canceller::new())
         }
+    }
+
+    fn resuming(
+        socket: &'a Path,
+        request: &'a Request<'a>,
+        resume: &str,
+        canceller: Canceller,
+    ) -> Attaching<'a> {
+        let resume: String = resume.chars().filter(char::is_ascii_graphic).collect();
+        let opening = Opening::new(socket, request, "it attaches no apps");
+        Attaching {
+            opening: opening.with(format!("muster-resume: {resume}\r\n"), canceller),
+            lines: None,
+            retries_until: None,
+        }
+    }
+
+    fn may_retry(&self, error: &Error) -> bool {
+        matches!(error, Error::Refused(problem) if problem.kind.ends_with(":app-attached"))
+            && (self.retries_until).is_some_and(|until| Instant::now() < until)
     }
 }
 
 impl Work for Attaching<'_> {
-    type Output = Attached;
+    type Output = (Lines<AppLine>, AppLine);
 
-    fn advance(&mut self) -> Result<Option<Attached>, Error> {
+    fn advance(&mut self) -> Result<Option<Self::Output>, Error> {
         if self.lines.is_none() {
-            self.lines = self.opening.advance()?;
+            match self.opening.advance() {
+                Err(error) if self.may_retry(&error) => self.opening.reset(),
+                result => self.lines = result?,
+            }
         }
         let Some(lines) = &mut self.lines else {
             return Ok(None);
         };
         let first = next_line(lines)?;
-        let lines = self.lines.take_if(|_| first.is_some());
-        Ok(lines.zip(first).map(|(lines, line)| Attached {
-            lines,
-            attachment: line.app.attachment,
-        }))
+        Ok(self.lines.take_if(|_| first.is_some()).zip(first))
     }
 
     fn awaits(&self) -> Awaited<'_> {
@@ -121,7 +383,7 @@ impl Work for Attaching<'_> {
 }
 
 /// The next line about the app, if one is here; an error once there will be none.
-fn next_line(lines: &mut Lines<AttachedLine>) -> Result<Option<AttachedLine>, Error> {
+fn next_line(lines: &mut Lines<AppLine>) -> Result<Option<AppLine>, Error> {
     match lines.try_next()? {
         Some(Line::Is(line)) => Ok(Some(line)),
         Some(Line::End) => Err(Error::broken(lines.socket(), "it did not keep the app")),

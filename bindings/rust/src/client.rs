@@ -162,7 +162,8 @@ impl Client {
     }
 
     /// Attaches an app to the agent's member: every member is told that it is up, and at once when
-    /// it is not. It lives as long as what this gives, or as the process `pid`.
+    /// it is not. It lives as long as what this gives, or as the process `pid`, and is attached
+    /// again if the agent restarts.
     pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
         self.hold(question::attach(app, pid).request())
     }
@@ -195,8 +196,9 @@ impl Client {
 
     /// The same with a request of one's own.
     pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
-        let attached = finish(&mut Attaching::new(&self.socket, request), self.patience);
-        attached.map_err(|error| self.explained(error))
+        let opened = finish(&mut Attaching::new(&self.socket, request), self.patience);
+        let opened = opened.map_err(|error| self.explained(error))?;
+        Attached::start(&self.socket, request, opened)
     }
 
     fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {

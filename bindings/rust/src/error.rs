@@ -150,6 +150,13 @@ impl Error {
         )
     }
 
+    pub(crate) fn cancelled() -> Error {
+        Error::System {
+            what: "keep the app attached",
+            error: io::Error::other("this process has attached it anew"),
+        }
+    }
+
     pub(crate) fn silent(socket: &Path, waited: Duration) -> Error {
         Error::Silent {
             socket: socket.to_owned(),

@@ -72,7 +72,7 @@ mod waiting;
 pub use asynchronous::{
     AsyncAttached, AsyncClient, AsyncEvents, AsyncInbox, AsyncLockLines, AsyncOutcomes,
 };
-pub use attached::Attached;
+pub use attached::{Attached, AttachmentState};
 pub use calls::{Call, Inbox, Outcomes};
 pub use cancel::Canceller;
 pub use client::Client;

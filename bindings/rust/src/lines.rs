@@ -51,9 +51,17 @@ impl PendingLines {
         socket: &Path,
         request: &Request<'_>,
     ) -> Result<Option<PendingLines>, Error> {
-        let canceller = Canceller::new();
+        PendingLines::begin_with(socket, request, "", Canceller::new())
+    }
+
+    fn begin_with(
+        socket: &Path,
+        request: &Request<'_>,
+        headers: &str,
+        canceller: Canceller,
+    ) -> Result<Option<PendingLines>, Error> {
         let is_lock = Resumer::applies_to(request);
-        let headers = if is_lock { resume::HEADER } else { "" };
+        let headers = if is_lock { resume::HEADER } else { headers };
         let connected = |connection: &Connection| canceller.follow(connection);
         let Some(reader) = LineReader::begin(socket, request, headers, connected)? else {
             return Ok(None);
@@ -264,6 +272,8 @@ pub(crate) struct Opening<'a, T> {
     socket: &'a Path,
     request: &'a Request<'a>,
     lacks: &'static str,
+    headers: String,
+    canceller: Canceller,
     lines: Option<PendingLines>,
     of: PhantomData<fn() -> T>,
 }
@@ -279,9 +289,25 @@ impl<'a, T> Opening<'a, T> {
             socket,
             request,
             lacks,
+            headers: String::new(),
+            canceller: Canceller::new(),
             lines: None,
             of: PhantomData,
         }
+    }
+
+    /// The same with further header lines, and a canceller that exists already.
+    pub(crate) fn with(self, headers: String, canceller: Canceller) -> Opening<'a, T> {
+        Opening {
+            headers,
+            canceller,
+            ..self
+        }
+    }
+
+    /// Abandons the request, so that it is sent again.
+    pub(crate) fn reset(&mut self) {
+        self.lines = None;
     }
 }
 
@@ -290,7 +316,9 @@ impl<T: DeserializeOwned> Work for Opening<'_, T> {
 
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {
         if self.lines.is_none() {
-            self.lines = PendingLines::begin(self.socket, self.request)?;
+            let canceller = self.canceller.clone();
+            self.lines =
+                PendingLines::begin_with(self.socket, self.request, &self.headers, canceller)?;
         }
         let Some(lines) = &mut self.lines else {
             return Ok(None);

@@ -7,6 +7,7 @@ use std::{fmt, io};
 
 use serde::de::DeserializeOwned;
 
+use crate::attached::mark_write;
 use crate::connection::{ANSWER_BYTES, Connection, READ_BYTES, Read};
 use crate::error::Error;
 use crate::http::{Decoder, Head, Request};
@@ -116,7 +117,8 @@ pub(crate) enum Progress {
 impl Pending {
     /// Connects and sends. `None`: the agent's queue of connections is full now.
     pub(crate) fn begin(socket: &Path, request: &Request<'_>) -> Result<Option<Pending>, Error> {
-        Pending::begin_with(socket, request, "", |_| Ok(()))
+        let (request, headers) = mark_write(socket, request);
+        Pending::begin_with(socket, &request, headers, |_| Ok(()))
     }
 
     /// The same with further header lines. `connected` runs before anything is sent.

@@ -230,7 +230,7 @@ fn has_ticked(timer: &ProcessLocal<OwnedFd>) -> bool {
 }
 
 /// Whether an agent causes this error while it stops or starts.
-fn is_restart(error: &Error) -> bool {
+pub(crate) fn is_restart(error: &Error) -> bool {
     let Error::Refused(problem) = error else {
         return matches!(error, Error::Broken { .. });
     };

@@ -72,7 +72,17 @@ impl<'a> Awaited<'a> {
 
 /// Waits for the result on this thread. Signals do not end it.
 pub(crate) fn finish<W: Work>(work: &mut W, patience: Duration) -> Result<W::Output, Error> {
+    finish_unless(work, patience, None)
+}
+
+/// The same, but fails once `stop` is readable.
+pub(crate) fn finish_unless<W: Work>(
+    work: &mut W,
+    patience: Duration,
+    stop: Option<BorrowedFd<'_>>,
+) -> Result<W::Output, Error> {
     let begun = Instant::now();
+    let stop = stop.map(|stop| (stop, PollFlags::IN));
     loop {
         if let Some(output) = work.advance()? {
             return Ok(output);
@@ -89,7 +99,14 @@ pub(crate) fn finish<W: Work>(work: &mut W, patience: Duration) -> Result<W::Out
         let ahead = |at: Instant| at.saturating_duration_since(Instant::now());
         let left = awaited.at.map(ahead).map_or(left, |ahead| left.min(ahead));
         let descriptor = awaited.descriptor.map(|descriptor| (descriptor, flags));
-        wait(descriptor.as_slice(), left)?;
+        let Some(stop) = stop else {
+            wait(descriptor.as_slice(), left)?;
+            continue;
+        };
+        wait(&[stop, descriptor.unwrap_or(stop)], left)?;
+        if wait(&[stop], Duration::ZERO)? == Woken::Ready {
+            return Err(Error::cancelled());
+        }
     }
 }
 

@@ -9,6 +9,9 @@ export! {
     /// it is not. It lives as long as the handle, and no longer than the process. `body` is the
     /// JSON of `POST /v1/apps/{app}`, or NULL. Free it with `muster_attached_free`, which detaches.
     ///
+    /// If the agent restarts, a thread of the library attaches the app again, with its health and
+    /// its ledger. That thread blocks all signals.
+    ///
     /// The app belongs to the calling process: a child of `fork` does not keep it attached. A
     /// daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
     /// whose exit also ends the app.
@@ -33,7 +36,15 @@ export! {
         attached.descriptor()
     }
 
-    /// Whether the app still is attached; an error when it is not, as after a restart of the agent.
+    /// The number of the app's current attachment, which can change when the agent restarts. 0
+    /// while the app is not attached.
+    fn muster_attached_attachment(attached: Option<&Attached>) -> u64 {
+        attached.attachment()
+    }
+
+    /// Whether the app is still attached. A short restart of the agent is no error. The status is
+    /// `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been gone for more than
+    /// three seconds, and while the app's ledger is closed because of a takeover.
     /// Never waits. For one thread at a time: another one gets `MUSTER_STATUS_BUSY`.
     fn muster_attached_check(attached: Option<&Attached>) -> Status {
         attached.check()

@@ -124,6 +124,20 @@ impl<T: AsFd> Drop for ProcessLocal<T> {
     }
 }
 
+/// Runs `act` while forks in other threads wait, so that no child inherits a lock that it holds. It
+/// has the restrictions of the function that [`ProcessLocal::open`] calls.
+pub fn without_fork<T>(act: impl FnOnce() -> T) -> T {
+    let _registry = Registry::lock();
+    act()
+}
+
+/// Runs `act` with all signals blocked. A thread that it starts inherits that mask, and so leaves
+/// the program's signals to the program's threads.
+pub fn without_signals<T>(act: impl FnOnce() -> T) -> T {
+    let _signals = BlockedSignals::new();
+    act()
+}
+
 /// Exclusive access to [`REGISTERED`]. Signals are blocked meanwhile, because a signal handler that
 /// forks would deadlock.
 struct Registry {

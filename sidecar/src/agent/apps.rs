@@ -1,11 +1,14 @@
 //! Apps: what the local socket asks for, and what becomes of one that nobody holds any more.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
+use std::task::Waker;
 
 use muster_swim::{
-    AppError, AppHealth, Attachment, CallId, ConsumerId, Ending, LockId, Time, limits,
+    AppError, AppHealth, AppState, Attachment, CallId, ConsumerId, Ending, LedgerHistory, LockId,
+    Node, Time, limits,
 };
 use smol::channel::Sender;
 
@@ -39,6 +42,76 @@ pub enum AppCommand {
     },
 }
 
+/// The state of an attached app that its client carries over a restart of the agent.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct AppSnapshot {
+    pub(crate) health: AppHealth,
+    pub(crate) note: String,
+    pub(crate) ledger: LedgerHistory,
+}
+
+/// The clients that attach their apps again after a restart.
+#[derive(Default)]
+pub(crate) struct Resumers {
+    /// For each app, the ledger history that its client knows, and the task that sends the next.
+    watching: BTreeMap<String, (LedgerHistory, Waker)>,
+}
+
+impl AppSnapshot {
+    /// `None` unless this attachment is up.
+    pub(crate) fn of(node: &Node, app: &str, attachment: Attachment) -> Option<AppSnapshot> {
+        let held = node.apps().get(app);
+        let held = held.filter(|held| held.attachment == attachment)?;
+        let AppState::Up { health, note } = &held.state else {
+            return None;
+        };
+        Some(AppSnapshot {
+            health: *health,
+            note: note.to_string(),
+            ledger: node.ledger_history(app).unwrap_or_default(),
+        })
+    }
+}
+
+impl Resumers {
+    /// Wakes the tasks whose ledger history has changed. No event reports that.
+    pub(super) fn wake_changed(&mut self, node: &Node) {
+        self.watching.retain(|app, (known, waker)| {
+            let is_same = node.ledger_history(app).as_ref() == Some(known);
+            if !is_same {
+                waker.wake_by_ref();
+            }
+            is_same
+        });
+    }
+}
+
+impl Handle {
+    /// Attaches an app with the state that it had before the agent restarted.
+    pub(crate) async fn resume_app(
+        &self,
+        app: String,
+        snapshot: AppSnapshot,
+    ) -> Result<Outcome, CommandError> {
+        let resume = move |handle: &Handle, now| {
+            let attachment = with_note(&snapshot.note, |note| {
+                let ledger = snapshot.ledger.clone();
+                handle.change(|node| node.resume_app(&app, snapshot.health, note, ledger, now))
+            })?;
+            Ok(Attached::outcome(app, attachment, handle))
+        };
+        self.run_in_loop(resume).await
+    }
+
+    /// Wakes a task once the ledger history of `app` differs from `known`.
+    pub(crate) fn watch_ledger(&self, app: &str, known: &LedgerHistory, waker: &Waker) {
+        if known.member.is_some() {
+            let watcher = (known.clone(), waker.clone());
+            self.desk().apps.watching.insert(app.to_owned(), watcher);
+        }
+    }
+}
+
 /// An attachment: when the last clone is dropped and nobody said how the app ended, it is lost.
 #[derive(Clone)]
 pub struct Attached(Arc<Hold>);
@@ -64,11 +137,21 @@ pub(crate) enum Lost {
     Lock(LockId),
     /// It watches locks no more.
     Watcher,
-    /// Only wakes the loop, because a client changed the node directly.
-    Nothing,
+    /// Not a loss: a job of [`Handle::run_in_loop`] is due. It runs after the losses before it,
+    /// which may free a name that it needs.
+    Job,
 }
 
 impl Attached {
+    fn outcome(app: String, attachment: Attachment, handle: &Handle) -> Outcome {
+        let lost = handle.losing();
+        Outcome::Attached(Attached(Arc::new(Hold {
+            app,
+            attachment,
+            lost,
+        })))
+    }
+
     /// The name of the app.
     pub fn app(&self) -> &str {
         &self.0.app
@@ -108,12 +191,7 @@ impl AppCommand {
         match self {
             AppCommand::Attach { app } => {
                 let attachment = handle.change(|node| node.attach(&app, now))?;
-                let lost = handle.losing();
-                Ok(Outcome::Attached(Attached(Arc::new(Hold {
-                    app,
-                    attachment,
-                    lost,
-                }))))
+                Ok(Attached::outcome(app, attachment, handle))
             }
             AppCommand::End {
                 app,
@@ -126,14 +204,18 @@ impl AppCommand {
             AppCommand::Report { app, health, note } => {
                 let report =
                     |note: &str| handle.change(|node| node.report_app(&app, health, note, now));
-                match report(&fitted(&note)) {
-                    // How it is counts, also where its words find no room beside those of others.
-                    Err(AppError::TooLarge) => report("")?,
-                    result => result?,
-                }
+                with_note(&note, report)?;
                 Ok(Outcome::Done)
             }
         }
+    }
+}
+
+/// Publishes a health with its note, or without if the notes of other apps leave no room.
+fn with_note<T>(note: &str, publish: impl Fn(&str) -> Result<T, AppError>) -> Result<T, AppError> {
+    match publish(&fitted(note)) {
+        Err(AppError::TooLarge) => publish(""),
+        result => result,
     }
 }
 
@@ -167,11 +249,12 @@ impl Lost {
                 // What ended already was told when it did.
                 let _ = handle.change(|node| node.end_app(app, ended, Ending::Lost, now));
             }
+            Lost::Job => handle.run_next_job(now),
             Lost::Call(id) => handle.change(|node| node.give_up_call(*id, now)),
             Lost::Consumer(id) => handle.change(|node| node.dismiss(*id, now)),
             Lost::Lock(id) => handle.change(|node| node.unlock(*id, now)),
             // The desk knows whether others still do.
-            Lost::Watcher | Lost::Nothing => {}
+            Lost::Watcher => {}
         }
     }
 }

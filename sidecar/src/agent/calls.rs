@@ -9,7 +9,7 @@ use muster_swim::{
 };
 use smol::channel::{Receiver, Sender, unbounded};
 
-use super::apps::Lost;
+use super::apps::{Lost, Resumers};
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 use super::locks::Lockers;
 
@@ -104,6 +104,7 @@ pub(crate) struct Desk {
     begins: BTreeMap<OfferId, Answer>,
     pub(super) ledgers: BTreeMap<LedgerTicket, Answer>,
     pub(super) locks: Lockers,
+    pub(super) apps: Resumers,
 }
 
 impl Desk {
@@ -161,6 +162,7 @@ impl Desk {
         }
         self.tell_ledgers(handle);
         self.tell_locks(handle);
+        handle.read(|node| self.apps.wake_changed(node));
     }
 
     fn tell(&mut self, news: CallNews) {
@@ -191,7 +193,7 @@ impl Desk {
     /// Nobody holds it any more.
     pub(crate) fn forget(&mut self, lost: &Lost, handle: &Handle, now: Time) {
         match lost {
-            Lost::App { .. } | Lost::Nothing => {}
+            Lost::App { .. } | Lost::Job => {}
             Lost::Call(id) => {
                 self.calls.remove(id);
             }

@@ -1,7 +1,7 @@
 //! What the local socket may do with the running node: read it, and ask the loop for a change.
 
 use std::cell::{OnceCell, RefCell, RefMut};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -14,6 +14,7 @@ use muster_swim::{
     TagError, Time, View,
 };
 use smol::channel::{Receiver, Sender, bounded, unbounded};
+use smol::future::or;
 
 use super::apps::{AppCommand, Attached, Lost};
 use super::calls::{Attending, CallCommand, Calling, Desk};
@@ -34,6 +35,8 @@ const STUCK: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Handle(Rc<Shared>);
 
+type Job = Box<dyn FnOnce(&Handle, Time)>;
+
 struct Shared {
     node: RefCell<Node>,
     log: Rc<RefCell<EventLog>>,
@@ -42,6 +45,7 @@ struct Shared {
     /// One for each attachment, of which the core takes few at a time.
     lost: (Sender<Lost>, Receiver<Lost>),
     desk: RefCell<Desk>,
+    jobs: RefCell<VecDeque<Job>>,
     waiting: RefCell<Waiting>,
     /// The app that this member waits for before it joins.
     waits_for: RefCell<Option<String>>,
@@ -226,6 +230,7 @@ impl Handle {
             requests,
             lost: unbounded(),
             desk: RefCell::default(),
+            jobs: RefCell::default(),
             waiting: RefCell::default(),
             waits_for: RefCell::default(),
             store: OnceCell::new(),
@@ -309,6 +314,37 @@ impl Handle {
             (None, Lifecycle::Joining | Lifecycle::Member) => Ok(()),
             (None, Lifecycle::Removed) => Err(CommandError::NameLost),
             (None, Lifecycle::Leaving | Lifecycle::Left) => Err(CommandError::Stopping),
+        }
+    }
+
+    /// Has the loop run a request that is no [`Command`]. Only the loop may change the node,
+    /// because it must drain the node after each change.
+    pub(super) async fn run_in_loop<T: 'static>(
+        &self,
+        job: impl FnOnce(&Handle, Time) -> Result<T, CommandError> + 'static,
+    ) -> Result<T, CommandError> {
+        let (answer, answered) = bounded(1);
+        self.0
+            .jobs
+            .borrow_mut()
+            .push_back(Box::new(move |handle, now| {
+                if !answer.is_closed() {
+                    let _ = answer.try_send(job(handle, now));
+                }
+            }));
+        let _ = self.losing().try_send(Lost::Job);
+        let stopped = async {
+            self.0.requests.closed().await;
+            None
+        };
+        let result = or(async { answered.recv().await.ok() }, stopped).await;
+        result.unwrap_or(Err(CommandError::Stopping))
+    }
+
+    pub(super) fn run_next_job(&self, now: Time) {
+        let job = self.0.jobs.borrow_mut().pop_front();
+        if let Some(job) = job {
+            job(self, now);
         }
     }
 

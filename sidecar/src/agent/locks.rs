@@ -121,13 +121,22 @@ impl Lockers {
 
 impl Handle {
     /// Requests a lock that stays held while the agent restarts.
-    pub(crate) fn lock_resumably(
+    pub(crate) async fn lock_resumably(
         &self,
         lock: NewLock,
         resumption: Resumption,
     ) -> Result<Locking, CommandError> {
+        let request = |handle: &Handle, now| handle.request_lock(lock, resumption, now);
+        self.run_in_loop(request).await
+    }
+
+    fn request_lock(
+        &self,
+        lock: NewLock,
+        resumption: Resumption,
+        now: Time,
+    ) -> Result<Locking, CommandError> {
         self.check_running()?;
-        let now = self.clock().now();
         let id = match resumption {
             Resumption::Later => {
                 let mut nonce = [0; 8];
@@ -144,7 +153,6 @@ impl Handle {
                 self.change(|node| node.resume_lock(lock, secret, until, now))
             }
         };
-        let _ = self.losing().try_send(Lost::Nothing);
         let id = id.map_err(CommandError::Lock)?;
         Ok(self.desk().locks.follow(id, self))
     }

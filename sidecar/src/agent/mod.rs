@@ -38,6 +38,7 @@ use smol::Timer;
 use zeroize::Zeroizing;
 
 pub use advertise::AdvertiseError;
+pub(crate) use apps::AppSnapshot;
 pub use apps::{AppCommand, Attached};
 pub use calls::{Attending, CallCommand, Calling};
 pub use events::EventLog;

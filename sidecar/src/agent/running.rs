@@ -374,6 +374,9 @@ impl Running {
                 match self.handle.read(|node| node.lifecycle()) {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {
                         report::leaving(signal.as_str(), None, self.log.is_some());
+                        let grace = self.current.restart_grace;
+                        self.handle.change(|node| node.reserve_ledgers(grace, now));
+                        self.drain_once();
                         self.handle.change(|node| node.leave(now));
                     }
                     Lifecycle::Leaving | Lifecycle::Left if signal == Signal::Leave => {}

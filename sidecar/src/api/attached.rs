@@ -4,16 +4,30 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use muster_swim::Attachment;
+use serde::Serialize;
 use smol::Timer;
 
+use super::app_resume;
 use super::process_watch::ProcessWatch;
 use super::stream::Stopping;
 use crate::agent::events::ReaderId;
-use crate::agent::{Attached, Handle};
+use crate::agent::{AppSnapshot, Attached, Handle};
 use crate::shapes::{self, App, AttachedLine};
 
-/// A body with a line at its start and one at its end. When it is dropped, because the client went
-/// away, or when the process ends, the app is lost.
+#[derive(Serialize)]
+struct Line {
+    #[serde(flatten)]
+    line: AttachedLine,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resume: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    ledger_closed: bool,
+}
+
+/// A body with a line at its start and one at its end. A client that will resume the app also gets
+/// one whenever its snapshot changes. When the body is dropped, because the client went away, or
+/// when the process ends, the app is lost.
 pub(super) struct AttachedBody {
     handle: Handle,
     member: String,
@@ -24,6 +38,9 @@ pub(super) struct AttachedBody {
     process: Option<ProcessWatch>,
     /// The next event may be the app's end.
     reader: ReaderId,
+    will_resume: bool,
+    /// The last snapshot that was sent.
+    snapshot: Option<AppSnapshot>,
     greeted: bool,
     over: bool,
     keep_alive: Timer,
@@ -36,6 +53,7 @@ impl AttachedBody {
         handle: &Handle,
         attached: Attached,
         process: Option<ProcessWatch>,
+        will_resume: bool,
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> AttachedBody {
@@ -47,6 +65,8 @@ impl AttachedBody {
             attached: Some(attached),
             process,
             reader: handle.log().borrow_mut().add_reader(),
+            will_resume,
+            snapshot: None,
             greeted: false,
             over: false,
             keep_alive: Timer::after(keep_alive_interval),
@@ -60,7 +80,14 @@ impl AttachedBody {
             return Poll::Ready(None);
         }
         let app = self.look();
-        if !std::mem::replace(&mut self.greeted, true) {
+        let snapshot = self.will_resume.then(|| {
+            let attachment = Attachment(self.attachment);
+            self.handle
+                .read(|node| AppSnapshot::of(node, &self.name, attachment))
+        });
+        let before = std::mem::replace(&mut self.snapshot, snapshot.flatten());
+        let has_changed = self.snapshot.is_some() && self.snapshot != before;
+        if !std::mem::replace(&mut self.greeted, true) || has_changed {
             return Poll::Ready(Some(self.line(app)));
         }
         if app.state == "down" {
@@ -74,6 +101,10 @@ impl AttachedBody {
             .log()
             .borrow_mut()
             .wait(self.reader, context.waker());
+        if let Some(snapshot) = &self.snapshot {
+            self.handle
+                .watch_ledger(&self.name, &snapshot.ledger, context.waker());
+        }
         let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
         if self.process.as_mut().is_some_and(ended) {
             // The loop hears of it, and its event wakes this body for the last line.
@@ -104,6 +135,12 @@ impl AttachedBody {
             member: self.member.clone(),
             name: self.name.clone(),
             app,
+        };
+        let snapshot = self.snapshot.as_ref();
+        let line = Line {
+            line,
+            resume: snapshot.map(app_resume::encode),
+            ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),
         };
         let mut text = serde_json::to_vec(&line).expect("the shapes have only text as keys");
         text.push(b'\n');

@@ -4,6 +4,7 @@
 //! bounds the connections, `routes` answers, `metrics` counts, `events` and `stream` carry the
 //! events, `access` decides who may read and who may change things.
 
+mod app_resume;
 mod attached;
 mod calling;
 mod client_clock;

@@ -316,7 +316,10 @@ impl Context {
             Endpoint::Begin => self.begin_call(&argument).await,
             Endpoint::Answered => self.answer_call(&argument, &query, body).await,
             Endpoint::Ledgers => self.left_ledgers(&query).await,
-            Endpoint::WriteLedger => self.write_ledger(&argument, &query, body).await,
+            Endpoint::WriteLedger => {
+                self.write_ledger(&argument, &query, &head.headers, body)
+                    .await
+            }
             Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,
             Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
             Endpoint::Locks => self.locks().await,

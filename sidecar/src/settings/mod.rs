@@ -78,6 +78,8 @@ pub struct Settings {
     pub non_voting: bool,
     /// The app without which this member does not take part.
     pub require: Option<String>,
+    /// How long the ledgers of attached apps are withheld from takers after a graceful stop.
+    pub restart_grace: Duration,
     /// The local socket; `None`: the usual place of [`default_socket`].
     pub socket: Option<PathBuf>,
     /// Who may use the local socket.
@@ -343,7 +345,7 @@ impl Settings {
         let is_read_again = |name: &str| {
             matches!(
                 name,
-                "log_level" | "tags" | "key_file" | "key_grace" | "plaintext"
+                "log_level" | "tags" | "key_file" | "key_grace" | "plaintext" | "restart_grace"
             )
         };
         let fixed = fixed.filter(|name| !is_read_again(name));
@@ -425,6 +427,7 @@ impl Settings {
             seeds: Vec::new(),
             key_file: None,
             key_grace: Duration::from_secs(24 * 3600),
+            restart_grace: Duration::from_secs(10),
             plaintext: None,
             tags: Tags::default(),
             data_dir: None,

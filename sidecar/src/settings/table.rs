@@ -312,6 +312,16 @@ pub static TABLE: &[Setting] = &[
         show: |_| "none".to_owned(),
     },
     Setting {
+        name: "restart_grace",
+        doc: "How long the ledgers of attached apps are withheld from takeover after this agent \
+              stops gracefully",
+        value_name: "DURATION",
+        form: Form::Duration,
+        allowed: Allowed::Words("0s to 1h; 0s: takeover starts immediately"),
+        take: |s, text| put(&mut s.restart_grace, values::restart_grace(text)),
+        show: |s| values::human(s.restart_grace),
+    },
+    Setting {
         name: "event_buffer",
         doc: "Events kept for clients that come back",
         value_name: "N",

@@ -108,6 +108,11 @@ pub(crate) fn key_grace(text: &str) -> Option<Duration> {
     (grace <= GRACE).then_some(grace)
 }
 
+pub(super) fn restart_grace(text: &str) -> Option<Duration> {
+    let grace = humantime::parse_duration(text).ok()?;
+    (grace <= muster_swim::limits::RESTART_GRACE).then_some(grace)
+}
+
 /// Whether this is a key rather than the name of a file that has one: 32 bytes in base64, with
 /// padding or without, or in hexadecimal digits. Also behind `./` or the name of a folder, where
 /// somebody took it for a file.

@@ -19,6 +19,12 @@ fn members_are_upgraded_one_by_one_and_one_goes_back() {
 }
 
 #[test]
+fn an_app_keeps_its_health_over_restarts_of_both_releases() {
+    let (old, new) = (earlier(), Release::today());
+    mixed::app_is_attached_again(&[&old, &old, &new, &old]);
+}
+
+#[test]
 fn a_newer_coordinator_has_a_successor_among_two_releases() {
     mixed::coordinator_dies(&Release::today(), &earlier());
 }

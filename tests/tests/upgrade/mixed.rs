@@ -117,3 +117,27 @@ pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
     cluster.wait_all_agree();
     nobody_died(&cluster, &marks, &[coordinator]);
 }
+
+/// An app of today's client library stays attached while its agent runs these releases in turn.
+pub(crate) fn app_is_attached_again(releases: &[&Release]) {
+    let mut cluster = five(releases[0]);
+    let client = muster_client::Client::at(cluster.host(2).socket());
+    let _web = client.attach("web", None).expect("the name is free");
+    for (turn, release) in releases[1..].iter().enumerate() {
+        let note = format!("turn {turn}");
+        let reported = client.report_app("web", "failing", &note);
+        reported.expect("it is attached");
+        let is_known = |cluster: &Cluster| {
+            let asker = muster_client::Client::at(cluster.host(1).socket());
+            let mut member = asker.member("n2").map_err(|error| error.to_string())?;
+            let app = member.apps.remove("web").unwrap_or_default();
+            match (app.health.as_deref(), app.note.as_ref()) == (Some("failing"), Some(&note)) {
+                true => Ok(()),
+                false => Err(format!("{app:?}")),
+            }
+        };
+        cluster.wait(SOON, "the health is known", is_known);
+        replace(&mut cluster, 2, release);
+        cluster.wait(SOON, "the health is restored", is_known);
+    }
+}

@@ -27,14 +27,23 @@ PASSING = (
     "holder-silent",
     "too-many-waiting",
     "ledgers-full",
+    "stopping",
 )
+
+#: Seconds that a restart of the agent may take.
+RESTART = 3.0
 
 
 def patiently(ask: Callable[[], T]) -> T:
-    """Asks until it is no longer refused for a reason that passes."""
+    """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
+    gone_since: Optional[float] = None
     while True:
         try:
             return ask()
+        except (muster.NoAgent, muster.Broken):
+            gone_since = gone_since or time.monotonic()
+            if time.monotonic() > gone_since + RESTART:
+                raise
         except muster.Refused as refused:
             if refused.problem not in PASSING:
                 raise
@@ -72,7 +81,7 @@ class Hand:
 
 
 def or_end(act: Callable[..., None], *given: Any) -> None:
-    """A worker whose sidecar is gone counts as dead: others get what it holds. So it ends."""
+    """Exits if the agent stays away or the ledger was taken over: others then get its tasks."""
     try:
         act(*given)
     except muster.MusterError as error:

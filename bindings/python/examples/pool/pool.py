@@ -16,6 +16,7 @@ import os
 import threading
 import time
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Callable, Dict, List, NamedTuple, Optional, Set, Tuple, TypeVar
 
 import muster
@@ -39,7 +40,11 @@ PASSING = (
     "holder-silent",
     "too-many-waiting",
     "ledgers-full",
+    "stopping",
 )
+
+#: Seconds that a restart of the agent may take.
+RESTART = 3.0
 
 #: Why there is no ledger: nobody wrote it, somebody is done with it, or all that held it are gone.
 NONE = ("no-such-ledger", "lost")
@@ -91,10 +96,15 @@ class Plan:
 
 
 def patiently(ask: Callable[[], T]) -> T:
-    """Asks until it is no longer refused for a reason that passes."""
+    """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
+    gone_since: Optional[float] = None
     while True:
         try:
             return ask()
+        except (muster.NoAgent, muster.Broken):
+            gone_since = gone_since or time.monotonic()
+            if time.monotonic() > gone_since + RESTART:
+                raise
         except muster.Refused as refused:
             if refused.problem not in PASSING:
                 raise
@@ -139,23 +149,30 @@ def work(client: muster.Client, own: Own, results: str, seconds: float) -> None:
     """Does what it is told, job by job, and writes down before each what is left."""
     own.write(Order(0, 0, 0, 0))
     member, file = client.status()["name"], os.open(results, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
-    inbox = client.inbox(f"work-{own.run[1]}")
+    attachment, finished = own.run[1], ""
+    inbox = client.inbox(f"work-{attachment}")
     while True:
-        call = inbox.wait(1)
-        # Whose sidecar has restarted is dead to the others: this raises, and the program ends.
+        if own.app.attachment not in (None, attachment):  # The agent has restarted.
+            attachment = own.app.attachment
+            inbox = patiently(partial(client.inbox, f"work-{attachment}"))
+        call = patiently(partial(inbox.wait, 1))
+        # This raises if the agent stays away, or if the leader has reassigned this worker's jobs.
         own.app.check()
         if call is None:
             continue
         order = Order(*json.loads(call.body))
-        if order.token != leading(client):
-            call.answer("another one leads", status=1)
-            continue
-        for job in range(order.first, order.end):
-            own.write(order._replace(first=job))
-            os.write(file, f"begin {job} {member} {os.getpid()}\n".encode())
-            time.sleep(seconds)  # The work itself.
-            os.write(file, f"done {job} {member} {os.getpid()}\n".encode())
-        call.answer()
+        # A restarted agent has forgotten the idempotency keys, so an order can arrive again.
+        if order.key != finished:
+            if order.token != leading(client):
+                patiently(partial(call.answer, "another one leads", status=1))
+                continue
+            for job in range(order.first, order.end):
+                own.write(order._replace(first=job))
+                os.write(file, f"begin {job} {member} {os.getpid()}\n".encode())
+                time.sleep(seconds)  # The work itself.
+                os.write(file, f"done {job} {member} {os.getpid()}\n".encode())
+            finished = order.key
+        patiently(call.answer)
 
 
 class Leader:
@@ -205,7 +222,7 @@ class Leader:
     def workers(self) -> Set[Worker]:
         return {
             Worker(member.name, member.instance, member.apps["worker"]["attachment"])
-            for member in self.client.members(app="worker")
+            for member in patiently(lambda: self.client.members(app="worker", consistent=True))
             if member.verdict is muster.Verdict.UP
         }
 
@@ -214,7 +231,11 @@ class Leader:
         left = patiently(self.client.left_ledgers)
         with self.changes:
             has_jobs = set(self.plan.given)
-        for worker in (self.workers() | has_jobs) - self.served:
+        alive = self.workers()
+        # A worker that seems gone may be back as another one, after a restart of its agent.
+        unsettled = {worker.member for worker in has_jobs - alive}
+        new = {worker for worker in alive if worker.member not in unsettled}
+        for worker in (new | has_jobs) - self.served:
             self.served.add(worker)
             threading.Thread(target=self.serve, args=[worker], daemon=True).start()
         if not self.lock.is_held:
@@ -237,6 +258,7 @@ class Leader:
             if order is not None:
                 self.settle(worker, self.left_of(order, worker))
             order = None
+        self.served.discard(worker)
 
     def give(self, worker: Worker) -> Optional[Order]:
         with self.changes:
@@ -256,7 +278,8 @@ class Leader:
         while True:
             try:
                 # Its key makes it harmless to ask again, also for a later leader: it is done once.
-                called = self.client.call(
+                call = partial(
+                    self.client.call,
                     worker.member,
                     # Of this run: the next one beside the same member does not take it.
                     f"work-{worker.attachment}",
@@ -265,15 +288,23 @@ class Leader:
                     instance=worker.instance,
                     key=order.key,
                 )
+                called = patiently(call)
                 return order if called.status else order._replace(first=order.end)
             except (muster.NotDone, muster.OutcomeUnknown):
                 if worker not in self.workers():
                     break
             time.sleep(0.02)
-        return self.noted_by(worker, order)
+        left = self.noted_by(worker, order)
+        if left is not None:
+            return left
+        for other in self.workers():
+            if other.member == worker.member and self.noted_by(other, order):
+                # It is the same process, which has kept its ledger over a restart of its agent.
+                return self.left_of(order, other)
+        return order
 
-    def noted_by(self, worker: Worker, order: Order) -> Order:
-        """What a worker that is gone had left of its order: all, if its ledger does not speak of it."""
+    def noted_by(self, worker: Worker, order: Order) -> Optional[Order]:
+        """What is left of an order, if the worker's ledger records it."""
         member, instance, attachment = worker
         try:
             ledger = patiently(
@@ -284,9 +315,9 @@ class Leader:
         except muster.Refused as refused:
             if refused.problem not in NONE:
                 raise
-            return order
+            return None
         left = Order(*json.loads(ledger.body))
-        return left if left.key == order.key else order
+        return left if left.key == order.key else None
 
     def settle(self, worker: Worker, left: Order) -> None:
         with self.changes:

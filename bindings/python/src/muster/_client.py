@@ -445,12 +445,14 @@ class App(Closing):
 
     Closed, it has ended in order: the others are told ``detached``. Else, and when an error leaves the
     ``with``, they are told ``lost``.
+
+    If the agent restarts, the app is attached again, with its health and its ledger.
     """
 
     def __init__(
         self, client: Any, app: str, timeout: Optional[float], waits: Optional[Waits] = None
     ) -> None:
-        deadline, check = Deadline(timeout), (waits or Waits()).checker()
+        check = (waits or Waits()).checker()
         name, patience = _lib.given(app), _lib.milliseconds(timeout)
         attach, nothing = _lib.lib.muster_client_attach, _lib.ffi.NULL
         handle = _lib.patiently(
@@ -458,10 +460,16 @@ class App(Closing):
         )
         self._owned = _lib.Owned("app", handle)
         self._client, self._name = client, app
-        self._attachment = ask(client, _questions.attachment(app), deadline.left, check)
+
+    @property
+    def attachment(self) -> Optional[int]:
+        """The number of the current attachment, which can change when the agent restarts. ``None``
+        while the app is not attached."""
+        return int(_lib.lib.muster_attached_attachment(self._owned.use())) or None
 
     def check(self) -> None:
-        """Raises when the app is no longer attached, as after a restart of the agent."""
+        """Raises ``Broken`` if the app has ended, while the agent has been gone for more than three
+        seconds, and while the app's ledger is closed because of a takeover."""
         _lib.asked(_lib.lib.muster_attached_check, self._owned.use())
 
     def close(self) -> None:
@@ -470,8 +478,9 @@ class App(Closing):
             # Whoever cannot say it is lost. A forked child has nothing to say.
             with contextlib.suppress(MusterError):
                 # Another start of the agent may have given its number to another app.
-                self.check()
-                ask(self._client, _questions.detach(self._name, self._attachment), GOODBYE)
+                number = self.attachment
+                if number is not None:
+                    ask(self._client, _questions.detach(self._name, number), GOODBYE)
         finally:
             self._owned.close()
 

@@ -196,12 +196,6 @@ def remove_tag(key: str) -> Question[None]:
     return Question("DELETE", "/v1/tags/" + part(key), _nothing)
 
 
-def attachment(app: str) -> Question[int]:
-    """Which attachment an app has: it may have a successor of the same name."""
-    path = "/v1/apps?" + urlencode({"name": app}, quote_via=quote)
-    return Question("GET", path, lambda raw: int(raw["apps"][app]["attachment"]))
-
-
 def detach(app: str, number: int) -> Question[None]:
     path, body = "/v1/apps/" + part(app), json.dumps({"attachment": number})
     return Question("DELETE", path, _nothing, body)

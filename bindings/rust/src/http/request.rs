@@ -59,6 +59,20 @@ impl<'a> Request<'a> {
         self.body.as_ref().map_or(&[], |(_, body)| body)
     }
 
+    pub(crate) fn with_target(self, target: String) -> Request<'a> {
+        let target = target.into();
+        Request { target, ..self }
+    }
+
+    /// A copy that borrows nothing.
+    pub(crate) fn to_static(&self) -> Request<'static> {
+        let request = Request::new(self.method.to_string(), self.target.to_string());
+        match &self.body {
+            Some((media_type, body)) => request.with_body(media_type.to_string(), body.to_vec()),
+            None => request,
+        }
+    }
+
     /// What is sent before the body, or why no part of it may be: it would pass for another.
     pub(crate) fn head(&self) -> Result<Vec<u8>, String> {
         self.head_with("")

@@ -1,11 +1,12 @@
 //! Apps, which live as long as what attached them.
 
-use muster_client::{AsyncClient, Client, Error};
+use muster_client::{AsyncClient, AttachmentState, Client, Error};
 
 use crate::peer::{Does, Peer, block_on, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
-const UP: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7}\n";
+const UP: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7,\
+                  \"resume\":\"first\"}\n";
 const DOWN: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"down\",\"attachment\":7,\
                     \"ended\":\"exited\",\"status\":3}\n";
 
@@ -51,6 +52,37 @@ fn its_end_is_told_and_an_agent_that_goes_away_is_an_error() {
     assert_eq!(ended.expect("it is told").ended.as_deref(), Some("exited"));
     let lost = client.attach("web", None).and_then(|mut web| web.ended());
     assert!(matches!(lost, Err(Error::Broken { .. })));
+}
+
+#[test]
+fn it_is_attached_again_with_the_last_resume_value_until_its_name_is_taken() {
+    let second = UP.replace("first", "second");
+    let third = UP.replace("first", "third").replace('7', "2");
+    let peer = Peer::new([
+        Does::Says(format!("{HEAD}{UP}{second}")),
+        Does::Says(problem("503 Service Unavailable", "stopping")),
+        Does::Says(format!("{HEAD}{third}")),
+        Does::Says(problem("409 Conflict", "app-attached")),
+    ]);
+    let web = Client::at(peer.socket()).attach("web", Some(17));
+    let mut web = web.expect("it is attached");
+    let error = web.ended().expect_err("its name is taken").to_string();
+    assert!(error.contains("it was not attached again"), "{error}");
+    assert_eq!(
+        (web.state(), web.attachment()),
+        (AttachmentState::Detached, 2)
+    );
+    for (asked, resume) in peer
+        .asked()
+        .iter()
+        .zip(["new", "second", "second", "third"])
+    {
+        assert!(
+            asked.contains(&format!("\r\nmuster-resume: {resume}\r\n")),
+            "{asked}"
+        );
+        assert!(asked.ends_with("{\"pid\":17}"), "{asked}");
+    }
 }
 
 #[test]

@@ -8,6 +8,7 @@ use rustix::process::Pid;
 
 use super::{Context, Result, empty, json, unknown_parameter, with_type};
 use crate::agent::{AppCommand, Command, Outcome};
+use crate::api::app_resume;
 use crate::api::attached::AttachedBody;
 use crate::api::problem::Problem;
 use crate::api::process_watch::ProcessWatch;
@@ -52,12 +53,35 @@ impl Context {
             .document_if_any(headers, body, APP_BYTES, example)
             .await?;
         let process = attach.pid.map(process).transpose()?;
-        let command = Command::App(AppCommand::Attach { app });
-        let Outcome::Attached(attached) = self.command(command).await? else {
+        let resume = headers.get("muster-resume");
+        let outcome = match resume.filter(|value| *value != "new") {
+            Some(value) => {
+                let snapshot = value.to_str().ok().and_then(app_resume::decode);
+                let snapshot = snapshot.ok_or_else(|| {
+                    Problem::invalid(
+                        "Muster-Resume must be `new`, or the last `resume` value of the app's \
+                         previous attachment",
+                    )
+                })?;
+                self.handle.resume_app(app, snapshot).await?
+            }
+            None => {
+                self.command(Command::App(AppCommand::Attach { app }))
+                    .await?
+            }
+        };
+        let Outcome::Attached(attached) = outcome else {
             unreachable!("an app that was attached has an attachment")
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
-        let body = AttachedBody::new(&self.handle, attached, process, keep_alive, stopping);
+        let body = AttachedBody::new(
+            &self.handle,
+            attached,
+            process,
+            resume.is_some(),
+            keep_alive,
+            stopping,
+        );
         let body = Answer::Attached(Box::new(body));
         let mut response = with_type(StatusCode::OK, LINES, body);
         let headers = response.headers_mut();

@@ -1,19 +1,26 @@
 //! Routes of ledgers.
 
+use std::time::Duration;
+
 use hyper::body::{Body, Bytes};
-use hyper::header::{CACHE_CONTROL, HeaderName, HeaderValue};
+use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderName, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::{Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, limits};
+use muster_swim::{
+    Attachment, Instance, LedgerAnswer, LedgerInfo, LedgerPick, NewLedger, Node, limits,
+};
 
 use super::calls::{name, number};
 use super::{Context, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
-use crate::api::problem::Problem;
+use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
 /// How many others hold a ledger when nothing else is said.
 const COPIES: usize = 2;
+
+/// How long a write waits for its app to be attached again after a restart.
+const REATTACH: Duration = Duration::from_secs(2);
 
 /// The headers of a ledger.
 const INSTANCE: HeaderName = HeaderName::from_static("muster-instance");
@@ -26,6 +33,7 @@ impl Context {
         &self,
         of: &str,
         query: &[(String, String)],
+        headers: &HeaderMap,
         body: B,
     ) -> Result<Response<Answer>>
     where
@@ -47,7 +55,12 @@ impl Context {
             }
         }
         ledger.body = self.read(body, limits::LEDGER_BYTES).await?.into();
-        match self.ask_ledgers(LedgerCommand::Write(ledger)).await? {
+        if is_owned_by_app(headers)? && ledger.attachment != Some(Attachment(0)) {
+            let current = self.attachment_of(of).await?;
+            ledger.attachment.get_or_insert(current);
+        }
+        let written = self.ask_ledgers(LedgerCommand::Write(ledger)).await;
+        match written.map_err(|problem| self.explain_closed(problem, of))? {
             LedgerAnswer::Written {
                 id,
                 version,
@@ -65,6 +78,39 @@ impl Context {
                 unreachable!("what is written is told as written")
             }
         }
+    }
+
+    /// The attachment of an app that must own a write. After a restart, the write can arrive first.
+    async fn attachment_of(&self, app: &str) -> Result<Attachment> {
+        let known = |node: &Node| {
+            node.apps()
+                .get(app)
+                .map(|app| (app.attachment, app.is_up()))
+        };
+        let detached = || {
+            let detail = format!(
+                "the app {app:?} is not attached to this member, so others may have taken over its \
+                 ledger; attach the app again before it writes"
+            );
+            Problem::new(Kind::Closed, detail)
+        };
+        let (attachment, is_up) = match self.handle.read(known) {
+            Some(known) => known,
+            None => self.wait(REATTACH, self.until(known), detached).await?,
+        };
+        is_up.then_some(attachment).ok_or_else(detached)
+    }
+
+    fn explain_closed(&self, problem: Problem, app: &str) -> Problem {
+        let history = self.handle.read(|node| node.ledger_history(app));
+        if !problem.is(Kind::Closed) || !history.is_some_and(|history| history.is_closed) {
+            return problem;
+        }
+        let detail = format!(
+            "the ledger of {app:?} was offered for takeover while the agent restarted; abandon the \
+             work in it, then write an empty ledger or attach the app anew"
+        );
+        Problem::new(Kind::Closed, detail)
     }
 
     /// Those whose writers are gone.
@@ -141,6 +187,17 @@ impl Context {
             unreachable!("who asks for a ledger is told of one")
         };
         Ok(answer)
+    }
+}
+
+/// The header is no query parameter so that agents before 0.3 ignore it.
+fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
+    match headers.get("muster-owner") {
+        None => Ok(false),
+        Some(value) if value == "app" => Ok(true),
+        Some(value) => Err(Problem::invalid(format!(
+            "Muster-Owner must be `app`, not {value:?}"
+        ))),
     }
 }
 

@@ -58,14 +58,14 @@ impl Context {
             }
         };
         let locking = match resumption {
-            Some(resumption) => self.handle.lock_resumably(lock, resumption)?,
-            None => match self
-                .command(Command::Locks(LockCommand::Want(lock)))
-                .await?
-            {
-                Outcome::Locking(locking) => locking,
-                _ => unreachable!("a lock that is wanted is held"),
-            },
+            Some(resumption) => self.handle.lock_resumably(lock, resumption).await?,
+            None => {
+                let command = Command::Locks(LockCommand::Want(lock));
+                let Outcome::Locking(locking) = self.command(command).await? else {
+                    unreachable!("a lock that is wanted is held")
+                };
+                locking
+            }
         };
         let first = match locking.news().recv().await {
             Ok(LockNews::Refused { error, .. }) => return Err(CommandError::Lock(error).into()),

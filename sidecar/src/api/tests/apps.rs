@@ -16,9 +16,15 @@ struct Held(Connection);
 
 impl Held {
     async fn attach(world: &World, app: &str, body: &str) -> (Held, Value) {
+        Held::attach_with(world, app, JSON, body).await
+    }
+
+    async fn attach_with(world: &World, app: &str, headers: &str, body: &str) -> (Held, Value) {
         let path = format!("/v1/apps/{app}");
         let mut connection = Connection::open(&world.path).await;
-        connection.ask("POST", &path, JSON, body.as_bytes()).await;
+        connection
+            .ask("POST", &path, headers, body.as_bytes())
+            .await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
         check_answer("POST", &path, &head);
@@ -93,6 +99,34 @@ fn an_app_lives_as_long_as_its_request() {
             (app.state.as_ref(), app.ended.as_deref()),
             ("down", Some("lost"))
         );
+    });
+}
+
+#[test]
+fn a_resumed_app_comes_up_with_its_last_health() {
+    let world = World::new(100);
+    world.run(async |_| {
+        let (mut held, _) = Held::attach_with(&world, "web", "Muster-Resume: new\r\n", "").await;
+        let health = br#"{"health":"failing","note":"no disk"}"#;
+        ask(&world.path, "PUT", "/v1/apps/web/health", JSON, health).await;
+        let line = held.line().await.expect("the value has changed");
+        let resume = line["resume"].as_str().expect("it is text");
+        assert_eq!(end(&world, "web", "").await, 204);
+
+        let mut stream = Stream::open(&world.path, "", "").await;
+        stream.next_block().await;
+        let header = format!("Muster-Resume: {resume}\r\n");
+        let _held = Held::attach_with(&world, "web", &header, "").await;
+        let told = json!({"app": "web", "attachment": 2, "health": "failing", "note": "no disk"});
+        assert_eq!(next(&mut stream).await, ("app-up".to_owned(), told));
+
+        for (method, path, header) in [
+            ("POST", "/v1/apps/db", "Muster-Resume: old\r\n"),
+            ("PUT", "/v1/ledgers/web", "Muster-Owner: me\r\n"),
+        ] {
+            let refused = ask(&world.path, method, path, header, b"").await;
+            assert_eq!(refused.status, 400, "{refused:?}");
+        }
     });
 }
 

@@ -1,8 +1,9 @@
-//! The attachment to an agent that may go and come back.
+//! The app's attachment. The client library carries it over restarts of the agent. If it ends for
+//! any other reason while the command runs, the app is attached anew.
 
 use std::time::Duration;
 
-use muster_client::{AsyncAttached, AsyncClient};
+use muster_client::{AsyncAttached, AsyncClient, AttachmentState};
 use smol::Timer;
 
 use crate::cli::output::notice;
@@ -18,6 +19,8 @@ pub(super) struct Link {
     client: AsyncClient,
     app: String,
     held: Option<AsyncAttached>,
+    /// The last state of `held` that was reported.
+    state: AttachmentState,
     /// Grows while nobody attaches it.
     pause: Duration,
     /// What the agent last said against it, said once.
@@ -30,6 +33,7 @@ impl Link {
             client,
             app,
             held: Some(held),
+            state: AttachmentState::Attached,
             pause: RETRY_FIRST,
             refused: None,
         }
@@ -45,24 +49,17 @@ impl Link {
 
     /// The present attachment, if there is one.
     pub(super) fn attachment(&self) -> Option<u64> {
-        self.held.as_ref().map(AsyncAttached::attachment)
+        let held = self.held.as_ref().filter(|held| is_attached(held.state()));
+        held.map(AsyncAttached::attachment)
     }
 
-    /// Waits for the end of the attachment, or tries for another one. To be called for ever; it may
-    /// be dropped in between.
+    /// Waits for a change of the attachment, or tries for another one. To be called for ever; it
+    /// may be dropped in between.
     pub(super) async fn keep(&mut self) {
         match &mut self.held {
             Some(held) => {
-                // Whatever ended it: the command goes on.
-                let _ = held.ended().await;
-                self.held = None;
-                self.pause = RETRY_FIRST;
-                notice!(
-                    "the agent at {} holds {:?} no more; the command goes on, and is \
-                     attached again as soon as possible",
-                    self.client.socket().display(),
-                    self.app
-                );
+                let state = held.changed(self.state).await;
+                self.enter(state.unwrap_or(AttachmentState::Detached));
             }
             None => {
                 Timer::after(self.pause).await;
@@ -72,12 +69,34 @@ impl Link {
         }
     }
 
+    fn enter(&mut self, state: AttachmentState) {
+        let (socket, app) = (self.client.socket().display(), &self.app);
+        match (is_attached(self.state), is_attached(state)) {
+            (true, false) => notice!(
+                "the agent at {socket} holds {app:?} no more; the command goes on, and is \
+                 attached again as soon as possible"
+            ),
+            (false, true) => notice!("{app:?} is attached again"),
+            (true, true) | (false, false) => {}
+        }
+        if state == AttachmentState::LedgerClosed {
+            notice!(
+                "the ledger of {app:?} was offered for takeover while the agent restarted; the \
+                 command's writes fail with `closed`"
+            );
+        }
+        if state == AttachmentState::Detached {
+            (self.held, self.pause) = (None, RETRY_FIRST);
+        }
+        self.state = state;
+    }
+
     async fn try_again(&mut self) {
         match self.client.attach(&self.app, None).await {
             Ok(held) => {
                 self.held = Some(held);
                 self.refused = None;
-                notice!("{:?} is attached again", self.app);
+                self.enter(AttachmentState::Attached);
             }
             Err(error) if may_pass(&error) => {}
             Err(error) => {
@@ -89,4 +108,11 @@ impl Link {
             }
         }
     }
+}
+
+fn is_attached(state: AttachmentState) -> bool {
+    matches!(
+        state,
+        AttachmentState::Attached | AttachmentState::LedgerClosed
+    )
 }

@@ -34,7 +34,7 @@ const EXAMPLES: &str = "\
 Every member learns that the app is up, and how it ended as soon as it does. The signals INT, TERM,
 HUP, QUIT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose environment has
 MUSTER_SOCKET and MUSTER_APP. If the agent stops or restarts, the command keeps running and is
-attached again.
+attached again, with its health and its ledger.
 
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
