@@ -19,7 +19,7 @@ fn main() {
     println!("cargo::rustc-cdylib-link-arg=-Wl,-z,nodelete");
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let platform = env::var("TARGET").unwrap_or_default();
-    match leave_declarations(Path::new(HEADER), &out, &platform) {
+    match write_declarations(Path::new(HEADER), &out, &platform) {
         // Write the file again if it is deleted.
         Ok(path) => println!("cargo::rerun-if-changed={}", path.display()),
         // Only the Python package needs the file.
@@ -29,7 +29,7 @@ fn main() {
 
 /// Writes the declarations to `header.h` in Cargo's target directory. Without that file, maturin
 /// silently builds a package that cannot be imported.
-pub(crate) fn leave_declarations(header: &Path, out: &Path, platform: &str) -> io::Result<PathBuf> {
+pub(crate) fn write_declarations(header: &Path, out: &Path, platform: &str) -> io::Result<PathBuf> {
     let target = target_folder(out, platform);
     let target = target.ok_or_else(|| io::Error::other("OUT_DIR is not in a target directory"))?;
     let path = target.join("header.h");

@@ -1,15 +1,15 @@
-//! `include/muster.h` and `muster.map` are what the sources say.
+//! Checks that `include/muster.h` and `muster.map` match the sources.
 //!
-//! cbindgen does not look into macros. All that `export!` takes away from a function is its raw
-//! form, so that is put back as text, and cbindgen reads that.
+//! cbindgen does not expand macros. This test therefore rewrites the functions in `export!` as
+//! plain `extern "C"` functions, and runs cbindgen on that text.
 
 use std::fmt::Write as _;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// What Cargo runs before it builds this package.
+/// The build script.
 #[path = "../build.rs"]
-#[allow(dead_code, reason = "its `main` is Cargo's")]
+#[allow(dead_code, reason = "only Cargo calls its `main`")]
 mod script;
 
 const OPAQUE: [&str; 12] = [
@@ -31,24 +31,27 @@ fn root() -> &'static Path {
     Path::new(".")
 }
 
-/// The text of every file of exports, in the order of the header.
+/// The source of each file of exports, in the header's order.
 fn exports() -> Vec<String> {
     let names = [
         "client", "lines", "events", "members", "attached", "agent", "error",
     ];
     let path = |name: &str| root().join(format!("src/exports/{name}.rs"));
-    let read = |name| fs::read_to_string(path(name)).expect("each of the files is there");
+    let read = |name| fs::read_to_string(path(name)).expect("read the exports");
     names.into_iter().map(read).collect()
 }
 
-/// What stands in `export! { … }`.
+/// The contents of `export! { … }`.
 fn exported(text: &str) -> &str {
-    let start = text.find("export! {\n").expect("each file exports") + "export! {\n".len();
-    let end = text[start..].find("\n}\n").expect("the macro ends") + start;
+    let start = text.find("export! {\n").expect("find `export!`") + "export! {\n".len();
+    let end = text[start..]
+        .find("\n}\n")
+        .expect("find the end of `export!`")
+        + start;
     &text[start..end + 1]
 }
 
-/// A function as it is without the macro.
+/// Rewrites the contents of `export!` as plain functions.
 fn plain(block: &str) -> String {
     let raw = block.replace("Status_", "Value").replace(
         "    fn muster_",
@@ -56,7 +59,7 @@ fn plain(block: &str) -> String {
     );
     let mut plain = String::new();
     for line in raw.lines() {
-        // The one argument more of those with a status.
+        // Add the `error` argument to functions that return a status.
         let line = match line.strip_suffix(") -> Status {") {
             Some(start) if start.trim().is_empty() => {
                 "        error: *mut *mut Error) -> Status {".to_owned()
@@ -68,26 +71,26 @@ fn plain(block: &str) -> String {
     }
     let mut plain = plain.replace("-> Value {", "-> Status {");
     while let Some(start) = plain.find("Out<'_, ") {
-        let end = plain[start..].find('>').expect("a type ends") + start;
+        let end = plain[start..].find('>').expect("find the end of the type") + start;
         let name = plain[start + "Out<'_, ".len()..end].rsplit("::").next();
-        let pointer = format!("*mut *mut {}", name.expect("a type has a name"));
+        let pointer = format!("*mut *mut {}", name.expect("find the type's name"));
         plain.replace_range(start..=end, &pointer);
     }
     plain
 }
 
-/// All that cbindgen is to see.
+/// The input for cbindgen.
 fn source() -> String {
     let mut source = String::new();
     for name in ["failure", "document"] {
         let path = root().join(format!("src/{name}.rs"));
-        let text = fs::read_to_string(path).expect("it is there");
-        // Enums only: structs are known by their names.
+        let text = fs::read_to_string(path).expect("read the source");
+        // Copy only the enums. Structs are opaque, so their names are enough.
         for part in text
             .split("\n/// ")
             .filter(|part| part.contains("#[repr(C)]\n"))
         {
-            let end = part.find("\n}\n").expect("an enum ends") + 3;
+            let end = part.find("\n}\n").expect("find the end of the enum") + 3;
             let _ = writeln!(source, "/// {}", &part[..end]);
         }
     }
@@ -113,44 +116,44 @@ fn names() -> Vec<String> {
     names
 }
 
-/// Compares with the file, or writes it.
-fn hold(path: &str, made: &str) {
+/// Asserts that the file has this content. With `MUSTER_BLESS`, writes it first.
+fn assert_up_to_date(path: &str, generated: &str) {
     let path: PathBuf = root().join(path);
     if std::env::var_os("MUSTER_BLESS").is_some() {
-        fs::write(&path, made).expect("the file can be written");
+        fs::write(&path, generated).expect("write the file");
     }
-    let kept = fs::read_to_string(&path).unwrap_or_default();
+    let committed = fs::read_to_string(&path).unwrap_or_default();
     assert!(
-        kept == made,
-        "{} is not what the sources say: run this test with MUSTER_BLESS=1 and look at the diff",
+        committed == generated,
+        "{} is out of date: run this test with MUSTER_BLESS=1 and review the diff",
         path.display()
     );
 }
 
 #[test]
-fn the_header_is_what_the_sources_say() {
-    let folder = tempfile::tempdir().expect("there is room");
+fn the_header_is_up_to_date() {
+    let folder = tempfile::tempdir().expect("create a directory");
     let file = folder.path().join("exports.rs");
-    fs::write(&file, source()).expect("there is room");
+    fs::write(&file, source()).expect("write the source");
     let config = cbindgen::Config::from_file(root().join("cbindgen.toml"));
     let builder = cbindgen::Builder::new()
-        .with_config(config.expect("the configuration is one"))
+        .with_config(config.expect("read cbindgen.toml"))
         .with_src(&file);
-    let bindings = builder.generate().expect("the sources can be read");
+    let bindings = builder.generate().expect("generate the header");
     let mut header = Vec::new();
     bindings.write(&mut header);
-    let header = String::from_utf8(header).expect("it is text");
+    let header = String::from_utf8(header).expect("the header is UTF-8");
     for name in names() {
         assert!(
             header.contains(&format!("{name}(")),
             "{name} is missing from the header"
         );
     }
-    hold("include/muster.h", &header);
+    assert_up_to_date("include/muster.h", &header);
 }
 
-/// The names that came after the first version, each with the version that has it: a program that
-/// uses one says so to the linker, and an older library is refused at its start.
+/// The symbols that were added after the first release, by symbol version. The dynamic linker
+/// refuses to start a program that uses one of them with an older library.
 const LATER: [(&str, &[&str]); 3] = [
     ("MUSTER_0_1", &["muster_events_wake"]),
     (
@@ -174,9 +177,9 @@ const LATER: [(&str, &[&str]); 3] = [
     ),
 ];
 
-/// The names that the shared library shows.
+/// The version script lists the symbols that the shared library exports.
 #[test]
-fn the_version_script_has_every_name() {
+fn the_version_script_lists_every_function() {
     let mut script = String::from("MUSTER_0 {\n  global:\n");
     let is_later = |name: &String| {
         LATER
@@ -197,37 +200,37 @@ fn the_version_script_has_every_name() {
         let _ = writeln!(script, "}} {before};");
         before = version;
     }
-    hold("muster.map", &script);
+    assert_up_to_date("muster.map", &script);
 }
 
-/// pip has a target folder made before Cargo runs, so that nothing in it says whose it is.
+/// pip creates the target directory before Cargo runs, so it lacks Cargo's marker files.
 #[test]
 fn the_declarations_are_where_maturin_looks_for_them() {
     let platform = "x86_64-unknown-linux-gnu";
     for inner in ["ffi", "x86_64-unknown-linux-gnu/ffi"] {
-        let folder = tempfile::tempdir().expect("there is room");
+        let folder = tempfile::tempdir().expect("create a directory");
         let target = folder.path().join("target");
         let out = target.join(inner).join("build/muster-ffi-0123/out");
-        fs::create_dir_all(&out).expect("there is room");
+        fs::create_dir_all(&out).expect("create OUT_DIR");
         let header = root().join("include/muster.h");
-        script::leave_declarations(&header, &out, platform).expect("it knows where");
-        let left = fs::read_to_string(target.join("header.h")).expect("it is there");
-        assert!(left.contains("muster_version(void);"), "{left}");
-        assert!(!left.contains("\n#"), "it is for no preprocessor");
+        script::write_declarations(&header, &out, platform).expect("write header.h");
+        let written = fs::read_to_string(target.join("header.h")).expect("read header.h");
+        assert!(written.contains("muster_version(void);"), "{written}");
+        assert!(!written.contains("\n#"), "a preprocessor directive remains");
     }
 }
 
 #[test]
-fn nothing_is_exported_but_by_the_macro() {
+fn only_the_macro_exports_functions() {
     let mut folders = vec![root().join("src")];
     while let Some(folder) = folders.pop() {
-        for entry in fs::read_dir(folder).expect("the sources can be read") {
-            let path = entry.expect("the sources can be read").path();
+        for entry in fs::read_dir(folder).expect("list the sources") {
+            let path = entry.expect("list the sources").path();
             if path.is_dir() {
                 folders.push(path);
                 continue;
             }
-            let text = fs::read_to_string(&path).expect("it is text");
+            let text = fs::read_to_string(&path).expect("read the source");
             let is_guard = path.ends_with("guard.rs");
             let exports = text.contains("no_mangle") || text.contains("extern \"C\" fn");
             assert!(

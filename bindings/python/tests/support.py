@@ -1,4 +1,4 @@
-"""Real sidecars for the tests, and programs beside them: `MUSTER_BIN` is the binary."""
+"""Fixtures that start real agents and other programs. `MUSTER_BIN` is the `muster` binary."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ import muster
 
 
 class Sidecar:
-    """A sidecar on loopback that can be killed and started again."""
+    """An agent process on loopback that can be killed and restarted."""
 
     def __init__(self, folder: Path, name: str, *more: str) -> None:
         self.name = name
@@ -59,7 +59,7 @@ class Sidecar:
 
 @pytest.fixture
 def cluster(tmp_path: Path) -> Iterator[Callable[..., Sidecar]]:
-    """Starts sidecars, each joined to the first."""
+    """Returns a function that starts an agent and joins it to the first one."""
     sidecars: List[Sidecar] = []
 
     def start(name: str, *more: str) -> Sidecar:
@@ -74,7 +74,7 @@ def cluster(tmp_path: Path) -> Iterator[Callable[..., Sidecar]]:
 
 @pytest.fixture
 def sidecar(cluster: Callable[..., Sidecar]) -> Sidecar:
-    """One sidecar that decides for itself."""
+    """A cluster of one agent, which has elected itself."""
     one = cluster("n1")
     one.client().coordinator(wait=20)
     return one
@@ -97,7 +97,7 @@ def trio(cluster: Callable[..., Sidecar], tmp_path: Path) -> List[Sidecar]:
 
 
 class Programs:
-    """What was started, and the lines that it said."""
+    """Starts programs, collects their output, and kills them at the end of the test."""
 
     def __init__(self) -> None:
         self.started: List["subprocess.Popen[str]"] = []
@@ -135,7 +135,7 @@ class Programs:
 
 
 class Said:
-    """The lines of a program so far."""
+    """The lines that a program has printed so far."""
 
     def __init__(self, process: "subprocess.Popen[str]", lines: List[str]) -> None:
         self.process, self.lines = process, lines
@@ -147,10 +147,10 @@ class Said:
         try:
             return str(eventually(lambda: self.has(words), patience))
         except AssertionError:
-            raise AssertionError(f"never said {words!r}, but: {self.lines}") from None
+            raise AssertionError(f"{words!r} is not in the output: {self.lines}") from None
 
     def end(self) -> None:
-        """As if its terminal were closed."""
+        """Terminates the program's whole process group."""
         os.killpg(self.process.pid, signal.SIGTERM)
         self.process.wait()
 
@@ -164,7 +164,8 @@ def programs() -> Iterator[Programs]:
 
 @pytest.fixture(autouse=True)
 def interruptible() -> Iterator[None]:
-    """What runs in the background of a shell ignores Ctrl-C, and Python keeps to that."""
+    """Restores the Ctrl-C handler. A shell's background jobs ignore SIGINT, and Python inherits
+    that."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)
@@ -172,7 +173,7 @@ def interruptible() -> Iterator[None]:
 
 @pytest.fixture(autouse=True)
 def names_of_doctests(request: pytest.FixtureRequest, doctest_namespace: Dict[str, Any]) -> None:
-    """What the docstrings call SOCKET and OTHER_SOCKET."""
+    """Defines SOCKET and OTHER_SOCKET for the doctests."""
     if type(request.node).__name__ == "DoctestItem":
         doctest_namespace["SOCKET"] = request.getfixturevalue("sidecar").socket
         folder = request.getfixturevalue("tmp_path")
@@ -180,11 +181,11 @@ def names_of_doctests(request: pytest.FixtureRequest, doctest_namespace: Dict[st
 
 
 def eventually(check: Callable[[], Any], patience: float = 20.0) -> Any:
-    """What `check` gives, once that is something."""
+    """Polls `check` until it returns a true value, and returns that value."""
     end = time.monotonic() + patience
     while True:
         found = check()
         if found:
             return found
-        assert time.monotonic() < end, "it never came about"
+        assert time.monotonic() < end, "the condition was not met in time"
         time.sleep(0.02)

@@ -64,7 +64,7 @@ def test_calls_and_answers_carry_binary_data(sidecar: Any) -> None:
 
 def test_not_done_gives_the_cause_and_the_next_step(sidecar: Any) -> None:
     client = sidecar.client()
-    with pytest.raises(muster.NotDone, match="n1 did not do 'kill'.*start who does") as caught:
+    with pytest.raises(muster.NotDone, match="n1 did not execute 'kill'.*start one") as caught:
         client.call("n1", "kill")
     assert (caught.value.reason, caught.value.member) == ("no-consumer", "n1")
     with pytest.raises(muster.Refused, match="nobody"):
@@ -133,7 +133,7 @@ def test_a_call_whose_handler_raises_is_unknown_immediately(sidecar: Any) -> Non
 def test_an_unknown_outcome_is_an_exception(sidecar: Any) -> None:
     client = sidecar.client()
     with consumer(client, "kill", lambda call: None):
-        with pytest.raises(muster.OutcomeUnknown, match="gave no answer; look there") as caught:
+        with pytest.raises(muster.OutcomeUnknown, match="did not answer; check on that member") as caught:
             client.call("n1", "kill", deadline=30)
     assert (caught.value.reason, caught.value.member) == ("consumer-gone", "n1")
 

@@ -190,7 +190,7 @@ def test_bad_responses_raise_specific_errors(tmp_path: Path, answer: bytes, erro
 
 def test_an_agent_that_is_too_old_for_locks(tmp_path: Path) -> None:
     Peer(tmp_path / "x.sock", b"x", UNKNOWN, b"x")
-    with pytest.raises(muster.VersionMismatch, match="it has no /v1/locks/a"):
+    with pytest.raises(muster.VersionMismatch, match="it does not support /v1/locks/a"):
         muster.Client(tmp_path / "x.sock").lock("a")
 
 

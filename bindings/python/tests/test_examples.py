@@ -1,4 +1,4 @@
-"""The examples, as a user runs them."""
+"""Runs the examples as a user would."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ def test_the_first_example_of_the_readme(
     first.client().coordinator(wait=20)
     here = {**os.environ, "MUSTER_SOCKET": first.socket, "PYTHONUNBUFFERED": "1"}
     started, said = programs.start(sys.executable, "-c", example, env=here)
-    # It watches from when it has connected; until then nobody would be told of.
+    # The example misses members that join before it has connected, so keep adding new ones.
     names = iter(f"n{number}" for number in range(2, 100))
 
     def told() -> bool:
@@ -97,25 +97,25 @@ def test_the_first_example_of_the_readme(
     assert started.poll() is None
 
 
-#: With `MUSTER_JOBS=10000` the pools show what their READMEs say.
+#: Set `MUSTER_JOBS=10000` to reproduce the results in the pools' READMEs.
 JOBS = int(os.environ.get("MUSTER_JOBS", "500"))
 KILLS = 8 if JOBS <= 500 else JOBS // 100
 
 
 class Hosts:
-    """Sidecars with programs beside each. They are killed, and come back."""
+    """Seven agents, each with its programs, that are killed and restarted."""
 
     def __init__(
-        self, folder: Path, programs: Programs, beside: Callable[[Sidecar], List[Any]], **options: Any
+        self, folder: Path, programs: Programs, commands_for: Callable[[Sidecar], List[Any]], **options: Any
     ) -> None:
-        self.folder, self.programs, self.beside, self.options = folder, programs, beside, options
+        self.folder, self.programs, self.commands_for, self.options = folder, programs, commands_for, options
         self.sidecars: Dict[str, Sidecar] = {}
         self.running: Dict[str, List[Any]] = {}
-        #: Processes of programs that have ended.
+        #: The process IDs of the programs that have exited.
         self.ended: List[int] = []
         for number in range(1, 8):
             self.start(f"n{number}")
-        self.tend()
+        self.restart_programs()
 
     def client(self) -> muster.Client:
         return next(iter(self.sidecars.values())).client()
@@ -124,11 +124,11 @@ class Hosts:
         join = [f"--join={sidecar.addr}" for sidecar in list(self.sidecars.values())[:2]]
         self.sidecars[name] = Sidecar(self.folder, name, "--voters=7", *join)
 
-    def tend(self) -> None:
-        """Starts programs that do not run, as systemd would."""
+    def restart_programs(self) -> None:
+        """Starts the programs that are not running, as systemd would."""
         for name, sidecar in self.sidecars.items():
             running = self.running.get(name, [])
-            for place, command in enumerate(self.beside(sidecar)):
+            for place, command in enumerate(self.commands_for(sidecar)):
                 if place == len(running):
                     running.append(None)
                 elif running[place].poll() is None:
@@ -139,7 +139,8 @@ class Hosts:
             self.running[name] = running
 
     def kill(self, hosts: Set[str], sidecars: Set[str]) -> None:
-        """Kills the programs of these hosts and these sidecars at once."""
+        """Kills the programs on `hosts` and the agents in `sidecars` together, and restarts the
+        agents."""
         for process in [process for name in hosts for process in self.running[name]]:
             os.killpg(process.pid, signal.SIGKILL)
         gone = [self.sidecars.pop(name) for name in sidecars]
@@ -151,14 +152,14 @@ class Hosts:
             self.start(sidecar.name)
 
     def wait_for(self, check: Callable[[], bool]) -> None:
-        def is_so() -> bool:
-            self.tend()
+        def holds() -> bool:
+            self.restart_programs()
             return check()
 
-        eventually(is_so, 120)
+        eventually(holds, 120)
 
-    def is_whole(self) -> bool:
-        """Whether all vote: then three of them may die."""
+    def all_are_voters(self) -> bool:
+        """Whether all members are voters, so that three of them may die."""
         try:
             members = self.client().members(consistent=True)
         except muster.Refused:
@@ -169,31 +170,32 @@ class Hosts:
         }
 
     def leader(self) -> Optional[str]:
-        """Beside which sidecar the program has the lock; none while that is one that was killed."""
+        """The member on which the lock is held. None if it is free, or that instance was killed."""
         (holder,) = [lock.holder for lock in self.client().locks()] or [None]
         if holder is None:
             return None
         now = self.sidecars[holder.member].client().member(holder.member)
         return holder.member if now.instance == holder.instance else None
 
-    def hurt(self, done: Callable[[], int]) -> None:
-        """Kills again and again while jobs are done, until all are."""
-        dice = random.Random(7)
+    def kill_repeatedly(self, done: Callable[[], int]) -> None:
+        """Kills programs and agents at regular points, until all jobs are done."""
+        rng = random.Random(7)
         for kill in range(KILLS):
             self.wait_for(lambda: done() >= JOBS * kill // KILLS)
-            self.wait_for(self.is_whole)
+            self.wait_for(self.all_are_voters)
             names = sorted(self.sidecars)
             if kill == KILLS // 2:
-                # The leader with its sidecar, a worker with its own, and one more sidecar, the
-                # coordinator's if it is not that of the leader. The first hosts have workers.
+                # Kill the leader and a worker with their agents, and a third agent: the
+                # coordinator's, unless that is the leader's. The first hosts are the ones with
+                # workers.
                 leader = eventually(self.leader)
                 coordinator = self.client().coordinator(wait=20).name
                 worker, third = [name for name in names if name not in (leader, coordinator)][:2]
                 third = third if coordinator == leader else coordinator
                 self.kill({leader, worker}, {leader, worker, third})
             else:
-                victim = dice.choice(names)
-                self.kill({victim}, {victim} if dice.random() < 0.5 else set())
+                victim = rng.choice(names)
+                self.kill({victim}, {victim} if rng.random() < 0.5 else set())
         self.wait_for(lambda: done() == JOBS)
 
     def end(self) -> None:
@@ -201,14 +203,15 @@ class Hosts:
             sidecar.kill()
 
 
-def done_of(journal: Path) -> int:
-    """How many jobs are done."""
+def count_done(journal: Path) -> int:
+    """Counts the finished jobs."""
     lines = journal.read_text().splitlines() if journal.exists() else []
     return len({line.split()[1] for line in lines if line.startswith("done")})
 
 
-def twice_of(journal: Path, ended: Iterable[int]) -> int:
-    """How many jobs ran twice. Each had been the last one of a process that ended."""
+def count_repeated(journal: Path, ended: Iterable[int]) -> int:
+    """Counts the jobs that ran twice. Asserts that each was the last job of a process that
+    exited."""
     runs: Dict[str, List[str]] = {}
     last: Dict[str, str] = {}
     for line in journal.read_text().splitlines():
@@ -223,25 +226,25 @@ def twice_of(journal: Path, ended: Iterable[int]) -> int:
     return len(again)
 
 
-def test_a_pool_loses_no_job_and_runs_only_those_of_the_dead_twice(
+def test_a_pool_loses_no_job_and_repeats_only_interrupted_ones(
     programs: Programs, tmp_path: Path
 ) -> None:
     results, pool = tmp_path / "results.txt", EXAMPLES / "pool/pool.py"
 
-    def beside(sidecar: Sidecar) -> List[Any]:
-        of_it = ["--socket", sidecar.socket, "--results", results, "--seconds", "0.02"]
-        return [[sys.executable, pool, *of_it]]
+    def commands_for(sidecar: Sidecar) -> List[Any]:
+        options = ["--socket", sidecar.socket, "--results", results, "--seconds", "0.02"]
+        return [[sys.executable, pool, *options]]
 
-    hosts = Hosts(tmp_path, programs, beside)
+    hosts = Hosts(tmp_path, programs, commands_for)
     try:
         add = [sys.executable, pool, "--socket", hosts.sidecars["n3"].socket, "--jobs", str(JOBS)]
         subprocess.run(add, check=True)
         begun = time.monotonic()
-        hosts.hurt(lambda: done_of(results))
+        hosts.kill_repeatedly(lambda: count_done(results))
         took = time.monotonic() - begun
-        twice = twice_of(results, hosts.ended)
-        print(f"{JOBS} jobs in {took:.0f} s, {KILLS} times something killed, {twice} ran twice")
-        # Who gives orders with an older token is refused.
+        twice = count_repeated(results, hosts.ended)
+        print(f"{JOBS} jobs in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
+        # A worker rejects an order with a stale token.
         client, order = hosts.client(), json.dumps([1, 1, 0, 10])
         topic = f"work-{client.member('n3').apps['worker']['attachment']}"
         assert client.call("n3", topic, order).status == 1
@@ -257,15 +260,15 @@ def test_a_pool_runs_no_job_twice_while_its_agents_restart(
     workers = [programs.start(*pool, "--socket", one.socket, *options)[1] for one in trio]
     subprocess.run([*pool, "--socket", trio[0].socket, "--jobs", "400"], check=True)
     for turn, sidecar in enumerate(trio, 1):
-        eventually(lambda: done_of(results) >= 100 * turn, 60)
+        eventually(lambda: count_done(results) >= 100 * turn, 60)
         sidecar.stop()
         sidecar.start()
-    eventually(lambda: done_of(results) == 400, 60)
+    eventually(lambda: count_done(results) == 400, 60)
     assert [worker.process.poll() for worker in workers] == [None] * 3, [w.lines for w in workers]
-    assert twice_of(results, []) == 0
+    assert count_repeated(results, []) == 0
 
 
-def test_celery_on_redis_loses_no_task_and_runs_only_those_of_the_dead_twice(
+def test_celery_on_redis_loses_no_task_and_repeats_only_interrupted_ones(
     programs: Programs, tmp_path: Path
 ) -> None:
     redis = shutil.which("redis-server")
@@ -277,16 +280,17 @@ def test_celery_on_redis_loses_no_task_and_runs_only_those_of_the_dead_twice(
     here = {"cwd": EXAMPLES / "celery_pool", "env": environment}
     celery = [sys.executable, "-m", "celery", "-A", "tasks", "worker", "-I", "muster_worker"]
 
-    def beside(sidecar: Sidecar) -> List[Any]:
+    def commands_for(sidecar: Sidecar) -> List[Any]:
         environment["MUSTER_SOCKET"] = sidecar.socket
         requeue = [sys.executable, "requeue.py", "--socket", sidecar.socket]
-        # Three hosts are there for their votes.
+        # Three of the hosts only vote, and run no worker.
         is_worker = sidecar.name < "n5"
         return [requeue, [*celery, "-n", f"{sidecar.name}@test", "-c", "1"]][: 1 + is_worker]
 
-    hosts = Hosts(tmp_path, programs, beside, **here)
+    hosts = Hosts(tmp_path, programs, commands_for, **here)
     try:
-        # Each tenth is not to begin yet: workers hold it until then, or until they are killed.
+        # Every tenth task has a countdown. A worker holds it until it is due or the worker is
+        # killed.
         send = f"""
 from tasks import work
 for job in range({JOBS}):
@@ -295,12 +299,12 @@ for job in range({JOBS}):
 """
         begun = time.monotonic()
         subprocess.run([sys.executable, "-c", send], check=True, **here)
-        hosts.hurt(lambda: done_of(journal))
+        hosts.kill_repeatedly(lambda: count_done(journal))
         took = time.monotonic() - begun
-        twice = twice_of(journal, hosts.ended)
-        print(f"{JOBS} tasks in {took:.0f} s, {KILLS} times something killed, {twice} ran twice")
+        twice = count_repeated(journal, hosts.ended)
+        print(f"{JOBS} tasks in {took:.0f} s, {KILLS} rounds of kills, {twice} ran twice")
 
-        # One more, to see how soon a task of a killed worker begins again.
+        # Measure how soon a killed worker's task is restarted.
         journal = tmp_path / "last.txt"
         send = f"from tasks import work; work.delay(0, 1, {str(journal)!r})"
         subprocess.run([sys.executable, "-c", send], check=True, **here)
@@ -309,6 +313,6 @@ for job in range({JOBS}):
         os.killpg(int(journal.read_text().split()[-1]), signal.SIGKILL)
         killed = time.monotonic()
         eventually(lambda: journal.read_text().count("begin") == 2)
-        print(f"the task of a killed worker begins again after {time.monotonic() - killed:.2f} s")
+        print(f"a killed worker's task restarted after {time.monotonic() - killed:.2f} s")
     finally:
         hosts.end()

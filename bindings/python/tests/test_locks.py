@@ -1,4 +1,4 @@
-"""One process leads, beside real sidecars."""
+"""Locks, with real agents."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from support import eventually
 
 
 def refusal(ask: Any) -> str:
-    """Why the agent refuses it."""
+    """Returns the problem type with which the agent rejects the request."""
     with pytest.raises(muster.Refused) as refused:
         ask()
     return refused.value.problem
@@ -36,7 +36,7 @@ def now() -> float:
 
 @contextlib.contextmanager
 def program(sidecar: Any, text: str) -> Iterator[Any]:
-    """Another process; `client` is its client."""
+    """Runs Python code in another process, with `client` already defined."""
     begin = "import asyncio, muster, os, signal, sys\nclient = muster.Client(sys.argv[1])\n"
     command = [sys.executable, "-u", "-c", begin + text, sidecar.socket]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
@@ -53,7 +53,7 @@ with client.lock("a") as lock:
 """
 
 
-def test_one_has_it_at_a_time_and_its_token_grows(sidecar: Any) -> None:
+def test_a_lock_is_exclusive_and_tokens_increase(sidecar: Any) -> None:
     client = sidecar.client()
     with client.lock("ü/b en", value="10.0.0.1:80", app="web") as first:
         assert first.name == "ü/b en" and first.is_held and first.reason is None
@@ -73,7 +73,7 @@ def test_one_has_it_at_a_time_and_its_token_grows(sidecar: Any) -> None:
         client.lock("")
 
 
-def test_one_that_was_let_go_guards_nothing_any_more(sidecar: Any) -> None:
+def test_a_released_lock_cannot_be_entered_again(sidecar: Any) -> None:
     lock = sidecar.client().lock("a")
     with lock:
         assert lock.is_held
@@ -81,20 +81,20 @@ def test_one_that_was_let_go_guards_nothing_any_more(sidecar: Any) -> None:
         raise AssertionError("it is not held")
 
 
-@pytest.mark.parametrize("name, timeout, told", [(5, None, "not 5"), ("a", "5s", "'5s': pass a number")])
-def test_wrong_words_are_named(sidecar: Any, name: Any, timeout: Any, told: str) -> None:
-    with pytest.raises(TypeError, match=told):
+@pytest.mark.parametrize("name, timeout, message", [(5, None, "not 5"), ("a", "5s", "'5s': pass a number")])
+def test_type_errors_name_the_argument(sidecar: Any, name: Any, timeout: Any, message: str) -> None:
+    with pytest.raises(TypeError, match=message):
         sidecar.client().lock(name, timeout=timeout)
 
 
-def test_it_is_renewed_as_long_as_it_is_held(sidecar: Any) -> None:
+def test_a_held_lock_is_renewed(sidecar: Any) -> None:
     with sidecar.client().lock("a") as lock:
         first = lock.until
         eventually(lambda: lock.until > first + 3)
         assert lock.is_held and not lock.lost.wait(0.01)
 
 
-def test_the_next_one_has_it_when_a_holder_is_killed(cluster: Any) -> None:
+def test_a_waiter_acquires_the_lock_when_the_holder_is_killed(cluster: Any) -> None:
     first, second = cluster("n1"), cluster("n2")
     eventually(lambda: len(first.client().members()) == 2)
     with program(first, HOLDS) as holder:
@@ -103,7 +103,7 @@ def test_the_next_one_has_it_when_a_holder_is_killed(cluster: Any) -> None:
         begun = time.monotonic()
         with second.client().lock("a") as lock:
             assert lock.token > token
-            assert time.monotonic() - begun < 2, "the next one waited for the end of the lease"
+            assert time.monotonic() - begun < 2, "the waiter had to wait for the lease to expire"
 
 
 ACTS = """
@@ -121,11 +121,11 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.parametrize("way", ["thread", "task"])
-def test_a_holder_that_was_stopped_finds_it_lost_before_it_acts_again(
-    sidecar: Any, way: str
+@pytest.mark.parametrize("form", ["thread", "task"])
+def test_a_suspended_holder_sees_the_loss_as_soon_as_it_resumes(
+    sidecar: Any, form: str
 ) -> None:
-    text = ACTS + 'act(client.lock("a"))' if way == "thread" else ACTS_IN_TASK
+    text = ACTS + 'act(client.lock("a"))' if form == "thread" else ACTS_IN_TASK
     with program(sidecar, text) as holder:
         token = int(holder.stdout.readline())
         with sidecar.client().lock("a") as lock:
@@ -134,7 +134,7 @@ def test_a_holder_that_was_stopped_finds_it_lost_before_it_acts_again(
             assert holder.stdout.readline() == "True not-renewed\n"
 
 
-def test_who_was_stopped_when_it_was_its_turn_waits_on(sidecar: Any) -> None:
+def test_a_waiter_that_was_suspended_during_its_turn_queues_again(sidecar: Any) -> None:
     client = sidecar.client()
     with program(sidecar, 'lock = client.lock("a")\nprint(lock.token, lock.is_held)') as waiting:
         with client.lock("a"):
@@ -157,7 +157,7 @@ asyncio.run(main())
 
 @pytest.mark.parametrize("sent", ["SIGTERM", "SIGKILL"])
 @pytest.mark.parametrize("text", ['print(client.lock("a").token)', WAITS_IN_TASK])
-def test_who_waits_does_so_until_its_agent_is_back(cluster: Any, text: str, sent: str) -> None:
+def test_a_waiter_keeps_waiting_across_an_agent_restart(cluster: Any, text: str, sent: str) -> None:
     first, second, _ = [cluster(name) for name in ["n1", "n2", "n3"]]
     client = first.client()
     eventually(lambda: len([member for member in client.members() if member.voter]) == 3)
@@ -171,9 +171,9 @@ def test_who_waits_does_so_until_its_agent_is_back(cluster: Any, text: str, sent
         assert int(waiting.stdout.readline()) > lock.token
 
 
-@pytest.mark.parametrize("way", ["thread", "task"])
-def test_who_lost_it_with_the_agent_has_it_again_once_that_is_back(
-    cluster: Any, tmp_path: Path, way: str
+@pytest.mark.parametrize("form", ["thread", "task"])
+def test_a_lock_lost_with_the_agent_can_be_acquired_after_its_restart(
+    cluster: Any, tmp_path: Path, form: str
 ) -> None:
     sidecar = cluster("n1", f"--data-dir={tmp_path / 'data'}")
     blocking = """
@@ -193,7 +193,7 @@ async def main():
         print("lost")
 asyncio.run(main())
 """
-    with program(sidecar, blocking if way == "thread" else in_task) as holder:
+    with program(sidecar, blocking if form == "thread" else in_task) as holder:
         first = int(holder.stdout.readline())
         sidecar.kill()
         assert holder.stdout.readline() == "lost\n"
@@ -215,7 +215,7 @@ except muster.NoAgent as error:
 
 
 @pytest.mark.parametrize("sent, reason", [("SIGKILL", "agent-gone"), ("SIGSTOP", "not-renewed")])
-def test_without_its_agent_it_is_lost_before_the_lease_is_over(
+def test_without_an_agent_the_lock_is_lost_before_the_lease_expires(
     sidecar: Any, sent: str, reason: str
 ) -> None:
     with sidecar.client().lock("a") as lock:
@@ -239,7 +239,7 @@ def test_a_lock_survives_a_restart_of_its_agent(cluster: Any, tmp_path: Any, sen
     assert sidecar.client().held_lock("a").past[0].reason == "freed"
 
 
-def test_whoever_it_is_taken_from_has_it_until_it_lets_go(sidecar: Any) -> None:
+def test_a_revoked_lock_is_not_free_until_its_holder_releases_it(sidecar: Any) -> None:
     client = sidecar.client()
     with client.watch(since=client.members().cursor, types="lock-held,lock-free") as events:
         with client.lock("a") as lock:
@@ -257,32 +257,32 @@ def test_whoever_it_is_taken_from_has_it_until_it_lets_go(sidecar: Any) -> None:
         ]
 
 
-def test_the_answer_of_a_lost_lock_ends_with_the_lease(sidecar: Any) -> None:
+def test_the_response_of_a_lost_lock_ends_with_the_lease(sidecar: Any) -> None:
     with socket.socket(socket.AF_UNIX) as program:
         program.settimeout(20)
         program.connect(sidecar.socket)
         program.sendall(b"POST /v1/locks/a HTTP/1.1\r\nHost: muster\r\nContent-Length: 0\r\n\r\n")
-        said = program.recv(4096)
-        while b'"held"' not in said:
-            said += program.recv(4096)
+        received = program.recv(4096)
+        while b'"held"' not in received:
+            received += program.recv(4096)
         sidecar.client().take_lock("a")
         late = now() + 20
-        while not said.endswith(b"\r\n0\r\n\r\n"):
-            assert now() < late, "the answer goes on"
-            said += program.recv(4096)
-    assert b"taken-away" in said
-    last = [line for line in said.splitlines() if b'"held"' in line][-1]
+        while not received.endswith(b"\r\n0\r\n\r\n"):
+            assert now() < late, "the response did not end"
+            received += program.recv(4096)
+    assert b"taken-away" in received
+    last = [line for line in received.splitlines() if b'"held"' in line][-1]
     assert json.loads(last)["until"] <= now()
 
 
-def test_one_that_nobody_holds_any_more_is_let_go(sidecar: Any) -> None:
+def test_a_garbage_collected_lock_is_released(sidecar: Any) -> None:
     client = sidecar.client()
     lost = client.lock("a").lost
     assert lost.wait(20)
     client.lock("a", timeout=1).close()
 
 
-def test_ctrl_c_gives_the_place_up(sidecar: Any) -> None:
+def test_ctrl_c_leaves_the_queue(sidecar: Any) -> None:
     client = sidecar.client()
     main = threading.main_thread().ident
     assert main is not None
@@ -294,7 +294,7 @@ def test_ctrl_c_gives_the_place_up(sidecar: Any) -> None:
     assert interrupted
 
 
-def test_a_forked_child_does_not_have_it_and_holds_nobody_up(sidecar: Any) -> None:
+def test_a_forked_child_neither_holds_nor_blocks_the_lock(sidecar: Any) -> None:
     client = sidecar.client()
     reading, writing = os.pipe()
     with client.lock("a") as lock:
@@ -312,14 +312,14 @@ def test_a_forked_child_does_not_have_it_and_holds_nobody_up(sidecar: Any) -> No
                 os._exit(status)
         eventually(lambda: client.held_lock("b").holder)
         assert lock.is_held and client.held_lock("a").token == lock.token
-    # The child goes on, and has all that was open.
+    # The child is still running, with everything that it inherited.
     with client.lock("a", timeout=1):
         os.close(writing)
         assert os.waitpid(child, 0)[1] == 0
     os.close(reading)
 
 
-def test_where_eventlet_has_taken_poll_away(sidecar: Any, monkeypatch: Any) -> None:
+def test_locks_without_select_poll_as_under_eventlet(sidecar: Any, monkeypatch: Any) -> None:
     monkeypatch.delattr("select.poll")
     client = sidecar.client()
     with client.lock("a") as lock:
@@ -328,7 +328,7 @@ def test_where_eventlet_has_taken_poll_away(sidecar: Any, monkeypatch: Any) -> N
         assert lock.lost.wait(20)
 
 
-def test_tasks_let_go_when_they_are_cancelled(sidecar: Any) -> None:
+def test_a_cancelled_task_releases_its_lock(sidecar: Any) -> None:
     held: "List[aio.Lock]" = []
 
     async def hold(client: aio.Client) -> None:
@@ -337,7 +337,7 @@ def test_tasks_let_go_when_they_are_cancelled(sidecar: Any) -> None:
             await lock.lost.wait()
             assert lock.reason == "taken-away"
 
-    async def stands(client: aio.Client, holders: int, waiting: int) -> None:
+    async def wait_for_state(client: aio.Client, holders: int, waiting: int) -> None:
         while len(held) < holders or (await client.held_lock("a")).waiting != waiting:
             await asyncio.sleep(0.01)
 
@@ -345,14 +345,14 @@ def test_tasks_let_go_when_they_are_cancelled(sidecar: Any) -> None:
         client = aio.Client(sidecar.socket)
         threads = threading.active_count()
         first = asyncio.create_task(hold(client))
-        await stands(client, 1, 0)
+        await wait_for_state(client, 1, 0)
         second, third = asyncio.create_task(hold(client)), asyncio.create_task(hold(client))
-        await stands(client, 1, 2)
+        await wait_for_state(client, 1, 2)
         second.cancel()
-        await stands(client, 1, 1)
+        await wait_for_state(client, 1, 1)
         assert held[0].is_held and not held[0].lost.is_set()
         first.cancel()
-        await stands(client, 2, 0)
+        await wait_for_state(client, 2, 0)
         assert held[1].token > held[0].token and held[0].lost.is_set()
         assert threading.active_count() == threads
         with pytest.raises(muster.Refused):

@@ -1,13 +1,14 @@
-"""Celery's broker on Redis, so that each delivery is always in one place where it can be found.
+"""A Redis transport for Celery that never loses track of a message.
 
-kombu pops a message and notes afterwards that it is not acknowledged: what a worker had popped when it
-was killed is nowhere. And it notes the exchange, not the queue: a process that has not declared a topic
-exchange finds no queue to give the message back to, and drops it. Here Redis moves a message from
+kombu pops a message and only then records it as unacknowledged, so the message is lost if the
+worker is killed in between. It also records the exchange instead of the queue, so a process that
+has not declared a topic exchange cannot requeue the message, and drops it. This transport moves
+each message in two atomic steps:
 
-    QUEUE  to  QUEUE.taken.HOLDER  to  unacked,  where its holder and its queue are noted
+    QUEUE  ->  QUEUE.taken.HOLDER  ->  unacked, which records its holder and its queue
 
-and each step is done or not done. Its countdown and whatever else it says stays with it. A prefix of all
-keys (`global_keyprefix`) and priorities are left out here.
+The message keeps its countdown and all other properties. `global_keyprefix` and priorities are not
+supported.
 """
 
 from __future__ import annotations
@@ -20,14 +21,14 @@ from typing import Any, Callable, Iterable, List, Optional
 
 from kombu.transport import TRANSPORT_ALIASES, redis, virtual
 
-#: Who takes messages in this process.
+#: Identifies this process as the holder of the messages that it takes.
 HOLDER = uuid.uuid4().hex
 
-#: Moves a message from `unacked` to its queue, if it is still there as it was read. An older token than
-#: somebody had before is refused.
-GIVE_BACK = """
+#: Moves a message from `unacked` back to its queue, unless it has changed since it was read.
+#: Rejects a stale fencing token.
+REQUEUE = """
 if tonumber(redis.call('GET', KEYS[1]) or '0') > tonumber(ARGV[1]) then
-    return redis.error_reply('somebody has a newer token')
+    return redis.error_reply('the fencing token is stale')
 end
 redis.call('SET', KEYS[1], ARGV[1])
 if redis.call('HGET', KEYS[2], ARGV[2]) ~= ARGV[3] then return 0 end
@@ -36,7 +37,7 @@ redis.call('ZREM', KEYS[3], ARGV[2])
 return redis.call('RPUSH', KEYS[4], ARGV[4])
 """
 
-#: Are told of a message after it was taken and before that is noted.
+#: Called with each message after it was taken, and before it is recorded in `unacked`.
 WRITERS: List[Callable[[Any], None]] = []
 
 
@@ -45,31 +46,31 @@ def taken(queue: str, holder: str) -> str:
 
 
 class QoS(redis.QoS):
-    """What is not acknowledged."""
+    """Records the unacknowledged messages."""
 
     def append(self, message: Any, delivery_tag: str) -> None:
         queue, self.channel.delivers = self.channel.delivers, None
-        if queue is None:  # A broadcast: every worker has its own.
+        if queue is None:  # A broadcast: each worker has its own copy.
             super().append(message, delivery_tag)
             return
         for write in WRITERS:
             write(message)
         message._raw["properties"]["holder"] = HOLDER
         # A message without an exchange goes to the queue that its routing key names.
-        noted = dumps([message._raw, "", queue])
+        record = dumps([message._raw, "", queue])
         with self.pipe_or_acquire() as pipe:
             pipe.zadd(self.unacked_index_key, {delivery_tag: time()})
-            pipe.hset(self.unacked_key, delivery_tag, noted)
+            pipe.hset(self.unacked_key, delivery_tag, record)
             pipe.delete(taken(queue, HOLDER)).execute()
         virtual.QoS.append(self, message, delivery_tag)
 
 
 class Channel(redis.Channel):
-    """Takes messages from one queue after the other."""
+    """Takes messages from the queues in turn."""
 
     QoS = QoS
     reads = ""
-    #: The queue of a message that is in `taken`.
+    #: The queue of the message that is currently in the `taken` list.
     delivers: Optional[str] = None
     _in_poll: Any
     _brpop_sent_at: Any
@@ -88,7 +89,7 @@ class Channel(redis.Channel):
                 raise Empty
             self.delivers = self.reads
             self.connection._deliver(loads(message), self.reads)
-            if self.delivers is not None:  # Nobody is to acknowledge it.
+            if self.delivers is not None:  # The message needs no acknowledgement.
                 with self.conn_or_acquire() as client:
                     client.delete(taken(self.reads, HOLDER))
             return True
@@ -98,18 +99,19 @@ class Channel(redis.Channel):
         finally:
             self._in_poll = None
 
-    def give_back(self, holder: str, queues: Iterable[str], tags: Iterable[str], token: int) -> int:
-        """Puts what a holder has not acknowledged back to the front of its queues; how many."""
+    def requeue_deliveries(self, holder: str, queues: Iterable[str], tags: Iterable[str], token: int) -> int:
+        """Returns a holder's unacknowledged messages to the front of their queues, and counts
+        them."""
         count = 0
         with self.conn_or_acquire() as client:
             for tag in tags:
-                noted = client.hget(self.unacked_key, tag)
-                message, _, queue = loads(noted) if noted else ({}, "", "")
-                if noted and message["properties"].pop("holder") == holder:
+                record = client.hget(self.unacked_key, tag)
+                message, _, queue = loads(record) if record else ({}, "", "")
+                if record and message["properties"].pop("holder") == holder:
                     message["properties"]["delivery_info"]["redelivered"] = True
                     keys = "muster.token", self.unacked_key, self.unacked_index_key, queue
-                    values = token, tag, noted, dumps(message)
-                    count += bool(client.eval(GIVE_BACK, len(keys), *keys, *values))
+                    values = token, tag, record, dumps(message)
+                    count += bool(client.eval(REQUEUE, len(keys), *keys, *values))
             for queue in queues:
                 while client.lmove(taken(queue, holder), queue, "LEFT", "RIGHT"):
                     count += 1

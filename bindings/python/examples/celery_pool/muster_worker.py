@@ -1,9 +1,9 @@
-"""Has each Celery worker write what it holds to its ledger, before it does anything with it.
+"""Makes each Celery worker record a delivery in its ledger before it acts on it.
 
     MUSTER_SOCKET=/run/muster/muster.sock celery -A tasks worker -I muster_worker
 
-It is attached to the sidecar beside it as an app. When the process ends, however it ends, its ledger is
-left behind, and `requeue.py` gives back what it held.
+The worker attaches to its local agent as an app. When its process exits for any reason, the ledger
+is orphaned, and `requeue.py` returns the deliveries to the queue.
 """
 
 from __future__ import annotations
@@ -20,8 +20,8 @@ import muster
 
 T = TypeVar("T")
 
-#: Why an agent refuses something for a moment only, as while a coordinator is elected.
-PASSING = (
+#: Transient errors, as during the election of a coordinator.
+TRANSIENT = (
     "no-coordinator",
     "too-few-copies",
     "holder-silent",
@@ -34,7 +34,7 @@ PASSING = (
 RESTART = 3.0
 
 
-def patiently(ask: Callable[[], T]) -> T:
+def with_retries(ask: Callable[[], T]) -> T:
     """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
     gone_since: Optional[float] = None
     while True:
@@ -45,22 +45,22 @@ def patiently(ask: Callable[[], T]) -> T:
             if time.monotonic() > gone_since + RESTART:
                 raise
         except muster.Refused as refused:
-            if refused.problem not in PASSING:
+            if refused.problem not in TRANSIENT:
                 raise
         except muster.Silent:
             pass
         time.sleep(0.02)
 
 
-class Hand:
-    """The deliveries that this worker has not acknowledged, also those whose time has not come."""
+class Deliveries:
+    """This worker's unacknowledged deliveries, including those whose countdown is still running."""
 
     def __init__(self, queues: List[str]) -> None:
         self.client = muster.Client(wait=30)
         self.app = self.client.attach("celery")
         self.queues = queues
         self.messages: List[Any] = []
-        #: The member's life, and the attachment: known from the first write on.
+        #: The member's instance and the app's attachment number, which the first write returns.
         self.run: Tuple[Optional[int], Optional[int]] = None, None
         self.write()
 
@@ -72,7 +72,7 @@ class Hand:
         tags = [message.delivery_tag for message in self.messages]
         body = json.dumps({"holder": broker.HOLDER, "queues": self.queues, "tags": tags})
         instance, attachment = self.run
-        written = patiently(
+        written = with_retries(
             lambda: self.client.write_ledger(
                 "celery", body, copies=3, instance=instance, attachment=attachment
             )
@@ -80,20 +80,20 @@ class Hand:
         self.run = written.instance, written.attachment
 
 
-def or_end(act: Callable[..., None], *given: Any) -> None:
+def call_or_exit(act: Callable[..., None], *given: Any) -> None:
     """Exits if the agent stays away or the ledger was taken over: others then get its tasks."""
     try:
         act(*given)
     except muster.MusterError as error:
-        print(f"ends: {error}", flush=True)
+        print(f"exiting: {error}", flush=True)
         os._exit(1)
 
 
 @signals.celeryd_after_setup.connect  # type: ignore[untyped-decorator]
 def on_setup(instance: Any, **_: Any) -> None:
-    """Before it takes anything."""
-    hand = Hand(list(instance.app.amqp.queues.consume_from))
-    broker.WRITERS.append(lambda message: or_end(hand.take, message))
+    """Runs before the worker takes its first message."""
+    deliveries = Deliveries(list(instance.app.amqp.queues.consume_from))
+    broker.WRITERS.append(lambda message: call_or_exit(deliveries.take, message))
     signals.worker_ready.connect(
-        lambda sender, **_: sender.timer.call_repeatedly(0.5, or_end, [hand.app.check]), weak=False
+        lambda sender, **_: sender.timer.call_repeatedly(0.5, call_or_exit, [deliveries.app.check]), weak=False
     )

@@ -1,8 +1,9 @@
-"""Gives back to the broker what dead Celery workers held.
+"""Requeues the unacknowledged tasks of dead Celery workers.
 
     python requeue.py --socket /run/muster/muster.sock
 
-Run it beside several sidecars: the one that has the lock acts. Who loses that ends; start it again.
+Run it on several members. Only the process that holds the lock is active. It exits if it loses the
+lock, and must then be restarted.
 """
 
 from __future__ import annotations
@@ -12,29 +13,29 @@ import json
 import time
 from typing import Any, Dict, Optional
 
-from muster_worker import patiently
+from muster_worker import with_retries
 from tasks import app
 
 import muster
 
-#: So long the broker may still move a message to a worker that is gone: it asked for one before.
-LATE = 2.0
+#: For this many seconds, Redis may still move a message to a dead worker, whose request is pending.
+GRACE = 2.0
 
 
-def give_back(client: muster.Client, left: muster.LeftLedger, channel: Any, token: int) -> None:
-    """Does so with what a ledger names. What was given back or acknowledged before stays as it is."""
+def requeue_deliveries(client: muster.Client, left: muster.LeftLedger, channel: Any, token: int) -> None:
+    """Requeues the deliveries in a ledger, except those already requeued or acknowledged."""
     try:
-        ledger = patiently(
+        ledger = with_retries(
             lambda: client.ledger(
                 left.member, left.name, instance=left.instance, attachment=left.attachment
             )
         )
     except muster.Refused as refused:
-        print(f"nothing is known of a worker at {left.member}: {refused}", flush=True)
+        print(f"cannot read the ledger of a worker on {left.member}: {refused}", flush=True)
         return
-    count = channel.give_back(**json.loads(ledger.body), token=token)
+    count = channel.requeue_deliveries(**json.loads(ledger.body), token=token)
     if count:
-        print(f"a worker at {left.member} is gone: gave back {count}", flush=True)
+        print(f"a worker on {left.member} is gone: requeued {count} tasks", flush=True)
 
 
 def requeue(socket: Optional[str]) -> None:
@@ -43,13 +44,13 @@ def requeue(socket: Optional[str]) -> None:
     with client.lock("requeue") as lock, client.watch() as events:
         with app.connection_for_write() as connection:
             while lock.is_held:
-                for left in patiently(client.left_ledgers):
-                    # Of one without a copy nothing is left: what it named waits for the visibility timeout.
+                for left in with_retries(client.left_ledgers):
+                    # A ledger without copies is lost. Its tasks wait for the visibility timeout.
                     if left.name != "celery" or not left.copies:
                         continue
-                    give_back(client, left, connection.default_channel, lock.token)
-                    if time.monotonic() > seen.setdefault(left, time.monotonic()) + LATE:
-                        patiently(
+                    requeue_deliveries(client, left, connection.default_channel, lock.token)
+                    if time.monotonic() > seen.setdefault(left, time.monotonic()) + GRACE:
+                        with_retries(
                             lambda: client.drop_ledger(
                                 left.member,
                                 left.name,
@@ -57,12 +58,12 @@ def requeue(socket: Optional[str]) -> None:
                                 attachment=left.attachment,
                             )
                         )
-                # Of whatever kind: who is there may have changed.
+                # Any event may mean that a worker has died.
                 events.wait(1)
-    print(f"ends: the lock is lost: {lock.reason}", flush=True)
+    print(f"exiting: the lock is lost: {lock.reason}", flush=True)
 
 
 if __name__ == "__main__":
-    parser = argparse.ArgumentParser(description="Gives back what dead workers held.")
-    parser.add_argument("--socket", help="of the sidecar beside it")
+    parser = argparse.ArgumentParser(description="Requeues the tasks of dead workers.")
+    parser.add_argument("--socket", help="path of the local agent's socket")
     requeue(parser.parse_args().socket)

@@ -1,28 +1,29 @@
-"""A Celery application on Redis: tasks are acknowledged when they are done."""
+"""A Celery application on Redis that acknowledges each task after it has finished."""
 
 from __future__ import annotations
 
 import os
 import time
 
-import broker  # noqa: F401  (It takes the place of kombu's.)
+import broker  # noqa: F401  (It replaces kombu's Redis transport.)
 from celery import Celery
 from kombu.entity import Exchange, Queue
 
 app = Celery("tasks", broker=os.environ.get("BROKER", "redis://127.0.0.1:6379/0"))
 app.conf.update(
     task_acks_late=True,
-    # A task whose process was killed, but not its worker, is not done either.
+    # Also requeue a task if only its pool process was killed.
     task_reject_on_worker_lost=True,
     worker_prefetch_multiplier=1,
-    # A ledger has 64 KiB: that is some 1,600 deliveries.
+    # A ledger holds 64 KiB, or about 1,600 deliveries.
     worker_eta_task_limit=1000,
     task_queues=[Queue("tasks", Exchange("tasks", "topic"), routing_key="tasks.#")],
     task_default_queue="tasks",
     task_default_exchange="tasks",
     task_default_exchange_type="topic",
     task_default_routing_key="tasks.work",
-    # Nobody waits for it any more, so no long task runs twice because of it.
+    # Recovery does not depend on the visibility timeout. A long one keeps long tasks from running
+    # twice.
     broker_transport_options={"visibility_timeout": 7 * 86400, "priority_steps": [0]},
     broker_connection_retry_on_startup=True,
     worker_enable_remote_control=False,
@@ -31,7 +32,7 @@ app.conf.update(
 
 @app.task(name="tasks.work")  # type: ignore[untyped-decorator]
 def work(job: int, seconds: float, journal: str) -> None:
-    """Says when it begins and when it is done, in a file."""
+    """Simulates work, and records its start and end in the journal file."""
     note(journal, f"begin {job}")
     time.sleep(seconds)
     note(journal, f"done {job}")

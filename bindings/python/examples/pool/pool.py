@@ -1,11 +1,12 @@
-"""A pool of workers without a broker and without a database.
+"""A worker pool that needs no broker and no database.
 
-    python pool.py --socket n1.sock --results results.txt      # beside each sidecar
-    python pool.py --socket n1.sock --jobs 10000               # beside any: have jobs 0 to 9999 done
+    python pool.py --socket n1.sock --results results.txt   # on each member
+    python pool.py --socket n1.sock --jobs 10000            # on any member: submit jobs 0 to 9999
 
-Every process is the same program. All of them work, and the one that has the lock leads as well: it gives
-each worker a few jobs at a time, by a call that is answered when they are done. What is still to be done
-stands in the leader's ledger, what a worker is at in its own. So whoever dies, others know.
+Every process is a worker, and the one that holds the lock is also the leader. The leader assigns a
+few jobs at a time with a call, which the worker answers when they are done. The leader's ledger
+records the remaining jobs, and each worker's ledger records its progress. Whichever process dies,
+another can continue its work.
 """
 
 from __future__ import annotations
@@ -23,17 +24,17 @@ import muster
 
 T = TypeVar("T")
 
-#: Who has this lock leads.
+#: The holder of this lock is the leader.
 LOCK = "pool"
 
-#: Jobs that a worker is given at a time.
-EACH = 10
+#: The number of jobs assigned to a worker at a time.
+BATCH_SIZE = 10
 
-#: Others that hold each ledger: the writer and any two of them may die in the same second.
+#: The number of copies of each ledger. Its writer and any two other members may die together.
 COPIES = 3
 
-#: Why an agent refuses something for a moment only, as while a coordinator is elected.
-PASSING = (
+#: Transient errors, as during the election of a coordinator.
+TRANSIENT = (
     "no-coordinator",
     "lock-free",
     "too-few-copies",
@@ -46,12 +47,12 @@ PASSING = (
 #: Seconds that a restart of the agent may take.
 RESTART = 3.0
 
-#: Why there is no ledger: nobody wrote it, somebody is done with it, or all that held it are gone.
-NONE = ("no-such-ledger", "lost")
+#: The errors for a ledger that was never written or was deleted, or whose copies are all gone.
+NO_LEDGER = ("no-such-ledger", "lost")
 
 
 class Worker(NamedTuple):
-    """One run of this program, beside one life of a member."""
+    """One run of this program, on one instance of a member."""
 
     member: str
     instance: int
@@ -59,7 +60,8 @@ class Worker(NamedTuple):
 
 
 class Order(NamedTuple):
-    """Jobs from ``first`` to before ``end``, for one worker. ``token`` is that of who gave them."""
+    """The jobs in ``range(first, end)``, for one worker. ``token`` is the assigning leader's
+    token."""
 
     token: int
     number: int
@@ -73,16 +75,17 @@ class Order(NamedTuple):
 
 @dataclass
 class Plan:
-    """What the leader knows. It is written before anybody acts on it, and the next leader goes on."""
+    """The leader's state. Each change is written before it takes effect, so a successor can
+    continue."""
 
     token: int = 0
-    #: Orders so far.
+    #: The number of orders issued so far.
     number: int = 0
-    #: Jobs that the pool has been told of.
+    #: The number of jobs submitted so far.
     jobs: int = 0
-    #: Those that nobody has: ``[first, end]``.
+    #: The unassigned jobs, as ``[first, end]`` ranges.
     free: List[List[int]] = field(default_factory=list)
-    #: Those that somebody has.
+    #: The assigned jobs.
     given: Dict[Worker, Order] = field(default_factory=dict)
 
     def pack(self) -> Dict[str, object]:
@@ -95,7 +98,7 @@ class Plan:
         return Plan(**raw, given=given)
 
 
-def patiently(ask: Callable[[], T]) -> T:
+def with_retries(ask: Callable[[], T]) -> T:
     """Repeats a request while it fails for a temporary reason, such as a restart of the agent."""
     gone_since: Optional[float] = None
     while True:
@@ -106,34 +109,34 @@ def patiently(ask: Callable[[], T]) -> T:
             if time.monotonic() > gone_since + RESTART:
                 raise
         except muster.Refused as refused:
-            if refused.problem not in PASSING:
+            if refused.problem not in TRANSIENT:
                 raise
         except muster.Silent:
             pass
         time.sleep(0.02)
 
 
-def leading(client: muster.Client) -> int:
-    """The token of who leads now, once somebody does."""
+def leader_token(client: muster.Client) -> int:
+    """Waits until there is a leader, and returns its fencing token."""
     while True:
-        token = patiently(lambda: client.held_lock(LOCK)).token
+        token = with_retries(lambda: client.held_lock(LOCK)).token
         if token is not None:
             return token
         time.sleep(0.02)
 
 
-class Own:
-    """The ledger of an app of this program. Once others have taken over from this run of it, writing is
-    refused, and the program ends."""
+class AppLedger:
+    """An attached app and its ledger. Once another process has taken over the ledger, writes fail
+    and the program exits."""
 
     def __init__(self, client: muster.Client, name: str) -> None:
         self.client, self.name, self.app = client, name, client.attach(name)
-        #: The member's life, and the attachment: known from the first write on.
+        #: The member's instance and the app's attachment number, which the first write returns.
         self.run: Tuple[Optional[int], Optional[int]] = None, None
 
     def write(self, body: object) -> None:
         instance, attachment = self.run
-        written = patiently(
+        written = with_retries(
             lambda: self.client.write_ledger(
                 self.name,
                 json.dumps(body),
@@ -145,8 +148,8 @@ class Own:
         self.run = written.instance, written.attachment
 
 
-def work(client: muster.Client, own: Own, results: str, seconds: float) -> None:
-    """Does what it is told, job by job, and writes down before each what is left."""
+def work(client: muster.Client, own: AppLedger, results: str, seconds: float) -> None:
+    """Executes the leader's orders. Before each job, records the remaining jobs in the ledger."""
     own.write(Order(0, 0, 0, 0))
     member, file = client.status()["name"], os.open(results, os.O_WRONLY | os.O_CREAT | os.O_APPEND)
     attachment, finished = own.run[1], ""
@@ -154,8 +157,8 @@ def work(client: muster.Client, own: Own, results: str, seconds: float) -> None:
     while True:
         if own.app.attachment not in (None, attachment):  # The agent has restarted.
             attachment = own.app.attachment
-            inbox = patiently(partial(client.inbox, f"work-{attachment}"))
-        call = patiently(partial(inbox.wait, 1))
+            inbox = with_retries(partial(client.inbox, f"work-{attachment}"))
+        call = with_retries(partial(inbox.wait, 1))
         # This raises if the agent stays away, or if the leader has reassigned this worker's jobs.
         own.app.check()
         if call is None:
@@ -163,8 +166,8 @@ def work(client: muster.Client, own: Own, results: str, seconds: float) -> None:
         order = Order(*json.loads(call.body))
         # A restarted agent has forgotten the idempotency keys, so an order can arrive again.
         if order.key != finished:
-            if order.token != leading(client):
-                patiently(partial(call.answer, "another one leads", status=1))
+            if order.token != leader_token(client):
+                with_retries(partial(call.answer, "the fencing token is stale", status=1))
                 continue
             for job in range(order.first, order.end):
                 own.write(order._replace(first=job))
@@ -172,17 +175,17 @@ def work(client: muster.Client, own: Own, results: str, seconds: float) -> None:
                 time.sleep(seconds)  # The work itself.
                 os.write(file, f"done {job} {member} {os.getpid()}\n".encode())
             finished = order.key
-        patiently(call.answer)
+        with_retries(call.answer)
 
 
 class Leader:
-    """Gives jobs to the workers, as long as it has the lock."""
+    """Assigns jobs to the workers while this process holds the lock."""
 
     def __init__(self, client: muster.Client, lock: muster.Lock) -> None:
         self.client, self.lock = client, lock
-        self.own, self.inbox = Own(client, "leader"), client.inbox("jobs")
+        self.own, self.inbox = AppLedger(client, "leader"), client.inbox("jobs")
         self.served: Set[Worker] = set()
-        #: Held by who changes the plan; told when there may be free jobs.
+        #: Protects the plan, and is notified when there may be unassigned jobs.
         self.changes = threading.Condition()
         self.plan = max(self.plans(), key=lambda plan: plan.token)
         self.plan.token = lock.token
@@ -190,26 +193,27 @@ class Leader:
         threading.Thread(target=self.take_jobs, daemon=True).start()
 
     def plans(self) -> List[Plan]:
-        """Those of all leaders so far, dead or alive."""
+        """Reads the plans of all earlier leaders, dead or alive."""
         plans = [Plan()]
-        for member in patiently(lambda: self.client.members(consistent=True)):
+        for member in with_retries(lambda: self.client.members(consistent=True)):
             try:
-                ledger = patiently(lambda: self.client.ledger(member.name, "leader"))
+                ledger = with_retries(lambda: self.client.ledger(member.name, "leader"))
             except muster.Refused as refused:
-                if refused.problem not in NONE:
+                if refused.problem not in NO_LEDGER:
                     raise
             else:
                 plans.append(Plan.unpack(ledger.body))
         return plans
 
     def write(self) -> None:
-        """Returns when the next leader will know the plan: this one still has the lock."""
+        """Writes the plan. If the lock is still held afterwards, the next leader is sure to read
+        it."""
         self.own.write(self.plan.pack())
         if not self.lock.is_held:
             raise RuntimeError(f"the lock is lost: {self.lock.reason}")
 
     def take_jobs(self) -> None:
-        """Takes new jobs: the call says how many there are now, so repeating it adds none."""
+        """Accepts new jobs. The call contains the new total, so repeating it adds no jobs."""
         for call in self.inbox:
             with self.changes:
                 if int(call.body) > self.plan.jobs:
@@ -222,13 +226,14 @@ class Leader:
     def workers(self) -> Set[Worker]:
         return {
             Worker(member.name, member.instance, member.apps["worker"]["attachment"])
-            for member in patiently(lambda: self.client.members(app="worker", consistent=True))
+            for member in with_retries(lambda: self.client.members(app="worker", consistent=True))
             if member.verdict is muster.Verdict.UP
         }
 
-    def look(self) -> None:
-        """Serves new workers, and is done with ledgers that nobody needs any more."""
-        left = patiently(self.client.left_ledgers)
+    def reconcile(self) -> None:
+        """Starts a thread for each new worker, and deletes the ledgers that are no longer
+        needed."""
+        left = with_retries(self.client.left_ledgers)
         with self.changes:
             has_jobs = set(self.plan.given)
         alive = self.workers()
@@ -240,80 +245,82 @@ class Leader:
             threading.Thread(target=self.serve, args=[worker], daemon=True).start()
         if not self.lock.is_held:
             return
-        # Of those without a copy nothing is left that could be dropped.
+        # Skip lost ledgers, which have no copies to delete.
         for one in [one for one in left if one.copies]:
             worker = Worker(one.member, one.instance, one.attachment)
             if one.name == "leader" or (one.name == "worker" and worker not in has_jobs):
-                patiently(
+                with_retries(
                     lambda: self.client.drop_ledger(
                         one.member, one.name, instance=one.instance, attachment=one.attachment
                     )
                 )
 
     def serve(self, worker: Worker) -> None:
-        """Has one worker do jobs as long as it lives; first what an earlier leader gave it."""
+        """Assigns jobs to one worker until it dies, starting with any order from an earlier
+        leader."""
         order = self.plan.given.get(worker)
         while order or worker in self.workers():
-            order = order or self.give(worker)
+            order = order or self.assign(worker)
             if order is not None:
-                self.settle(worker, self.left_of(order, worker))
+                self.settle(worker, self.run_order(order, worker))
             order = None
         self.served.discard(worker)
 
-    def give(self, worker: Worker) -> Optional[Order]:
+    def assign(self, worker: Worker) -> Optional[Order]:
         with self.changes:
             if not self.changes.wait_for(lambda: self.plan.free, 1):
                 return None
             first, end = self.plan.free.pop(0)
-            if end > first + EACH:
-                self.plan.free.insert(0, [first + EACH, end])
+            if end > first + BATCH_SIZE:
+                self.plan.free.insert(0, [first + BATCH_SIZE, end])
             self.plan.number += 1
-            order = Order(self.lock.token, self.plan.number, first, min(end, first + EACH))
+            order = Order(self.lock.token, self.plan.number, first, min(end, first + BATCH_SIZE))
             self.plan.given[worker] = order
             self.write()
             return order
 
-    def left_of(self, order: Order, worker: Worker) -> Order:
-        """Has an order carried out, and gives what is left of it when its worker dies."""
+    def run_order(self, order: Order, worker: Worker) -> Order:
+        """Sends an order and waits for it. Returns the jobs that the worker did not finish."""
         while True:
             try:
-                # Its key makes it harmless to ask again, also for a later leader: it is done once.
+                # With the idempotency key, the order runs once even if a later leader repeats it.
                 call = partial(
                     self.client.call,
                     worker.member,
-                    # Of this run: the next one beside the same member does not take it.
+                    # The topic is specific to this run, so a restarted worker does not get the
+                    # call.
                     f"work-{worker.attachment}",
                     json.dumps(order),
                     deadline=60,
                     instance=worker.instance,
                     key=order.key,
                 )
-                called = patiently(call)
+                called = with_retries(call)
                 return order if called.status else order._replace(first=order.end)
             except (muster.NotDone, muster.OutcomeUnknown):
                 if worker not in self.workers():
                     break
             time.sleep(0.02)
-        left = self.noted_by(worker, order)
+        left = self.unfinished_in_ledger(worker, order)
         if left is not None:
             return left
         for other in self.workers():
-            if other.member == worker.member and self.noted_by(other, order):
+            if other.member == worker.member and self.unfinished_in_ledger(other, order):
                 # It is the same process, which has kept its ledger over a restart of its agent.
-                return self.left_of(order, other)
+                return self.run_order(order, other)
         return order
 
-    def noted_by(self, worker: Worker, order: Order) -> Optional[Order]:
-        """What is left of an order, if the worker's ledger records it."""
+    def unfinished_in_ledger(self, worker: Worker, order: Order) -> Optional[Order]:
+        """Returns the unfinished part of an order, if the worker's ledger records that order."""
         member, instance, attachment = worker
         try:
-            ledger = patiently(
+            ledger = with_retries(
                 lambda: self.client.ledger(
                     member, "worker", instance=instance, attachment=attachment
                 )
             )
         except muster.Refused as refused:
-            if refused.problem not in NONE:
+            if refused.problem not in NO_LEDGER:
                 raise
             return None
         left = Order(*json.loads(ledger.body))
@@ -329,47 +336,47 @@ class Leader:
 
 
 def run(client: muster.Client, results: str, seconds: float) -> None:
-    """Works, and leads from when it has the lock. Who loses that ends, and is started again."""
-    own = Own(client, "worker")
+    """Works, and also leads once it has acquired the lock. Returns if the lock is lost."""
+    own = AppLedger(client, "worker")
     threading.Thread(target=work, args=[client, own, results, seconds], daemon=True).start()
     with client.lock(LOCK) as lock, client.watch() as events:
-        print(f"leads with token {lock.token}", flush=True)
+        print(f"leading with token {lock.token}", flush=True)
         leader = Leader(client, lock)
         while lock.is_held:
-            leader.look()
+            leader.reconcile()
             events.wait(1)
-    print(f"ends: the lock is lost: {lock.reason}", flush=True)
+    print(f"exiting: the lock is lost: {lock.reason}", flush=True)
 
 
-def knows(client: muster.Client, jobs: int) -> bool:
-    """Whether the leader knows that there are so many jobs."""
+def submit(client: muster.Client, jobs: int) -> bool:
+    """Sends the total number of jobs to the leader. Returns whether that succeeded."""
     try:
-        patiently(lambda: client.call(f"@lock.{LOCK}", "jobs", str(jobs), deadline=30))
+        with_retries(lambda: client.call(f"@lock.{LOCK}", "jobs", str(jobs), deadline=30))
         return True
     except (muster.NotDone, muster.OutcomeUnknown) as error:
-        print(f"tries again, for {error}", flush=True)
+        print(f"retrying: {error}", flush=True)
         return False
 
 
-def end_with(error: threading.ExceptHookArgs) -> None:
-    """What a thread cannot do ends the program: others take over, and it is started again."""
-    print(f"ends: {error.exc_value!r}", flush=True)
+def exit_on_thread_error(error: threading.ExceptHookArgs) -> None:
+    """Exits if any thread fails. Other processes take over, and a supervisor restarts this one."""
+    print(f"exiting: {error.exc_value!r}", flush=True)
     os._exit(1)
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="A worker of a pool.")
-    parser.add_argument("--socket", help="of the sidecar beside it")
-    parser.add_argument("--results", default="results.txt", help="file to which workers add lines")
-    parser.add_argument("--seconds", type=float, default=0.1, help="how long a job takes")
-    parser.add_argument("--jobs", type=int, help="have so many jobs done in all, and end")
+    parser = argparse.ArgumentParser(description="Runs one worker of a pool.")
+    parser.add_argument("--socket", help="path of the local agent's socket")
+    parser.add_argument("--results", default="results.txt", help="file to append the results to")
+    parser.add_argument("--seconds", type=float, default=0.1, help="duration of a job")
+    parser.add_argument("--jobs", type=int, help="set the total number of jobs, and exit")
     given = parser.parse_args()
     client = muster.Client(given.socket, wait=30)
     if given.jobs is None:
-        threading.excepthook = end_with
+        threading.excepthook = exit_on_thread_error
         run(client, given.results, given.seconds)
     else:
-        while not knows(client, given.jobs):
+        while not submit(client, given.jobs):
             time.sleep(0.5)
 
 

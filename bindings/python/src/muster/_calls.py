@@ -64,7 +64,7 @@ class Lines:
             status, line = _lib.attempt("muster_response", _lib.lib.muster_lines_next, self._handle)
         except Refused as refused:
             if refused.problem == "no-such-route":
-                raise _questions.lacking(self.socket, self._path) from None
+                raise _questions.unsupported(self.socket, self._path) from None
             if refused.problem != "too-many-connections":
                 raise
             self._handle = None

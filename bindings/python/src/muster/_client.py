@@ -164,7 +164,7 @@ class Client(Closing):
         ...     Client(SOCKET).call("n1", "kill", b"4711", deadline=5).answer
         ... except MusterError as error:
         ...     print(error)
-        n1 did not do 'kill': nobody there takes this topic: start who does, then call again
+        n1 did not execute 'kill': it has no consumer for this topic; start one, then retry
         """
         call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
         return call_one(self._handle, call, self._waits)

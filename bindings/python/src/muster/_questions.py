@@ -1,4 +1,4 @@
-"""What both clients can ask: which request, and how its answer is read."""
+"""The requests of the blocking and the asyncio client, each with the parser for its response."""
 
 from __future__ import annotations
 
@@ -25,49 +25,49 @@ from . import _lib, errors, model
 
 T = TypeVar("T")
 
-#: What a call carries; text is sent as UTF-8.
+#: The body of a call or ledger. A string is sent as UTF-8.
 Bytes = Union[str, bytes, bytearray, memoryview]
 
-#: Seconds that an agent waits at most, whatever it is asked.
+#: The longest timeout that an agent accepts, in seconds.
 AGENT_WAITS = 300.0
 
 
 @dataclass(frozen=True)
 class Waiting:
-    """The agent itself waits for something: until when, and what it says when that did not come."""
+    """A wait in the agent: its deadline, and the problem type that the agent returns on timeout."""
 
     end: float
-    in_vain: str
+    timeout_problem: str
 
     @property
     def left(self) -> float:
-        """Seconds until it is over."""
+        """The seconds until the deadline."""
         return self.end - time.monotonic()
 
     @property
     def parameter(self) -> str:
-        """What tells the agent."""
+        """The query parameter that passes the timeout to the agent."""
         return f"timeout={max(1, math.ceil(min(self.left, AGENT_WAITS) * 1000))}ms"
 
 
 @dataclass(frozen=True)
 class Question(Generic[T]):
-    """A request and how its answer is read."""
+    """A request and the parser for its response."""
 
     method: str
     path: str
     read: Callable[[Any], T]
     body: Union[str, bytes, None] = None
     content_type: Optional[str] = None
-    #: This package chose the path: an answer that it cannot read is of another version.
+    #: Whether this package chose the path. If so, an unreadable response means a version mismatch.
     is_known: bool = True
-    #: With it the path has a query.
+    #: If this is set, `path` must already have a query string.
     waiting: Optional[Waiting] = None
-    #: ``read`` takes the response itself: its body is no document.
+    #: Whether `read` takes the response handle instead of the parsed body.
     is_raw: bool = False
 
     def answer(self, socket: str, response: Any) -> T:
-        """What a response says."""
+        """Parses the response."""
         if self.is_raw:
             return self.read(response)
         content = _lib.body_of(response)
@@ -75,13 +75,13 @@ class Question(Generic[T]):
             return self.read(content)
         if isinstance(content, str):
             raise errors.NotMuster(
-                f"what listens at {socket} is no Muster agent (its answer is no JSON): name the "
-                "socket of one; `muster status` shows which it uses"
+                f"the program listening at {socket} is not a Muster agent (its response is not "
+                "JSON): specify an agent's socket; `muster status` shows the one that it uses"
             )
         return read(socket, self.read, content)
 
     def begin(self, client: Any) -> Any:
-        """Asks; None when the agent's queue is full now."""
+        """Sends the request without blocking. Returns None if the agent's listen queue is full."""
         path = self.path if self.waiting is None else f"{self.path}&{self.waiting.parameter}"
         call, body = _lib.lib.muster_client_call, [_lib.given(None)]
         if isinstance(self.body, bytes):
@@ -90,51 +90,52 @@ class Question(Generic[T]):
         elif self.body is not None:
             body = [_lib.given(self.body)]
         head = map(_lib.given, [self.method, path, self.content_type])
-        _, under_way = _lib.attempt("muster_call", call, client, *head, *body)
-        return under_way
+        _, pending = _lib.attempt("muster_call", call, client, *head, *body)
+        return pending
 
     def refused(self, socket: str, refused: errors.Refused) -> Optional[errors.MusterError]:
-        """What to tell of a refusal; None: ask again in a moment."""
+        """Returns the exception to raise for a rejected request, or None to retry shortly."""
         if refused.problem == "too-many-connections":
             return None
-        # It waited as long as it ever does, which was not long enough.
+        # The agent's maximum timeout expired, but the caller's has not.
         waiting = self.waiting
-        if waiting is not None and refused.problem == waiting.in_vain and waiting.left > 0.01:
+        if waiting is not None and refused.problem == waiting.timeout_problem and waiting.left > 0.01:
             return None
         if self.is_known and refused.problem == "no-such-route":
-            return lacking(socket, self.path)
+            return unsupported(socket, self.path)
         return refused
 
 
 def read(socket: str, reading: Callable[[Any], T], document: Any) -> T:
-    """What a document says that the agent is known to give."""
+    """Parses a document from the agent. A document of the wrong shape means a version mismatch."""
     try:
         return reading(document)
     except (KeyError, TypeError, ValueError, AttributeError) as error:
-        raise _other_version(socket, f"its answer cannot be read ({error!r})") from error
+        raise _other_version(socket, f"cannot parse its response ({error!r})") from error
 
 
 def silent(socket: str, timeout: Optional[float]) -> errors.Silent:
-    """The agent did not answer in time."""
+    """The exception for an agent that did not respond in time."""
     return errors.Silent(
-        f"the agent at {socket} did not answer within {timeout} s; is it stopped or overloaded?"
+        f"the agent at {socket} did not respond within {timeout} s: check whether it is "
+        "suspended or overloaded"
     )
 
 
-def lacking(socket: str, path: str) -> errors.VersionMismatch:
-    """The agent does not know a path that this package chose."""
-    return _other_version(socket, f"it has no {path}")
+def unsupported(socket: str, path: str) -> errors.VersionMismatch:
+    """The exception for an agent that lacks a path that this package uses."""
+    return _other_version(socket, f"it does not support {path}")
 
 
 def _other_version(socket: str, reason: str) -> errors.VersionMismatch:
     own = _lib.text(_lib.lib.muster_version())
     return errors.VersionMismatch(
-        f"the agent at {socket} and this package (version {own}) do not understand each other: "
-        f"{reason}; `muster status` tells the agent's version: update the older of the two"
+        f"the agent at {socket} is incompatible with this package (version {own}): {reason}; "
+        "upgrade the older of the two (`muster status` shows the agent's version)"
     )
 
 
-def _nothing(_: Any) -> None:
+def _ignore_body(_: Any) -> None:
     return None
 
 
@@ -166,7 +167,7 @@ def members(
     path = "/v1/members" + ("?" + urlencode(query, quote_via=quote) if query else "")
     waiting = None
     if at_least is not None or consistent:
-        # The agent gives up first: it can say what is missing.
+        # Let the agent time out first, because its error says what was missing.
         patience = _lib.seconds(timeout)
         own = math.inf if patience is None else max(0.9 * patience, patience - 0.5)
         waiting = Waiting(time.monotonic() + own, "view-not-reached")
@@ -189,22 +190,22 @@ def coordinator(wait: Optional[float]) -> Question[model.Coordinator]:
 
 
 def set_tag(key: str, value: str) -> Question[None]:
-    return Question("PUT", "/v1/tags/" + part(key), _nothing, value, "text/plain")
+    return Question("PUT", "/v1/tags/" + part(key), _ignore_body, value, "text/plain")
 
 
 def remove_tag(key: str) -> Question[None]:
-    return Question("DELETE", "/v1/tags/" + part(key), _nothing)
+    return Question("DELETE", "/v1/tags/" + part(key), _ignore_body)
 
 
 def detach(app: str, number: int) -> Question[None]:
     path, body = "/v1/apps/" + part(app), json.dumps({"attachment": number})
-    return Question("DELETE", path, _nothing, body)
+    return Question("DELETE", path, _ignore_body, body)
 
 
 def write_ledger(
     name: str, body: Bytes, copies: int, instance: Optional[int], number: Optional[int]
 ) -> Question[model.WrittenLedger]:
-    query = [("copies", str(copies)), *_life(instance, number)]
+    query = [("copies", str(copies)), *_owner_query(instance, number)]
     path = "/v1/ledgers/" + part(name) + "?" + urlencode(query)
     return Question("PUT", path, model.written_ledger_of, bytes_of(body))
 
@@ -223,16 +224,16 @@ def ledger(
 def drop_ledger(
     member: str, name: str, instance: Optional[int], number: Optional[int]
 ) -> Question[None]:
-    return Question("DELETE", _ledger(member, name, instance, number), _nothing)
+    return Question("DELETE", _ledger(member, name, instance, number), _ignore_body)
 
 
 def _ledger(member: str, name: str, instance: Optional[int], number: Optional[int]) -> str:
     path = f"/v1/members/{part(member)}/ledgers/{part(name)}"
-    query = _life(instance, number)
+    query = _owner_query(instance, number)
     return path + ("?" + urlencode(query) if query else "")
 
 
-def _life(instance: Optional[int], number: Optional[int]) -> List[Tuple[str, str]]:
+def _owner_query(instance: Optional[int], number: Optional[int]) -> List[Tuple[str, str]]:
     query = [] if instance is None else [("instance", str(instance))]
     return query + ([] if number is None else [("attachment", str(number))])
 
@@ -252,16 +253,16 @@ def held_lock(name: str) -> Question[model.LockInfo]:
 
 
 def publish_lock(name: str, token: int, value: str) -> Question[None]:
-    return Question("PUT", f"{_lock(name)}/value?token={token}", _nothing, bytes_of(value))
+    return Question("PUT", f"{_lock(name)}/value?token={token}", _ignore_body, bytes_of(value))
 
 
 def take_lock(name: str, token: Optional[int]) -> Question[None]:
     path = _lock(name) + ("" if token is None else f"?token={token}")
-    return Question("DELETE", path, _nothing)
+    return Question("DELETE", path, _ignore_body)
 
 
 def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[str]) -> str:
-    """The path whose answer lasts as long as the lock is wanted, or held.
+    """The path of the long-lived request that waits for a lock and then holds it.
 
     >>> wanted_lock("a b", 0.5, "10.0.0.1:80", None), wanted_lock("a", None, "", "web")
     ('/v1/locks/a%20b?timeout=500ms&value=10.0.0.1%3A80', '/v1/locks/a?app=web')
@@ -274,32 +275,32 @@ def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[s
 
 
 def part(name: object) -> str:
-    """A name, as a part of a path.
+    """Percent-encodes a name as a path segment.
 
     >>> part("a/b")
     'a%2Fb'
     """
     if not isinstance(name, (str, bytes)):
-        raise TypeError(f"a name is text, not {name!r}")
+        raise TypeError(f"a name must be a string, not {name!r}")
     return quote(name, safe="")
 
 
 def _lock(name: str) -> str:
     if not name:
-        raise errors.UsageError("a lock has a name, on which your programs agree: give it")
+        raise errors.UsageError("the lock name must not be empty")
     return "/v1/locks/" + part(name)
 
 
 def join(seeds: Iterable[str]) -> Question[None]:
-    return Question("POST", "/v1/join", _nothing, json.dumps({"seeds": list(seeds)}))
+    return Question("POST", "/v1/join", _ignore_body, json.dumps({"seeds": list(seeds)}))
 
 
 def leave() -> Question[None]:
-    return Question("POST", "/v1/leave", _nothing)
+    return Question("POST", "/v1/leave", _ignore_body)
 
 
 def remove(name: str) -> Question[None]:
-    return Question("DELETE", "/v1/members/" + part(name), _nothing)
+    return Question("DELETE", "/v1/members/" + part(name), _ignore_body)
 
 
 def anything(
@@ -310,7 +311,7 @@ def anything(
 
 
 def bytes_of(body: Bytes) -> bytes:
-    """The bytes of a body.
+    """Converts a body to bytes.
 
     >>> bytes_of("é"), bytes_of(bytearray(b"x"))
     (b'\\xc3\\xa9', b'x')
@@ -318,12 +319,12 @@ def bytes_of(body: Bytes) -> bytes:
     try:
         return body.encode("utf-8") if isinstance(body, str) else bytes(memoryview(body))
     except (TypeError, UnicodeEncodeError):
-        raise errors.UsageError(f"the body is {body!r}: give bytes, or text") from None
+        raise errors.UsageError(f"the body is {body!r}: pass bytes or a valid string") from None
 
 
 @dataclass(frozen=True)
 class Call:
-    """Something to tell members now."""
+    """The parameters of an outgoing call."""
 
     target: str
     topic: str
@@ -336,7 +337,7 @@ class Call:
     @property
     def path(self) -> str:
         query = [("deadline", f"{math.ceil(self.deadline * 1000)}ms")]
-        # Also while the agent is stopped the time runs.
+        # Measure the deadline from now, even if the agent is suspended and reads the request late.
         query += [("asked", str(time.clock_gettime(time.CLOCK_BOOTTIME)))]
         query += [] if self.instance is None else [("instance", str(self.instance))]
         query += [] if self.key is None else [("key", self.key)]
@@ -356,66 +357,66 @@ def call(
 ) -> Call:
     patience = _lib.seconds(deadline)
     if patience is None:
-        raise errors.UsageError("a call needs a deadline: give seconds, at most 3600")
+        raise errors.UsageError("a call needs a deadline: pass a number of seconds, up to 3600")
     return Call(target, topic, bytes_of(body), patience, instance, key, redeliver)
 
 
 def one(target: str, *rest: Any) -> Call:
-    """A call that has one answer."""
+    """Like ``call``, but rejects a target that can match several members."""
     if target.startswith("@all"):
         raise errors.UsageError(
-            f"{target} may be several members: use call_all, or name one of them"
+            f"{target} can match several members: use call_all, or name one member"
         )
     return call(target, *rest)
 
 
 def inbox(topic: str) -> str:
-    """The path of the calls of a topic."""
+    """The path that receives the calls of a topic."""
     return "/v1/inbox/" + part(topic)
 
 
 def begin(number: int) -> Question[None]:
-    return Question("POST", f"/v1/inbox/{number}/begin", _nothing)
+    return Question("POST", f"/v1/inbox/{number}/begin", _ignore_body)
 
 
 def answer(number: int, body: Bytes, status: int) -> Question[None]:
     path = f"/v1/inbox/{number}/answer?status={status}"
-    return Question("POST", path, _nothing, bytes_of(body))
+    return Question("POST", path, _ignore_body, bytes_of(body))
 
 
-#: Why a call was not done, with what to do.
+#: The cause and the next step for each reason of the outcome `not-done`.
 _NOT_DONE = {
-    "no-consumer": "nobody there takes this topic: start who does, then call again",
-    "full": "too many calls wait there: call again later",
-    "expired": "it could not begin before the deadline: call again, with a longer one",
-    "not-holder": "it does not have the lock any more: call again",
-    "other-life": "it lives another life than the one that was asked for: look whom to call now",
-    "member-gone": "it is gone: call another member",
-    "unreached": "it could not be reached before the deadline: call again",
-    "earlier-release": "its agent is of an earlier release, which knows no calls: update it",
+    "no-consumer": "it has no consumer for this topic; start one, then retry",
+    "full": "too many calls are queued on it; retry later",
+    "expired": "the deadline passed before the call started; retry with a longer deadline",
+    "not-holder": "it no longer holds the lock; retry to call the new holder",
+    "other-life": "it is not the requested instance; look up its current instance",
+    "member-gone": "it has died or left; call another member",
+    "unreached": "it could not be reached before the deadline; retry",
+    "earlier-release": "its agent runs a release without support for calls; upgrade it",
 }
 
-#: Why it is not known whether a call was done.
+#: The cause for each reason of the outcome `unknown`.
 _UNKNOWN = {
-    "consumer-gone": "the program that had begun it is gone, or gave no answer",
-    "member-gone": "the member is gone",
-    "at-work": "it was still at work at the deadline",
-    "silent": "the member has not been heard since it was told",
-    "agent-gone": "the agent that was to call went away before it knew",
+    "consumer-gone": "the consumer started the call, then exited or did not answer",
+    "member-gone": "the member died or left",
+    "at-work": "the call was still running at the deadline",
+    "silent": "the member has not responded since the call was sent",
+    "agent-gone": "the local agent stopped before the outcome was known",
     "client-closed": "the client was closed before the outcome was known",
-    "agent-silent": "the agent that was to call does not answer",
+    "agent-silent": "the local agent is not responding",
 }
 
 
 def unanswered(topic: str, called: model.Called) -> errors.MusterError:
-    """What to raise for a call without an answer."""
+    """The exception for a call that has no answer."""
     member, reason = called.member, called.reason or str(called.outcome)
     if called.outcome is model.Outcome.NOT_DONE:
         why = _NOT_DONE.get(reason, reason)
-        return errors.NotDone(f"{member} did not do {topic!r}: {why}", reason, member)
+        return errors.NotDone(f"{member} did not execute {topic!r}: {why}", reason, member)
     return errors.OutcomeUnknown(
-        f"{member} may have done {topic!r}, or not: {_UNKNOWN.get(reason, reason)}; look there before "
-        "you call again. Calls with `instance` and `key` can be repeated: they are done once",
+        f"{member} may have executed {topic!r}: {_UNKNOWN.get(reason, reason)}; check on that "
+        "member before you retry, or use `instance` and `key` to make retries safe",
         reason,
         member,
     )
