@@ -1,4 +1,4 @@
-//! An app that lives as long as a handle.
+//! An app that is attached for as long as its handle exists.
 
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use crate::deadline::patience;
 use crate::failure::{Failure, Status};
 use crate::origin::{MAKE_ONE, Origin};
 
-/// An app of the agent's member, up as long as this lives.
+/// An attached app of the local member.
 #[derive(Debug)]
 pub struct Attached {
     origin: Origin,
@@ -19,7 +19,7 @@ pub struct Attached {
 }
 
 impl Attached {
-    /// Attaches the app; returns once all is agreed with the agent.
+    /// Attaches the app, and waits until the agent has accepted it.
     pub(crate) fn attach(
         client: &Client,
         app: &str,
@@ -60,14 +60,14 @@ impl Attached {
         if is_attached { app.attachment() } else { 0 }
     }
 
-    /// Nothing while the app is up; else why it no longer is.
+    /// Succeeds while the app is up. Otherwise the error is the reason why it is not.
     pub(crate) fn check(&self) -> Result<(), Failure> {
         self.origin.check("attached app", MAKE_ONE)?;
         let mut app = self.app.try_lock().map_err(|_| Failure::busy("app"))?;
         match app.check() {
             Ok(None) => Ok(()),
             Ok(Some(_)) => {
-                let text = "the agent ended it: attach it again";
+                let text = "the agent has ended the app: attach it again";
                 Err(Failure::new(Status::Broken, text))
             }
             Err(error) => Err(error.into()),

@@ -324,7 +324,7 @@ def test_locks_without_select_poll_as_under_eventlet(sidecar: Any, monkeypatch: 
     client = sidecar.client()
     with client.lock("a") as lock:
         assert refusal(lambda: client.lock("a", timeout=0.1)) == "lock-held"
-        client.take_lock("a")
+        client.revoke_lock("a")
         assert lock.lost.wait(20)
 
 

@@ -1,4 +1,4 @@
-//! The client that waits in a task, whatever runs it.
+//! The async client, which is independent of the runtime.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ use crate::sse::StreamData;
 use crate::stream::Stream;
 use crate::waiting::{Awaited, Work, finish_async};
 
-/// Asks one agent, and waits for its answers in a task: [`Client`] for tokio, smol, or a plain
-/// `block_on`. It needs none of their features; whatever waits ends when its future is dropped.
+/// Like [`Client`], with async methods. It works with tokio, smol or a plain `block_on`, and needs
+/// none of their features. Dropping a future cancels its wait.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -37,39 +37,39 @@ use crate::waiting::{Awaited, Work, finish_async};
 pub struct AsyncClient(Client);
 
 impl AsyncClient {
-    /// The agent at `socket`; without one that at `MUSTER_SOCKET`, or the first that listens at one
-    /// of the [usual places](crate::socket_candidates). Never waits.
+    /// Finds the agent at `socket`. With `None`, it uses `MUSTER_SOCKET`, or else the first of the
+    /// [default paths](crate::socket_candidates) where an agent is listening. Never blocks.
     pub fn find(socket: Option<&Path>) -> Result<AsyncClient, Error> {
         Client::find(socket).map(AsyncClient)
     }
 
-    /// The agent at this socket, whether it listens yet or not.
+    /// Creates a client for this socket, without checking that an agent is listening.
     pub fn at(socket: impl Into<PathBuf>) -> AsyncClient {
         AsyncClient(Client::at(socket))
     }
 
-    /// Waits at most so long for each answer, as [`Client::with_patience`] has it.
+    /// Sets the timeout of each request. See [`Client::with_patience`].
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> AsyncClient {
         AsyncClient(self.0.with_patience(patience))
     }
 
-    /// Where the agent listens.
+    /// The path of the agent's socket.
     pub fn socket(&self) -> &Path {
         self.0.socket()
     }
 
-    /// How long it waits for an answer.
+    /// The timeout of each request.
     pub fn patience(&self) -> Duration {
         self.0.patience()
     }
 
-    /// Asks for anything that the local socket can do; `GET /v1/openapi.json` describes it.
+    /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub async fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
         self.send(request, self.patience()).await
     }
 
-    /// Asks one of the [questions](question).
+    /// Sends a request from the [`question`] module, and parses its response.
     pub async fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
         let patience = self.patience().saturating_add(question.takes());
         let answer = self.send(question.request(), patience).await;
@@ -79,8 +79,7 @@ impl AsyncClient {
         }
     }
 
-    /// What happens to the members after the cursor `since`, or from now on; events of these types,
-    /// or of all. Never waits.
+    /// Opens an event stream. See [`Client::watch`]. Never blocks.
     ///
     /// ```no_run
     /// # async fn example() -> Result<(), muster_client::Error> {
@@ -96,8 +95,7 @@ impl AsyncClient {
         Stream::open(self.socket().to_owned(), since, types).map(AsyncEvents)
     }
 
-    /// Attaches an app to the agent's member: every member is told that it is up, and at once when
-    /// it is not. It lives as long as what this gives, or as the process `pid`.
+    /// Attaches an app to the local member. See [`Client::attach`].
     pub async fn attach(&self, app: &str, pid: Option<i32>) -> Result<AsyncAttached, Error> {
         let question = question::attach(app, pid);
         let mut attaching = Attaching::new(self.socket(), question.request());
@@ -109,7 +107,7 @@ impl AsyncClient {
         }
     }
 
-    /// Tells members something now. What became of it comes one by one, for each member.
+    /// Sends a call. The result has one outcome for each member that was called.
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
         let request = call.request();
         let patience = call.patience();
@@ -120,18 +118,22 @@ impl AsyncClient {
         }
     }
 
-    /// Takes the calls of a topic, which this process is to do, as long as what this gives.
+    /// Receives the calls of a topic until the returned inbox is dropped.
     pub async fn inbox(&self, topic: &str) -> Result<AsyncInbox, Error> {
         let question = question::inbox(topic);
-        let mut opening = Opening::new(self.socket(), question.request(), "it gives no calls");
+        let mut opening = Opening::new(
+            self.socket(),
+            question.request(),
+            "it does not support calls",
+        );
         match finish_async(&mut opening, self.patience()).await {
             Ok(lines) => Ok(AsyncInbox(Inbox::new(lines))),
             Err(error) => Err(self.explained(error).await),
         }
     }
 
-    /// Wants a lock, which one process has at a time. How it stands comes line by line, and it is
-    /// held as long as they are read.
+    /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
+    /// and it is renewed only while they are read.
     pub async fn lock(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
         let request = lock.request();
         let mut locking = Locking::new(self.socket(), &request);
@@ -145,7 +147,7 @@ impl AsyncClient {
         finish_async(&mut Asking::new(self.socket(), request), patience).await
     }
 
-    /// The error with the agent's version, where that may be why.
+    /// Adds the agent's version to an error that indicates a version mismatch.
     async fn explained(&self, error: Error) -> Error {
         let error = error.of_own_request(self.socket());
         if !matches!(error, Error::OtherVersion { .. }) {
@@ -158,7 +160,7 @@ impl AsyncClient {
     }
 }
 
-/// What happens to the members, as it happens: [`Events`](crate::Events) for a task.
+/// The agent's event stream. The async version of [`Events`](crate::Events).
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -168,7 +170,7 @@ impl AsyncClient {
 /// while let StreamData::Event(dead) = events.next().await? {
 ///     println!("{} is dead", dead.member.name);
 /// }
-/// println!("something was missed: ask for all members");
+/// println!("missed events: read the member list again");
 /// # Ok(())
 /// # }
 /// ```
@@ -176,8 +178,8 @@ impl AsyncClient {
 pub struct AsyncEvents(Stream);
 
 impl AsyncEvents {
-    /// The next event. It connects again by itself, as [`Events`](crate::Events) do, and may be
-    /// asked on after an error. When its future is dropped nothing is lost.
+    /// Waits for the next event. Like [`Events`](crate::Events), it reconnects automatically, and
+    /// may be called again after an error. Dropping the future loses no event.
     pub async fn next(&mut self) -> Result<StreamData, Error> {
         loop {
             if let News::Event(message) = self.news().await? {
@@ -186,18 +188,17 @@ impl AsyncEvents {
         }
     }
 
-    /// The next event as the agent sent it, or what became of the connection.
+    /// Waits for the next unparsed event, or a change in the state of the connection.
     pub async fn news(&mut self) -> Result<News, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }
 
-    /// The cursor of the last event given, to go on from in another stream; none before there is
-    /// one.
+    /// The cursor from which another stream can resume, or `None` if there is none yet.
     pub fn cursor(&self) -> Option<&str> {
         self.0.cursor()
     }
 
-    /// Whether a connection stands on which the agent has answered.
+    /// Whether the agent has responded on the current connection.
     pub fn is_connected(&self) -> bool {
         self.0.is_connected()
     }
@@ -221,7 +222,7 @@ impl Work for Stream {
     }
 }
 
-/// An app of the agent's member, up as long as this lives: [`Attached`] for a task.
+/// An app that is up until this handle is dropped. The async version of [`Attached`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -234,7 +235,7 @@ impl Work for Stream {
 pub struct AsyncAttached(Attached);
 
 impl AsyncAttached {
-    /// Which attachment it is: what [`Ended`](crate::shapes::Ended) names.
+    /// See [`Attached::attachment`].
     pub fn attachment(&self) -> u64 {
         self.0.attachment()
     }
@@ -250,14 +251,13 @@ impl AsyncAttached {
         finish_async(&mut Changing(&mut self.0, known), Duration::MAX).await
     }
 
-    /// Waits until the app has ended, and says how. An error says that the agent holds it no more,
-    /// as after a restart.
+    /// Waits until the app has ended, and returns how. Fails when [`Attached::check`] does.
     pub async fn ended(&mut self) -> Result<App, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }
 }
 
-/// What becomes of a call, member by member: [`Outcomes`] for a task.
+/// The outcome of a call on each member. The async version of [`Outcomes`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -275,19 +275,19 @@ impl AsyncAttached {
 pub struct AsyncOutcomes(Outcomes);
 
 impl AsyncOutcomes {
-    /// The next one; none after the last.
+    /// Waits for the next outcome. Returns `None` after the last one.
     pub async fn next(&mut self) -> Result<Option<Called>, Error> {
         let patience = self.0.patience();
         finish_async(&mut self.0, patience).await
     }
 
-    /// How many members were called, and how many did what: known once all outcomes are.
+    /// The number of members called, and of each outcome. Available after the last outcome.
     pub fn summary(&self) -> Option<&CallSummary> {
         self.0.summary()
     }
 }
 
-/// The calls of a topic, as they come: [`Inbox`] for a task.
+/// The incoming calls of a topic. The async version of [`Inbox`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -304,13 +304,13 @@ impl AsyncOutcomes {
 pub struct AsyncInbox(Inbox);
 
 impl AsyncInbox {
-    /// The next call. An error says that the agent gives no more, as after a restart.
+    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
     pub async fn next(&mut self) -> Result<Offered, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }
 }
 
-/// What becomes of a lock that is wanted: [`LockLines`] for a task.
+/// The states of a lock request. The async version of [`LockLines`].
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), muster_client::Error> {
@@ -328,7 +328,8 @@ impl AsyncInbox {
 pub struct AsyncLockLines(LockLines);
 
 impl AsyncLockLines {
-    /// The next line; none after the last word. An error says that the lock is lost.
+    /// Waits for the next line. Returns `None` after a `lost` or `refused` line. An error means
+    /// that the lock is lost.
     pub async fn next(&mut self) -> Result<Option<LockLine>, Error> {
         finish_async(&mut self.0, Duration::MAX).await
     }

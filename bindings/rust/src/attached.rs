@@ -28,20 +28,17 @@ pub(crate) use registry::mark_write;
 /// How long the agent may take to notice that a superseded handle has closed its request.
 const SUPERSEDING: Duration = Duration::from_secs(1);
 
-/// An app of the agent's member, up as long as this lives:
-/// [`Client::attach`](crate::Client::attach) gives it.
-///
-/// If the agent restarts, a background thread attaches the app again, with its health and its
-/// ledger. An app that the agent has ended, or whose name another process took, stays detached.
+/// An app on the local member, which is up until this handle is dropped. Create it with
+/// [`Client::attach`](crate::Client::attach).
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
 /// use muster_client::Client;
 ///
 /// let client = Client::find(None)?;
-/// let web = client.attach("web", None)?; // all members are told that it is up
+/// let web = client.attach("web", None)?; // all members see `app-up`
 /// client.report_app("web", "warning", "queue long")?;
-/// drop(web); // and that it is not
+/// drop(web); // all members see `app-down`
 /// # Ok(())
 /// # }
 /// ```
@@ -238,11 +235,12 @@ impl Attached {
         let status = self.shared.acknowledge()?;
         let why = match status.phase {
             Phase::Attached if status.is_ledger_closed => {
-                "it restarted, and the app's ledger was offered for takeover meanwhile".to_owned()
+                "the agent restarted, and the app's ledger was offered for takeover meanwhile"
+                    .to_owned()
             }
             Phase::Attached | Phase::Reattaching { is_late: false } => return Ok(None),
             Phase::Reattaching { is_late: true } => {
-                "it is gone, and the app is not attached until it is back".to_owned()
+                "the app is not attached until the agent is running again".to_owned()
             }
             Phase::Ended(app) => return Ok(Some(app)),
             Phase::Failed(why) => why,
@@ -339,7 +337,7 @@ impl<'a> Attaching<'a> {
         canceller: Canceller,
     ) -> Attaching<'a> {
         let resume: String = resume.chars().filter(char::is_ascii_graphic).collect();
-        let opening = Opening::new(socket, request, "it attaches no apps");
+        let opening = Opening::new(socket, request, "it does not support apps");
         Attaching {
             opening: opening.with(format!("muster-resume: {resume}\r\n"), canceller),
             lines: None,
@@ -382,11 +380,14 @@ impl Work for Attaching<'_> {
     }
 }
 
-/// The next line about the app, if one is here; an error once there will be none.
+/// Returns the next line if one is ready. Fails if the response has ended.
 fn next_line(lines: &mut Lines<AppLine>) -> Result<Option<AppLine>, Error> {
     match lines.try_next()? {
         Some(Line::Is(line)) => Ok(Some(line)),
-        Some(Line::End) => Err(Error::broken(lines.socket(), "it did not keep the app")),
+        Some(Line::End) => Err(Error::disconnected(
+            lines.socket(),
+            "the app's request was closed",
+        )),
         None => Ok(None),
     }
 }

@@ -185,7 +185,7 @@ impl Work for Outcomes {
                 }
                 Some(Line::End) => {
                     self.is_over = true;
-                    return Err(Error::broken(
+                    return Err(Error::disconnected(
                         self.lines.socket(),
                         "it did not report all outcomes",
                     ));
@@ -288,7 +288,7 @@ impl Work for Inbox {
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
         match self.0.try_next()? {
             Some(Line::Is(offered)) => Ok(Some(offered)),
-            Some(Line::End) => Err(Error::broken(self.0.socket(), "the inbox was closed")),
+            Some(Line::End) => Err(Error::disconnected(self.0.socket(), "the inbox was closed")),
             None => Ok(None),
         }
     }

@@ -1,4 +1,4 @@
-//! The client that waits on its thread.
+//! The blocking client.
 
 use std::env;
 use std::path::{Path, PathBuf};
@@ -17,16 +17,15 @@ use crate::places::socket_candidates;
 use crate::question::{self, Question};
 use crate::waiting::{Awaited, Work, finish};
 
-/// An agent that does not answer for so long is taken for stopped.
+/// The default timeout of a request.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long an agent is asked for its version, to tell that it is another.
+/// The timeout for reading the agent's version for a version mismatch error.
 pub(crate) const VERSION_PATIENCE: Duration = Duration::from_secs(2);
 
-/// Asks one agent, and waits for its answers.
+/// A blocking client of one agent.
 ///
-/// It holds no connection: each request is one of its own, and any number of threads may use a
-/// client at once.
+/// Each request opens its own connection, so any number of threads may share a client.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -46,8 +45,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// The agent at `socket`; without one that at `MUSTER_SOCKET`, or the first that listens at one
-    /// of the [usual places](socket_candidates).
+    /// Finds the agent at `socket`. With `None`, it uses `MUSTER_SOCKET`, or else the first of the
+    /// [default paths](socket_candidates) where an agent is listening.
     pub fn find(socket: Option<&Path>) -> Result<Client, Error> {
         let variable = env::var_os("MUSTER_SOCKET").filter(|path| !path.is_empty());
         let named = socket.map(Path::to_owned);
@@ -58,7 +57,7 @@ impl Client {
         let mut attempts = Vec::new();
         for socket in candidates {
             match Connection::open(&socket) {
-                // One whose queue is full runs as well.
+                // A full listen queue also shows that an agent is running.
                 Ok(_) => return Ok(Client::at(socket)),
                 Err(error) => attempts.push(Attempt::new(&socket, error)),
             }
@@ -66,20 +65,20 @@ impl Client {
         Err(Error::NoAgent(attempts))
     }
 
-    /// The same, and waits for an agent that is still to start.
+    /// Like [`find`](Client::find), but waits up to `patience` for an agent to start.
     ///
     /// ```
     /// use std::time::Duration;
     /// use muster_client::Client;
     ///
-    /// let nobody = Client::find_within(Some("/nowhere".as_ref()), Duration::from_millis(50));
-    /// assert!(nobody.is_err());
+    /// let result = Client::find_within(Some("/nowhere".as_ref()), Duration::from_millis(50));
+    /// assert!(result.is_err());
     /// ```
     pub fn find_within(socket: Option<&Path>, patience: Duration) -> Result<Client, Error> {
         finish(&mut Looking { socket, last: None }, patience)
     }
 
-    /// The agent at this socket, whether it listens yet or not.
+    /// Creates a client for this socket, without checking that an agent is listening.
     pub fn at(socket: impl Into<PathBuf>) -> Client {
         Client {
             socket: socket.into(),
@@ -87,29 +86,29 @@ impl Client {
         }
     }
 
-    /// Waits at most so long for each answer, beside what the agent itself has to wait for: ten
-    /// seconds when nothing is said.
+    /// Sets the timeout of each request, which is ten seconds by default. If a request makes the
+    /// agent itself wait, as for other members, that time is added.
     #[must_use]
     pub fn with_patience(self, patience: Duration) -> Client {
         Client { patience, ..self }
     }
 
-    /// Where the agent listens.
+    /// The path of the agent's socket.
     pub fn socket(&self) -> &Path {
         &self.socket
     }
 
-    /// How long it waits for an answer.
+    /// The timeout of each request.
     pub fn patience(&self) -> Duration {
         self.patience
     }
 
-    /// Asks for anything that the local socket can do; `GET /v1/openapi.json` describes it.
+    /// Sends any request of the HTTP API, which `GET /v1/openapi.json` describes.
     pub fn request(&self, request: &Request<'_>) -> Result<Response, Error> {
         self.send(request, self.patience)
     }
 
-    /// Asks one of the [questions](question).
+    /// Sends a request from the [`question`] module, and parses its response.
     pub fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
         let patience = self.patience.saturating_add(question.takes());
         let answer = self.send(question.request(), patience);
@@ -117,13 +116,14 @@ impl Client {
         read.map_err(|error| self.explained(error))
     }
 
-    /// Sends a request and goes on: its answer is there once the descriptor of the call is
-    /// readable. `None`: the agent has no room for one more connection now, try again in a moment.
+    /// Sends a request without blocking, for your own event loop. Returns `None` if the agent
+    /// cannot accept another connection now: retry shortly.
     pub fn begin(&self, request: &Request<'_>) -> Result<Option<Pending>, Error> {
         Pending::begin(&self.socket, request)
     }
 
-    /// The same for an answer that lasts and comes as lines of JSON, as that of a call does.
+    /// Like [`begin`](Client::begin), for a response that is a stream of JSON lines, such as that
+    /// of a call, an inbox or a lock.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), muster_client::Error> {
@@ -131,7 +131,7 @@ impl Client {
     ///
     /// let client = Client::find(None)?;
     /// if let Some(mut lines) = client.begin_lines(&Request::new("POST", "/v1/inbox/kill"))? {
-    ///     // … once the descriptor of the lines is readable:
+    ///     // … once its descriptor is readable:
     ///     while let Some(Line::Is(line)) = lines.try_next()? {
     ///         println!("{}", String::from_utf8_lossy(&line));
     ///     }
@@ -143,16 +143,16 @@ impl Client {
         PendingLines::begin(&self.socket, request)
     }
 
-    /// What happens to the members after the cursor `since`, or from now on; events of these types,
-    /// or of all. Never waits. The cursor of [a list of members](Client::members) goes on exactly
-    /// where the list ends.
+    /// Opens an event stream without blocking. It starts after the cursor `since`, or with the next
+    /// event. Pass the cursor of [a member list](Client::members) to get exactly the changes since
+    /// that list. If `types` is empty, the stream has all types except the lock events.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), muster_client::Error> {
     /// let client = muster_client::Client::find(None)?;
     /// let now = client.members(&[])?;
-    /// for told in client.watch(Some(&now.cursor), &["member-up", "member-dead"])? {
-    ///     println!("{:?}", told?);
+    /// for data in client.watch(Some(&now.cursor), &["member-up", "member-dead"])? {
+    ///     println!("{:?}", data?);
     /// }
     /// # Ok(())
     /// # }
@@ -161,14 +161,14 @@ impl Client {
         Events::open(self.socket.clone(), since, types)
     }
 
-    /// Attaches an app to the agent's member: every member is told that it is up, and at once when
-    /// it is not. It lives as long as what this gives, or as the process `pid`, and is attached
-    /// again if the agent restarts.
+    /// Attaches an app to the local member, so that all members are notified when it starts and
+    /// when it ends. The app is up until the returned handle is dropped or the process `pid` exits.
+    /// It is attached again if the agent restarts.
     pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
         self.hold(question::attach(app, pid).request())
     }
 
-    /// Tells members something now. What became of it comes as [`Outcomes`], one for each member.
+    /// Sends a call. [`Outcomes`] has one outcome for each member that was called.
     pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
         let (request, patience) = (call.request(), call.patience());
         let calling = finish(
@@ -178,23 +178,27 @@ impl Client {
         calling.map_err(|error| self.explained(error))
     }
 
-    /// Takes the calls of a topic, which this process is to do, as long as what this gives.
+    /// Receives the calls of a topic until the returned inbox is dropped.
     pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
         let question = question::inbox(topic);
-        let mut opening = Opening::new(&self.socket, question.request(), "it gives no calls");
+        let mut opening = Opening::new(
+            &self.socket,
+            question.request(),
+            "it does not support calls",
+        );
         let lines = finish(&mut opening, self.patience);
         lines.map(Inbox::new).map_err(|error| self.explained(error))
     }
 
-    /// Wants a lock, which one process has at a time. How it stands comes line by line, and it is
-    /// held as long as they are read.
+    /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
+    /// and it is renewed only while they are read.
     pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
         let request = lock.request();
         let lines = finish(&mut Locking::new(&self.socket, &request), self.patience);
         lines.map_err(|error| self.explained(error))
     }
 
-    /// The same with a request of one's own.
+    /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
     pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
         let opened = finish(&mut Attaching::new(&self.socket, request), self.patience);
         let opened = opened.map_err(|error| self.explained(error))?;
@@ -205,7 +209,7 @@ impl Client {
         finish(&mut Asking::new(&self.socket, request), patience)
     }
 
-    /// The error with the agent's version, where that may be why.
+    /// Adds the agent's version to an error that indicates a version mismatch.
     fn explained(&self, error: Error) -> Error {
         let error = error.of_own_request(&self.socket);
         if !matches!(error, Error::OtherVersion { .. }) {
@@ -218,7 +222,7 @@ impl Client {
     }
 }
 
-/// The search for an agent that may start soon.
+/// Polls for an agent that may be about to start.
 struct Looking<'a> {
     socket: Option<&'a Path>,
     last: Option<Error>,
@@ -243,6 +247,6 @@ impl Work for Looking<'_> {
 
     fn late(&mut self, _: Duration) -> Error {
         let last = self.last.take();
-        last.expect("it was looked once at least, and nobody was found")
+        last.expect("at least one attempt has failed")
     }
 }

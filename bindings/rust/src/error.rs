@@ -1,4 +1,4 @@
-//! What can go wrong, to what, and what to do next.
+//! The client's errors. Their messages give the cause and the next step.
 
 use std::fmt;
 use std::io;
@@ -13,7 +13,7 @@ use crate::shapes::Problem;
 /// The media type of a problem document.
 const PROBLEM: &str = "application/problem+json";
 
-/// Why an agent could not be asked, or what it answered instead.
+/// A failure to reach the agent, or an error that it returned.
 ///
 /// ```
 /// use muster_client::{Client, Error};
@@ -22,91 +22,93 @@ const PROBLEM: &str = "application/problem+json";
 ///     Err(Error::NoAgent(attempts)) => assert_eq!(
 ///         attempts[0].to_string(),
 ///         "/nowhere/muster.sock: there is no such file; start an agent with `muster agent`, or \
-///          name another socket"
+///          specify another socket"
 ///     ),
 ///     other => panic!("{other:?}"),
 /// }
 /// ```
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// Nobody can be asked at any place that was looked at.
+    /// No agent could be reached at any of the paths that were tried.
     #[error("{}", nobody(.0))]
     NoAgent(Vec<Attempt>),
-    /// What listens there does not speak as an agent does.
+    /// The program listening on the socket is not a Muster agent.
     #[error(
-        "what listens at {} is no Muster agent ({reason}): name the socket of one; `muster status` \
-         shows which it uses", .socket.display()
+        "the program listening at {} is not a Muster agent ({reason}): specify an agent's socket; \
+         `muster status` shows the one that it uses", .socket.display()
     )]
     NotMuster {
-        /// Where it listens.
+        /// The path of the socket.
         socket: PathBuf,
-        /// What is wrong with its answer.
+        /// What is wrong with the response.
         reason: String,
     },
-    /// The agent is older or newer than this crate, and lacks or changed what was asked for.
+    /// The agent is older or newer than this crate, and lacks or has changed the requested feature.
     #[error("{}", other_version(.socket, .agent.as_deref(), .reason))]
     OtherVersion {
-        /// Where it listens.
+        /// The path of the socket.
         socket: PathBuf,
-        /// Its version, where it could be asked for it.
+        /// The agent's version, if it could be read.
         agent: Option<String>,
-        /// What is wrong with its answer.
+        /// What is wrong with the response.
         reason: String,
-        /// What it said, where it lacks what was asked for.
+        /// The agent's error, if it lacks the requested route.
         problem: Option<Box<Problem>>,
     },
-    /// The connection failed before the answer was complete.
-    #[error("the connection to the agent at {} ended: {reason}; did it stop?", .socket.display())]
+    /// The connection closed before the response was complete, or a lock or app that depended on it
+    /// could not be resumed.
+    #[error("lost the connection to the agent at {}: {reason}", .socket.display())]
     Broken {
-        /// Where the agent listens.
+        /// The path of the socket.
         socket: PathBuf,
-        /// What went wrong.
+        /// The cause, and the next step if there is one.
         reason: String,
     },
-    /// The agent takes the connection and does not answer.
+    /// The agent accepted the connection but did not respond in time.
     #[error(
-        "the agent at {} did not answer within {} ms; is it stopped or overloaded?",
+        "the agent at {} did not respond within {} ms: check whether it is suspended or overloaded",
         .socket.display(), .waited.as_millis()
     )]
     Silent {
-        /// Where the agent listens.
+        /// The path of the socket.
         socket: PathBuf,
-        /// How long it was waited for.
+        /// How long the client waited.
         waited: Duration,
     },
-    /// The agent refused what was asked, and says why. [`Problem::word`] tells the reasons apart.
+    /// The agent rejected the request. [`Problem::word`] returns a stable error code.
     #[error("{}", refused(.0))]
     Refused(Box<Problem>),
     /// The request is invalid, or the handle was inherited through `fork`. Nothing was sent.
     #[error("{0}")]
     Invalid(String),
-    /// The system refuses what is needed, such as one more descriptor.
+    /// The operating system refused a resource, such as a file descriptor.
     #[error("cannot {what}: {error}")]
     System {
-        /// What was to be done.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
-/// What came of one place where an agent could listen.
+/// A failed attempt to connect to an agent.
 #[derive(Debug)]
 pub struct Attempt {
-    /// The place.
+    /// The path that was tried.
     pub socket: PathBuf,
-    /// Why nobody could be asked there.
+    /// Why the connection failed.
     pub error: io::Error,
 }
 
 impl Error {
-    /// Whether it may be over by itself soon: an agent starts, stops, or has much to do.
+    /// Whether the error is transient, as when an agent is starting, stopping or overloaded. A
+    /// retry may then succeed.
     ///
     /// ```
     /// use muster_client::Client;
     ///
     /// let error = Client::at("/nowhere/muster.sock").status().unwrap_err();
-    /// assert!(error.is_passing(), "an agent may start there");
+    /// assert!(error.is_passing(), "an agent may still start there");
     /// ```
     pub fn is_passing(&self) -> bool {
         match self {
@@ -141,6 +143,11 @@ impl Error {
         }
     }
 
+    /// The connection ended unexpectedly, which usually means that the agent has stopped.
+    pub(crate) fn disconnected(socket: &Path, cause: impl fmt::Display) -> Error {
+        Error::broken(socket, format!("{cause}; check that the agent is running"))
+    }
+
     /// A forked child used a handle that belongs to its parent.
     pub(crate) fn inherited() -> Error {
         Error::Invalid(
@@ -153,7 +160,7 @@ impl Error {
     pub(crate) fn cancelled() -> Error {
         Error::System {
             what: "keep the app attached",
-            error: io::Error::other("this process has attached it anew"),
+            error: io::Error::other("this process has attached it again"),
         }
     }
 
@@ -164,7 +171,7 @@ impl Error {
         }
     }
 
-    /// The answer is not what this version expects.
+    /// A response that this version of the crate does not understand.
     pub(crate) fn unreadable(socket: &Path, reason: impl fmt::Display) -> Error {
         Error::OtherVersion {
             socket: socket.to_owned(),
@@ -174,10 +181,10 @@ impl Error {
         }
     }
 
-    /// What an answer that is none says.
+    /// Converts an error response.
     pub(crate) fn refusal(socket: &Path, head: &Head, body: &[u8]) -> Error {
         let status = head.status;
-        // An answer to HEAD has no body.
+        // A response to HEAD has no body.
         let document = if body.is_empty() { b"{}" } else { body };
         let document = serde_json::from_slice(document).ok();
         match document.filter(|_| head.media_type == PROBLEM) {
@@ -189,7 +196,7 @@ impl Error {
         }
     }
 
-    /// A path that the agent lacks is a matter of versions where this crate chose it.
+    /// For a path that this crate chose, turns `no-such-route` into a version mismatch.
     pub(crate) fn of_own_request(self, socket: &Path) -> Error {
         let Error::Refused(problem) = self else {
             return self;
@@ -205,7 +212,7 @@ impl Error {
         }
     }
 
-    /// The same, once the agent was asked for its version.
+    /// Adds the agent's version to a version mismatch.
     pub(crate) fn with_agent(mut self, version: Option<String>) -> Error {
         if let Error::OtherVersion { agent, .. } = &mut self {
             *agent = version;
@@ -216,7 +223,7 @@ impl Error {
 
 impl Attempt {
     pub(crate) fn new(socket: &Path, error: io::Error) -> Attempt {
-        // To the system a file is the same as a socket at which nobody listens.
+        // `connect` returns the same error for an ordinary file as for a stale socket.
         let refused = error.kind() == io::ErrorKind::ConnectionRefused;
         Attempt {
             socket: socket.to_owned(),
@@ -227,13 +234,13 @@ impl Attempt {
         }
     }
 
-    /// Whether there is something that is no socket.
+    /// Whether the path exists but is not a socket.
     ///
     /// ```
     /// use muster_client::{Client, Error};
     ///
     /// let Err(Error::NoAgent(attempts)) = Client::find(Some("/".as_ref())) else {
-    ///     panic!("a folder is no agent");
+    ///     panic!("a directory is not an agent");
     /// };
     /// assert!(attempts[0].is_no_socket());
     /// ```
@@ -254,14 +261,14 @@ impl fmt::Display for Attempt {
         let why = if self.is_no_socket() {
             "this is not a socket"
         } else if is(io::ErrorKind::NotFound) {
-            "there is no such file; start an agent with `muster agent`, or name another socket"
+            "there is no such file; start an agent with `muster agent`, or specify another socket"
         } else if is(io::ErrorKind::ConnectionRefused) {
-            "the agent that made this socket no longer runs; start one with `muster agent`, or name \
-             another socket"
+            "the agent that created this socket is no longer running; start one with `muster \
+             agent`, or specify another socket"
         } else if is(io::ErrorKind::PermissionDenied) {
             "permission denied; run this as the agent's user, or start the agent with --socket-group"
         } else if is(io::ErrorKind::InvalidInput) {
-            let text = format!("the path {path} of the socket has more than 107 bytes");
+            let text = format!("the socket path {path} exceeds the limit of 107 bytes");
             return formatter.write_str(&text);
         } else {
             return write!(formatter, "cannot connect to {path}: {error}");
@@ -281,8 +288,8 @@ fn nobody(attempts: &[Attempt]) -> String {
     }
     let list: Vec<String> = attempts.iter().map(ToString::to_string).collect();
     format!(
-        "no agent answers at the usual places: {}. Start one with `muster agent`, or name a socket, \
-         or set MUSTER_SOCKET",
+        "no agent is listening at the default paths: {}. Start one with `muster agent`, specify a \
+         socket, or set MUSTER_SOCKET",
         list.join("; ")
     )
 }
@@ -294,19 +301,19 @@ fn other_version(socket: &Path, agent: Option<&str>, reason: &str) -> String {
         None => "`muster status` shows its version".to_owned(),
     };
     format!(
-        "the agent at {socket} ({agent}) and this muster-client (version {own}) do not understand \
-         each other: {reason}; update the older of the two"
+        "the agent at {socket} ({agent}) is incompatible with this muster-client (version {own}): \
+         {reason}; upgrade the older of the two"
     )
 }
 
 fn refused(problem: &Problem) -> String {
     match (&*problem.detail, &*problem.title) {
         ("", "") => format!(
-            "the agent refused with HTTP status {} and no word why: an answer to HEAD has none, so \
-             ask with GET",
+            "the agent rejected the request with HTTP status {} and no explanation: a response to \
+             HEAD has no body, so use GET",
             problem.status
         ),
-        ("", title) => format!("the agent refused: {title}"),
-        (detail, _) => format!("the agent refused: {detail}"),
+        ("", title) => format!("the agent rejected the request: {title}"),
+        (detail, _) => format!("the agent rejected the request: {detail}"),
     }
 }

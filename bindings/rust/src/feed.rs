@@ -226,7 +226,7 @@ impl Feed {
             }
             Some(_) if is_whole => self.lose(None, now),
             Some(_) | None => {
-                let error = Error::broken(&self.socket, "the response is incomplete");
+                let error = Error::disconnected(&self.socket, "the response is incomplete");
                 self.handle_failure(error, now);
             }
         }

@@ -1,45 +1,45 @@
-//! Who is here, and who is gone? A client of the local socket of a Muster sidecar.
+//! The client for Muster, which provides cluster membership, failure detection and leader election.
+//! It connects to the local agent over a UNIX socket.
 //!
 //! ```no_run
 //! # fn main() -> Result<(), muster_client::Error> {
 //! use muster_client::{Client, StreamData};
 //!
-//! let client = Client::find(None)?; // MUSTER_SOCKET, or the usual places
+//! let client = Client::find(None)?; // MUSTER_SOCKET, or the default paths
 //! let members = client.members(&[])?;
 //! for member in &members.members {
 //!     println!("{} is {}", member.name, member.state);
 //! }
-//! for told in client.watch(Some(&members.cursor), &[])? {
-//!     match told? {
+//! for data in client.watch(Some(&members.cursor), &[])? {
+//!     match data? {
 //!         StreamData::Event(event) => println!("{} {}", event.kind, event.member.name),
-//!         StreamData::Reset(now) => println!("missed some; now there are {}", now.members.len()),
+//!         StreamData::Reset(now) => println!("missed events; {} members", now.members.len()),
 //!     }
 //! }
 //! # Ok(())
 //! # }
 //! ```
 //!
-//! | what you want | where it is |
+//! | To | Use |
 //! |---|---|
-//! | ask the agent, or have it do something | [`Client`]: a method for each [`question`] |
-//! | hear what happens | [`Client::watch`] gives [`Events`], each a [`StreamData`] |
-//! | tell all members of a process | [`Client::attach`] gives an [`Attached`] |
-//! | tell members something now, and know what became of it | [`Client::call`] a [`Call`] |
-//! | do what others call for | [`Client::inbox`] |
-//! | write what is in hand, for who takes over | [`Client::write_ledger`] |
-//! | take over what a dead one had in hand | [`Client::left_ledgers`], [`Client::ledger`] |
-//! | what the answers say | [`shapes`] |
-//! | what went wrong | [`Error`] |
-//! | what has no method yet | [`Client::request`] sends a [`Request`] and gives a [`Response`] |
-//! | an event loop of your own | [`Client::begin`] gives a [`Pending`]; [`Events::try_next`] |
-//! | the same for an answer that lasts | [`Client::begin_lines`] gives [`PendingLines`] |
+//! | query or control the agent | [`Client`], which has a method for each [`question`] |
+//! | watch events | [`Client::watch`], whose [`Events`] yield [`StreamData`] |
+//! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
+//! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
+//! | call other members | [`Client::call`] with a [`Call`] |
+//! | receive calls | [`Client::inbox`] |
+//! | record work in progress | [`Client::write_ledger`] |
+//! | take over a dead member's work | [`Client::left_ledgers`], [`Client::ledger`] |
+//! | read responses and errors | [`shapes`], [`Error`] |
+//! | send any other request | [`Client::request`], with [`Request`] and [`Response`] |
+//! | use your own event loop | [`Client::begin`], [`Client::begin_lines`], [`Events::try_next`] |
 #![cfg_attr(
     feature = "async",
-    doc = "| a task of tokio, smol or anything else | [`AsyncClient`], [`AsyncEvents`], [`AsyncAttached`] |"
+    doc = "| use tokio, smol or another runtime | [`AsyncClient`], [`AsyncEvents`], [`AsyncAttached`] |"
 )]
 #![cfg_attr(
     not(feature = "async"),
-    doc = "| a task of tokio, smol or anything else | `AsyncClient`, with the feature `async` |"
+    doc = "| use tokio, smol or another runtime | `AsyncClient`, with the feature `async` |"
 )]
 
 #[cfg(feature = "async")]
@@ -89,7 +89,7 @@ pub use question::Question;
 pub use sse::{Message, StreamData};
 pub use uri::percent_encoded;
 
-/// The examples of the page for those who look at the sources.
+/// Runs the README's examples as doctests.
 #[cfg(all(doctest, feature = "async"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

@@ -1,4 +1,4 @@
-//! An answer that comes as lines of JSON, as long as it lasts.
+//! Streaming responses that consist of JSON lines.
 
 use std::io;
 use std::marker::PhantomData;
@@ -17,10 +17,10 @@ use crate::pending::{Pending, Progress};
 use crate::resume::{self, Observer, Resumer};
 use crate::waiting::{Awaited, Work};
 
-/// The media type of such an answer.
+/// The media type of these responses.
 const LINES: &str = "application/x-ndjson";
 
-/// Longest line: a call has 64 KiB, and each byte may be escaped.
+/// The maximum length of a line. A call's body is up to 64 KiB, and each byte may be escaped.
 const LINE_BYTES: usize = 512 * 1024;
 
 /// A streamed response in progress, for your own event loop; see
@@ -46,7 +46,7 @@ pub enum Line<T> {
 }
 
 impl PendingLines {
-    /// Connects and sends. `None`: the agent's queue of connections is full now.
+    /// Connects and sends the request. Returns `None` if the agent's listen queue is full.
     pub(crate) fn begin(
         socket: &Path,
         request: &Request<'_>,
@@ -150,7 +150,7 @@ impl LineReader {
         let pending = Pending::begin_with(socket, request, &headers, connected)?;
         Ok(pending.map(|pending| LineReader {
             pending,
-            lacks: "it answers no lines",
+            lacks: "its response is not a stream of JSON lines",
             clock,
         }))
     }
@@ -181,7 +181,7 @@ impl LineReader {
             while let Some(end) = self.pending.body.iter().position(|byte| *byte == b'\n') {
                 let mut line: Vec<u8> = self.pending.body.drain(..=end).collect();
                 line.truncate(line.trim_ascii_end().len());
-                // Empty ones say only that the agent is there.
+                // Empty lines are keepalives.
                 if !line.is_empty() {
                     return Ok(Some(Line::Is(line)));
                 }
@@ -189,7 +189,10 @@ impl LineReader {
             match progress {
                 Progress::Idle => return Ok(None),
                 Progress::More if self.pending.body.len() > LINE_BYTES => {
-                    return Err(Error::not_muster(self.socket(), "its line has no end"));
+                    return Err(Error::not_muster(
+                        self.socket(),
+                        "a line of its response is too long",
+                    ));
                 }
                 Progress::More => {}
                 Progress::Done => return Ok(Some(Line::End)),
@@ -197,7 +200,7 @@ impl LineReader {
         }
     }
 
-    /// Whether the answer has begun; an error when it is not one of lines.
+    /// Whether the stream of lines has begun. Fails if the response is anything else.
     fn check(&mut self, progress: Progress) -> Result<bool, Error> {
         let Some(head) = self.pending.head() else {
             return Ok(false);
@@ -219,7 +222,7 @@ impl AsFd for LineReader {
     }
 }
 
-/// Lines that were asked for, each of which says a `T`.
+/// A streaming response whose lines are parsed as `T`.
 #[derive(Debug)]
 pub(crate) struct Lines<T> {
     pub(crate) lines: PendingLines,
@@ -231,7 +234,7 @@ impl<T: DeserializeOwned> Lines<T> {
         self.lines.reader.socket()
     }
 
-    /// The next line, if one is here. Never waits.
+    /// Returns the next line if one is ready. Never blocks.
     pub(crate) fn try_next(&mut self) -> Result<Option<Line<T>>, Error> {
         let line = match self.lines.try_next()? {
             Some(Line::Is(line)) => line,
@@ -240,7 +243,7 @@ impl<T: DeserializeOwned> Lines<T> {
         };
         let line = serde_json::from_slice(&line);
         line.map(|line| Some(Line::Is(line))).map_err(|error| {
-            Error::unreadable(self.socket(), format!("a line cannot be read ({error})"))
+            Error::unreadable(self.socket(), format!("cannot parse a line ({error})"))
         })
     }
 }
@@ -267,7 +270,7 @@ impl<T: DeserializeOwned> Work for Lines<T> {
     }
 }
 
-/// A request for lines, until the agent has agreed.
+/// A request for a stream of lines that the agent has not accepted yet.
 pub(crate) struct Opening<'a, T> {
     socket: &'a Path,
     request: &'a Request<'a>,
@@ -279,7 +282,7 @@ pub(crate) struct Opening<'a, T> {
 }
 
 impl<'a, T> Opening<'a, T> {
-    /// `lacks` is what is said of one whose answer is none of lines.
+    /// `lacks` is the reason to report if the response is not a stream of lines.
     pub(crate) fn new(
         socket: &'a Path,
         request: &'a Request<'a>,
@@ -296,7 +299,7 @@ impl<'a, T> Opening<'a, T> {
         }
     }
 
-    /// The same with further header lines, and a canceller that exists already.
+    /// Adds header lines, and uses an existing canceller.
     pub(crate) fn with(self, headers: String, canceller: Canceller) -> Opening<'a, T> {
         Opening {
             headers,

@@ -143,7 +143,7 @@ impl Work for LockLines {
             Some(Line::End) => {
                 self.is_over = true;
                 let socket = self.lines.socket();
-                Err(Error::broken(socket, "the lock request was closed"))
+                Err(Error::disconnected(socket, "the lock request was closed"))
             }
             None => Ok(None),
         }

@@ -1,4 +1,4 @@
-//! One request and its answer.
+//! One request and its response.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use crate::error::Error;
 use crate::http::{Decoder, Head, Request};
 use crate::waiting::{Awaited, Work};
 
-/// An answer that is no refusal.
+/// A complete, successful response.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -33,7 +33,7 @@ pub struct Response {
 }
 
 impl Response {
-    /// The HTTP status: 2xx.
+    /// The HTTP status, which is always 2xx.
     pub fn status(&self) -> u16 {
         self.head.status
     }
@@ -43,12 +43,12 @@ impl Response {
         &self.head.media_type
     }
 
-    /// A header by its name, however that is written.
+    /// Looks up a header, ignoring case.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.head.header(name)
     }
 
-    /// All headers, in the order in which they came.
+    /// All headers, in the order in which they were received.
     pub fn headers(&self) -> impl Iterator<Item = (&str, &str)> {
         let headers = self.head.headers.iter();
         headers.map(|(name, value)| (name.as_str(), value.as_str()))
@@ -59,12 +59,12 @@ impl Response {
         &self.body
     }
 
-    /// The body, by itself.
+    /// Consumes the response, and returns its body.
     pub fn into_body(self) -> Vec<u8> {
         self.body
     }
 
-    /// The body as a JSON document.
+    /// Parses the body as JSON.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, serde_json::Error> {
         serde_json::from_slice(&self.body)
     }
@@ -79,8 +79,8 @@ impl fmt::Debug for Response {
     }
 }
 
-/// A request under way, for event loops of one's own: [`Client::begin`](crate::Client::begin) makes
-/// one. Its descriptor is readable when [`take`](Pending::take) has something to do, and, while
+/// A request in progress, for your own event loop; see [`Client::begin`](crate::Client::begin).
+/// Call [`take`](Pending::take) when its descriptor is readable or, while
 /// [`is_sending`](Pending::is_sending), writable.
 ///
 /// ```no_run
@@ -98,30 +98,31 @@ pub struct Pending {
     socket: PathBuf,
     connection: Connection,
     decoder: Decoder,
-    /// What came of the body and was not taken.
+    /// The part of the body that was received and not yet consumed.
     pub(crate) body: Vec<u8>,
     buffer: Vec<u8>,
 }
 
-/// What came of looking once.
+/// The result of one read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Nothing is there now.
+    /// No data is available.
     Idle,
-    /// Some of the answer came.
+    /// Part of the response arrived.
     More,
-    /// The answer is whole.
+    /// The response is complete.
     Done,
 }
 
 impl Pending {
-    /// Connects and sends. `None`: the agent's queue of connections is full now.
+    /// Connects and sends the request. Returns `None` if the agent's listen queue is full.
     pub(crate) fn begin(socket: &Path, request: &Request<'_>) -> Result<Option<Pending>, Error> {
         let (request, headers) = mark_write(socket, request);
         Pending::begin_with(socket, &request, headers, |_| Ok(()))
     }
 
-    /// The same with further header lines. `connected` runs before anything is sent.
+    /// Like [`Pending::begin`], with additional header lines. `connected` runs before anything is
+    /// sent.
     pub(crate) fn begin_with(
         socket: &Path,
         request: &Request<'_>,
@@ -134,7 +135,7 @@ impl Pending {
             return Ok(None);
         };
         let sent = connected(&connection).and_then(|()| connection.send(&head, request.body()));
-        sent.map_err(|error| Error::broken(socket, error))?;
+        sent.map_err(|error| Error::disconnected(socket, error))?;
         Ok(Some(Pending {
             socket: socket.to_owned(),
             connection,
@@ -144,12 +145,12 @@ impl Pending {
         }))
     }
 
-    /// Whether the agent has not taken all of the request yet.
+    /// Whether part of the request is still to be sent.
     pub fn is_sending(&self) -> bool {
         self.connection.is_sending()
     }
 
-    /// The answer, once it is whole. Never waits.
+    /// Returns the response if it is complete. Never blocks.
     pub fn take(&mut self) -> Result<Option<Response>, Error> {
         loop {
             match self.receive()? {
@@ -174,7 +175,7 @@ impl Pending {
         self.decoder.head()
     }
 
-    /// Takes what is there, once.
+    /// Reads once, without blocking.
     pub(crate) fn receive(&mut self) -> Result<Progress, Error> {
         if self.connection.is_inherited() {
             return Err(Error::inherited());
@@ -183,16 +184,21 @@ impl Pending {
             return Ok(Progress::Done);
         }
         let read = self.connection.read(&mut self.buffer);
-        let count = match read.map_err(|error| Error::broken(&self.socket, error))? {
+        let count = match read.map_err(|error| Error::disconnected(&self.socket, error))? {
             Read::Nothing => return Ok(Progress::Idle),
             Read::Bytes(count) => count,
             Read::End if self.decoder.end() => return Ok(Progress::Done),
-            Read::End => return Err(Error::broken(&self.socket, "it closed in the middle")),
+            Read::End => {
+                return Err(Error::disconnected(
+                    &self.socket,
+                    "the response is incomplete",
+                ));
+            }
         };
         let pushed = self.decoder.push(&self.buffer[..count], &mut self.body);
         pushed.map_err(|error| Error::not_muster(&self.socket, error))?;
         if self.body.len() > ANSWER_BYTES {
-            return Err(Error::not_muster(&self.socket, "its answer is too long"));
+            return Err(Error::not_muster(&self.socket, "its response is too long"));
         }
         match self.decoder.is_done() {
             true => Ok(Progress::Done),
@@ -207,7 +213,7 @@ impl AsFd for Pending {
     }
 }
 
-/// A request from its beginning, also when the agent has no room for it yet.
+/// A whole request and response, including retries while the agent's listen queue is full.
 pub(crate) struct Asking<'a> {
     socket: &'a Path,
     request: &'a Request<'a>,

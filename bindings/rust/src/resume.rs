@@ -28,7 +28,7 @@ use crate::uri::query;
 /// Announces that a lock will be resumed.
 pub(crate) const HEADER: &str = "muster-resume: new\r\n";
 
-/// How often the socket is tried while the agent is away.
+/// The interval between attempts to reconnect.
 const RETRY: Duration = Duration::from_millis(10);
 
 /// Receives each new connection before it is used.
@@ -116,7 +116,7 @@ impl Resumer {
                 Ok(None) => self.watch(reader)?,
                 ended if self.secret.is_none() || canceller.is_cancelled() => return ended,
                 Err(error) if !is_restart(&error) && self.is_resuming() => {
-                    return self.fail(reader, format!("the lock was not resumed ({error})"));
+                    return self.fail(reader, format!("cannot resume the lock: {error}"));
                 }
                 Err(error) if !is_restart(&error) => return Err(error),
                 Ok(Some(Line::End)) | Err(_) => {
@@ -134,7 +134,9 @@ impl Resumer {
         if clock::now() >= self.give_up_at {
             return self.fail(
                 reader,
-                "the agent was not back in time to renew the lock".into(),
+                "the agent did not restart in time to renew the lock; stop the work that depends \
+                 on it"
+                    .into(),
             );
         }
         if is_due && self.watched.is_none() {

@@ -62,7 +62,7 @@ impl Stream {
                 Ok(Read::Bytes(count)) => self.feed.handle_bytes(&self.buffer[..count], now),
                 Ok(Read::End) => self.feed.handle_end(now),
                 Err(error) => {
-                    let error = Error::broken(&self.feed.socket, error);
+                    let error = Error::disconnected(&self.feed.socket, error);
                     self.feed.handle_failure(error, now);
                 }
             }
@@ -84,7 +84,7 @@ impl Stream {
             return Ok(());
         };
         let sent = connection.send(&head, &[]);
-        sent.map_err(|error| Error::broken(socket, error))?;
+        sent.map_err(|error| Error::disconnected(socket, error))?;
         self.connection = Some(connection);
         self.feed.handle_connected(Instant::now());
         Ok(())

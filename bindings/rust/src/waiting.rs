@@ -1,4 +1,4 @@
-//! What is under way, and the two ways to wait for it: the thread sleeps, or a task does.
+//! Non-blocking operations, and the blocking and async drivers that run them to completion.
 
 use std::os::fd::{AsFd, BorrowedFd};
 use std::time::{Duration, Instant};
@@ -9,36 +9,36 @@ use rustix::io::Errno;
 use crate::error::Error;
 use crate::pending::Pending;
 
-/// How often it is looked for an agent that is not there yet, or whose queue is full.
+/// The delay before a retry if no agent is listening yet, or its listen queue is full.
 const LOOK_AGAIN: Duration = Duration::from_millis(20);
 
-/// Something that is done in steps, none of which waits.
+/// An operation that proceeds in non-blocking steps.
 pub(crate) trait Work {
     type Output;
 
-    /// Does what can be done now; gives the result once there is one.
+    /// Makes as much progress as possible, and returns the result once there is one.
     fn advance(&mut self) -> Result<Option<Self::Output>, Error>;
 
-    /// When it can go on.
+    /// What to wait for before the next `advance`.
     fn awaits(&self) -> Awaited<'_>;
 
-    /// What it comes to when the time is up.
+    /// The error to return when the timeout expires.
     fn late(&mut self, waited: Duration) -> Error;
 }
 
-/// What tells that some work can go on.
+/// The conditions of which any one lets an operation make progress.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Awaited<'a> {
-    /// There is something to read,
+    /// This descriptor is readable.
     descriptor: Option<BorrowedFd<'a>>,
-    /// or there is room to send more,
+    /// Whether to wait for the descriptor to be writable too.
     sends: bool,
-    /// or it is time.
+    /// This time has come.
     at: Option<Instant>,
 }
 
 impl<'a> Awaited<'a> {
-    /// What comes there.
+    /// Waits for the descriptor to be readable.
     pub(crate) fn from(descriptor: BorrowedFd<'a>) -> Awaited<'a> {
         Awaited {
             descriptor: Some(descriptor),
@@ -47,7 +47,7 @@ impl<'a> Awaited<'a> {
         }
     }
 
-    /// The time, or what comes there before.
+    /// Waits until `at`, or for the descriptor to be readable.
     pub(crate) fn until(at: Instant, descriptor: Option<BorrowedFd<'a>>) -> Awaited<'a> {
         Awaited {
             descriptor,
@@ -56,12 +56,12 @@ impl<'a> Awaited<'a> {
         }
     }
 
-    /// Nothing tells: it is tried again in a moment.
+    /// Waits briefly, for a condition that can only be polled.
     pub(crate) fn moment() -> Awaited<'a> {
         Awaited::until(Instant::now() + LOOK_AGAIN, None)
     }
 
-    /// The answer; a request that could not be sent waits for room.
+    /// Waits for the response, or briefly if the request could not be sent yet.
     pub(crate) fn answer_to(call: Option<&'a Pending>) -> Awaited<'a> {
         call.map_or_else(Awaited::moment, |call| Awaited {
             sends: call.is_sending(),
@@ -70,12 +70,12 @@ impl<'a> Awaited<'a> {
     }
 }
 
-/// Waits for the result on this thread. Signals do not end it.
+/// Runs an operation to completion on this thread. Signals do not interrupt it.
 pub(crate) fn finish<W: Work>(work: &mut W, patience: Duration) -> Result<W::Output, Error> {
     finish_unless(work, patience, None)
 }
 
-/// The same, but fails once `stop` is readable.
+/// Like [`finish`], but fails once `stop` is readable.
 pub(crate) fn finish_unless<W: Work>(
     work: &mut W,
     patience: Duration,
@@ -110,7 +110,7 @@ pub(crate) fn finish_unless<W: Work>(
     }
 }
 
-/// What ended a wait.
+/// Why a wait ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Woken {
     Ready,
@@ -127,7 +127,7 @@ pub(crate) fn wait(
     let mut watched: Vec<PollFd<'_>> = watched
         .map(|(descriptor, flags)| PollFd::from_borrowed_fd(*descriptor, *flags))
         .collect();
-    // What is too long for the system is as good as for ever.
+    // A timeout that does not fit into a `timespec` counts as infinite.
     let patience = Timespec::try_from(patience).ok();
     match poll(&mut watched, patience.as_ref()) {
         Ok(0) => Ok(Woken::Late),
@@ -156,7 +156,7 @@ mod task {
     use super::{Awaited, Work};
     use crate::error::Error;
 
-    /// Waits for the result in a task, whatever runs it.
+    /// Runs an operation to completion on any async runtime.
     pub(crate) async fn finish<W: Work>(
         work: &mut W,
         patience: Duration,

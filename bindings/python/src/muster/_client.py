@@ -18,15 +18,15 @@ from .errors import Closed, MusterError, VersionMismatch, WrongUse
 T = TypeVar("T")
 Path = Union[str, bytes, "os.PathLike[str]"]
 
-#: Seconds that a goodbye of an app may take.
+#: The timeout for detaching an app, in seconds.
 GOODBYE = 1.0
 
 
 class Client(Closing):
-    """A way to one agent, for any number of threads.
+    """A thread-safe, blocking client of one agent.
 
-    ``socket`` is the path of its socket; without one it is looked for at ``MUSTER_SOCKET`` and the
-    usual places. ``wait`` is how many seconds to wait for an agent to come up.
+    ``socket`` is the path of the agent's socket. By default the client uses ``MUSTER_SOCKET``, or
+    else searches the default paths. ``wait`` is how many seconds to wait for an agent to start.
 
     >>> with Client(SOCKET) as client:
     ...     [member.name for member in client.members()]
@@ -71,52 +71,57 @@ class Client(Closing):
         consistent: bool = False,
         timeout: Optional[float] = PATIENCE,
     ) -> model.Members:
-        """The members, filtered. ``consistent`` asks the coordinator first, ``at_least`` waits for
-        a view."""
+        """Lists the members that match the filters.
+
+        ``consistent`` checks with the coordinator first, so that the list includes every committed
+        verdict. ``at_least`` waits until the agent has the view with that number.
+        """
         question = _questions.members(state, tags, app, at_least, consistent, timeout)
         return self._ask(question, timeout)
 
     def member(self, name: str, *, timeout: Optional[float] = PATIENCE) -> model.Member:
-        """One member."""
+        """Looks up a member by name."""
         return self._ask(_questions.member(name), timeout)
 
     def coordinator(
         self, *, wait: Optional[float] = None, timeout: Optional[float] = PATIENCE
     ) -> model.Coordinator:
-        """Who decides now; ``wait`` is how many seconds to wait for one."""
+        """Returns the current coordinator. If there is none, waits up to ``wait`` seconds."""
         patience = None if timeout is None else timeout + (wait or 0.0)
         return self._ask(_questions.coordinator(wait), patience)
 
     def status(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """The agent itself, as its document."""
+        """Returns the local agent's status, as the JSON document of ``GET /v1/status``."""
         return self._ask(_questions.status(), timeout)
 
     def ring(self, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """Who watches whom, as the agent's document."""
+        """Returns which members monitor each other, as the JSON document of ``GET /v1/ring``."""
         return self._ask(_questions.ring(), timeout)
 
     def evidence(self, name: str, *, timeout: Optional[float] = PATIENCE) -> Dict[str, Any]:
-        """Why a member was suspected or removed, as the agent's document."""
+        """Returns the evidence for why a member was suspected or removed, as a JSON document."""
         return self._ask(_questions.evidence(name), timeout)
 
     def set_tag(self, key: str, value: str, *, timeout: Optional[float] = PATIENCE) -> None:
-        """Publishes a tag of the agent's member, or changes it."""
+        """Sets a tag on the local member."""
         self._ask(_questions.set_tag(key, value), timeout)
 
     def remove_tag(self, key: str, *, timeout: Optional[float] = PATIENCE) -> None:
-        """Publishes a tag no longer."""
+        """Removes a tag from the local member."""
         self._ask(_questions.remove_tag(key), timeout)
 
     def join(self, *seeds: str, timeout: Optional[float] = PATIENCE) -> None:
-        """Joins a cluster through its members, ``host:port`` each. Returns at once."""
+        """Joins a cluster through these seeds (``host:port``). Does not wait for the join to
+        complete."""
         self._ask(_questions.join(seeds), timeout)
 
     def leave(self, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
-        """Has the agent say goodbye and stop; returns once the others know."""
+        """Makes the agent leave the cluster and stop. Returns when the other members are
+        notified."""
         self._ask(_questions.leave(), timeout)
 
     def remove(self, name: str, *, timeout: Optional[float] = LONG_PATIENCE) -> None:
-        """Has the coordinator remove a member that is gone."""
+        """Asks the coordinator to remove a member that is no longer running."""
         self._ask(_questions.remove(name), timeout)
 
     def request(
@@ -128,7 +133,7 @@ class Client(Closing):
         content_type: Optional[str] = None,
         timeout: Optional[float] = PATIENCE,
     ) -> Any:
-        """Anything else that the local socket can do; its JSON document, or its text.
+        """Sends any request of the HTTP API. Returns the parsed JSON, or else the body as a string.
 
         >>> Client(SOCKET).request("GET", "/v1/coordinator?wait=true")["name"]
         'n1'
@@ -138,7 +143,8 @@ class Client(Closing):
     def watch(
         self, *, since: Optional[str] = None, types: "Optional[str | Iterable[str]]" = None
     ) -> "Events":
-        """What happens after the cursor ``since``, or from now on; of these types, or of all."""
+        """Opens an event stream. It starts after the cursor ``since``, or with the next event.
+        ``types`` selects the event types."""
         return Events(self._handle, since, types, self._waits)
 
     def call(
@@ -152,13 +158,15 @@ class Client(Closing):
         key: Optional[str] = None,
         redeliver: bool = False,
     ) -> model.Called:
-        """Has a program beside one member do something now, and gives its answer.
+        """Calls a program on one member, and returns its answer.
 
-        ``target`` is the name of a member, ``@coordinator`` or ``@any.KEY=VALUE``. Nothing begins after
-        ``deadline`` seconds. ``NotDone``: it never began and never will, so call again as you like.
-        ``OutcomeUnknown``: it may have been done. With ``instance`` (one life of the member) and a
-        ``key`` a repeated call is done once. With ``redeliver`` it may be done twice: what a consumer
-        had begun when it died goes to the next one.
+        ``target`` is a member's name, ``@coordinator``, ``@any.KEY=VALUE`` or ``@lock.NAME``. The
+        call never starts after ``deadline`` seconds. Raises ``NotDone`` if it never started, which
+        is safe to retry, and ``OutcomeUnknown`` if it may have been executed.
+
+        With the member's ``instance`` and an idempotency ``key``, a repeated call is executed only
+        once. With ``redeliver``, a call whose consumer dies goes to the next consumer, so it may be
+        executed more than once.
 
         >>> try:
         ...     Client(SOCKET).call("n1", "kill", b"4711", deadline=5).answer
@@ -180,8 +188,8 @@ class Client(Closing):
         key: Optional[str] = None,
         redeliver: bool = False,
     ) -> Outcomes:
-        """The same for any number of members, such as ``@all`` or ``@all.KEY=VALUE``: what became of it
-        at each, as soon as that is known.
+        """Like ``call``, for any number of members, such as ``@all`` or ``@all.KEY=VALUE``. Yields
+        each member's outcome as soon as it is known, instead of raising.
 
         >>> for called in Client(SOCKET).call_all("@all", "pause"):
         ...     print(called.member, called.outcome, called.reason)
@@ -197,7 +205,7 @@ class Client(Closing):
         timeout: Optional[float] = PATIENCE,
         max_concurrent: int = MAX_CONCURRENT,
     ) -> Inbox:
-        """Takes the calls of a topic, which this process is to do, from when this returns.
+        """Opens an inbox for the calls of a topic. It receives calls as soon as this returns.
 
         >>> client = Client(SOCKET)
         >>> with client.inbox("shout") as inbox:
@@ -220,9 +228,11 @@ class Client(Closing):
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> model.WrittenLedger:
-        """Writes what this process has in hand, for who takes over when it dies. When this returns, so
-        many other members hold it, all others where there are fewer. With ``instance``, from the first
-        answer, it is refused (``closed``) once that life of the member has ended.
+        """Writes a ledger, which records this process's work in progress for a successor.
+
+        Returns when ``copies`` other members have stored it, or all of them if there are fewer.
+        Pass the ``instance`` that the first write returned to make later writes fail with
+        ``closed`` once that instance of the member has ended.
 
         >>> Client(SOCKET).write_ledger("web", "jobs 4711 4712").copies
         0
@@ -233,7 +243,8 @@ class Client(Closing):
     def left_ledgers(
         self, *, timeout: Optional[float] = LEDGER_PATIENCE
     ) -> List[model.LeftLedger]:
-        """Those whose writers are gone, and that nobody has taken over."""
+        """Lists the orphaned ledgers: those whose writers are gone, and that are not yet
+        deleted."""
         return self._ask(_questions.left_ledgers(), timeout)
 
     def ledger(
@@ -245,8 +256,10 @@ class Client(Closing):
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> model.Ledger:
-        """What a member left behind last, or what it writes now; with ``instance``, in that life. Of a member that is gone
-        nothing newer is written after that.
+        """Reads a member's most recently orphaned ledger, or else the one that it is writing.
+
+        ``instance`` and ``attachment`` select a specific one. Reading an orphaned ledger closes it
+        to further writes.
 
         >>> client = Client(SOCKET)
         >>> client.write_ledger("mail", "jobs 4713").copies
@@ -265,8 +278,8 @@ class Client(Closing):
         attachment: Optional[int] = None,
         timeout: Optional[float] = LEDGER_PATIENCE,
     ) -> None:
-        """Has nobody hold a ledger any more: what was in it is taken over. Name the ``instance`` and the
-        ``attachment`` of the one that was read: where that is in doubt, it is refused."""
+        """Deletes a ledger after its work has been taken over. Pass the ``instance`` and
+        ``attachment`` of the ledger that you read: an ambiguous request is rejected."""
         self._ask(_questions.drop_ledger(member, name, instance, attachment), timeout)
 
     def lock(
@@ -277,12 +290,12 @@ class Client(Closing):
         value: str = "",
         app: Optional[str] = None,
     ) -> Lock:
-        """Waits until this process has a lock, which one process at a time has in the whole cluster. Another
-        thread that wants it waits, too. An agent that restarts meanwhile is waited for.
+        """Waits for a cluster-wide lock, including across agent restarts, and returns it.
 
-        ``timeout`` is how many seconds to wait for it; with 0 or less it is refused (``lock-held``) at
-        once when somebody else has it. ``value`` is what the holder publishes, its address as a rule, and ``app``
-        tells others whose it is.
+        The lock also excludes other threads of this process. After ``timeout`` seconds this raises
+        ``Refused`` (``lock-held``). With 0 or less, it does so immediately if the lock is held.
+        ``value`` is published by the holder, and is typically its address. ``app`` names the
+        holder's app, for information only.
 
         >>> client = Client(SOCKET)
         >>> with client.lock("scheduler", value="10.0.0.1:80") as lock:
@@ -292,35 +305,41 @@ class Client(Closing):
         return Lock(name, Lease(self._handle, name, timeout, value, app, self._waits))
 
     def locks(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.LockInfo]:
-        """Those that somebody has, or waits for."""
+        """Lists the locks that have a holder or waiters."""
         return self._ask(_questions.locks(), timeout)
 
     def held_lock(
         self, name: str, *, timeout: Optional[float] = LONG_PATIENCE
     ) -> model.LockInfo:
-        """Who has a lock, and who had it before."""
+        """Returns a lock's current and earlier holders."""
         return self._ask(_questions.held_lock(name), timeout)
 
     def publish_lock(
         self, name: str, token: int, value: str, *, timeout: Optional[float] = LONG_PATIENCE
     ) -> None:
-        """Has the holder with this token publish something else, of at most 256 bytes."""
+        """Changes the value (up to 256 bytes) that the holder with this token publishes."""
         self._ask(_questions.publish_lock(name, token, value), timeout)
 
-    def take_lock(
+    def revoke_lock(
         self,
         name: str,
         token: Optional[int] = None,
         *,
         timeout: Optional[float] = LONG_PATIENCE,
     ) -> None:
-        """Takes a lock away from its holder, with ``token`` from that one only. The next one has it when
-        the holder has let go, or when the lease is over."""
-        self._ask(_questions.take_lock(name, token), timeout)
+        """Revokes a lock. With ``token``, it is revoked only from the holder with that token. The
+        next waiter acquires it when the holder releases it or the lease expires."""
+        self._ask(_questions.revoke_lock(name, token), timeout)
+
+    def take_lock(
+        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_PATIENCE
+    ) -> None:
+        """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
+        self.revoke_lock(name, token, timeout=timeout)
 
     def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> "App":
-        """Attaches an app: all members are told that it is up, and at once when it is not. It is up
-        as long as what is returned is held."""
+        """Attaches this process as an app, so that all members are notified when it starts and when
+        it ends. Keep a reference to the result: the app ends without one."""
         return App(self._handle, app, timeout, self._waits)
 
     def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
@@ -328,10 +347,11 @@ class Client(Closing):
 
 
 class Events(Closing):
-    """The events of an agent: an iterator that ends with ``close``, or never.
+    """An iterator over the agent's events. It ends only when it is closed.
 
-    Once it is connected it connects again by itself and goes on where it was; what is lost for good,
-    as when the agent restarts, is told by a ``Reset``. For one thread at a time; any may close it.
+    Once it has connected, it reconnects automatically and resumes after the last event. If events
+    were lost, as when the agent restarts, it yields a ``Reset``. Only one thread at a time may read
+    it. Any thread may close it.
     """
 
     def __init__(
@@ -349,25 +369,25 @@ class Events(Closing):
             _lib.given(since),
             _lib.types_of(types),
         )
-        self._owned = _lib.Owned("stream of events", handle)
-        # An event stays in it until it is a value: an exception of a signal handler loses none.
+        self._owned = _lib.Owned("event stream", handle)
+        # Holds an event until it is converted, so that it is not lost if a signal handler raises.
         self._slot = _lib.ffi.new("muster_event **")
         self._turns: "list[object]" = []
         self._bell: Optional[Bell] = None
 
     def fileno(self) -> int:
-        """A descriptor for select and the like: readable when ``next_now`` may have an event."""
+        """A descriptor for ``select`` or ``poll``, readable when ``next_now`` may have an event."""
         return int(_lib.lib.muster_events_fd(self._owned.use())) if self._owned.is_open else -1
 
     def next_now(self) -> Optional[model.Event]:
-        """The next event, if one is here."""
+        """Returns the next event if one is ready. Never blocks."""
         turn = object()
-        # No lock: an exception of a signal handler may come right after any call, also after the one
-        # that takes a lock, and before anybody knows of it. What is made before can be given back.
+        # Not a lock: a signal handler may raise just after `acquire` returns, which would leave it
+        # held. A token that is created beforehand can always be removed.
         try:
             self._turns.append(turn)
             if self._turns[0] is not turn:
-                raise WrongUse("this stream is asked for an event already: it is for one at a time")
+                raise WrongUse("this event stream is already being read: give each thread its own")
             return self._take(self._owned.use())
         finally:
             if turn in self._turns:
@@ -382,14 +402,14 @@ class Events(Closing):
         try:
             event = event_from(slot[0])
         except VersionMismatch:
-            # Given once: else the stream would not get past it.
+            # Drop the event, or the stream would never get past it.
             _drop(slot)
             raise
         _drop(slot)
         return event
 
     def wait(self, timeout: Optional[float] = None) -> Optional[model.Event]:
-        """The next event; None when none came within so many seconds."""
+        """Waits for the next event. Returns None after ``timeout`` seconds."""
         with self._waits.reading(self.close, indefinite=True):
             return self._next(Deadline(timeout))
 
@@ -399,30 +419,30 @@ class Events(Closing):
             if event is not None or deadline.is_over:
                 return event
             bell = self._bell = self._bell or Bell()
-            # Held, so that nobody else gets its descriptor meanwhile.
+            # Keep the handle alive, so that its descriptor is not reused during the wait.
             handle = self._owned.use()
             deadline.wait(int(_lib.lib.muster_events_fd(handle)), bell.descriptor)
 
     @property
     def cursor(self) -> Optional[str]:
-        """Where another stream would go on."""
+        """The cursor from which another stream can resume."""
         handle = self._owned.use()
         response = _lib.made("muster_response", _lib.lib.muster_events_cursor, handle)
         return _lib.body_of(response) or None
 
     @property
     def is_connected(self) -> bool:
-        """Whether the agent is connected now."""
+        """Whether the stream is connected to the agent."""
         return self._owned.is_open and bool(
             _lib.lib.muster_events_is_connected(self._owned.use())
         )
 
     def hold(self) -> Any:
-        """What keeps the stream's descriptor as long as it is held."""
+        """Returns an object that keeps the stream's descriptor open while it is referenced."""
         return self._owned.use()
 
     def close(self) -> None:
-        """Ends the stream, also of a thread that waits for an event."""
+        """Closes the stream, and wakes a thread that is waiting on it."""
         self._owned.close()
         if self._bell is not None:
             self._bell.ring()
@@ -441,10 +461,10 @@ class Events(Closing):
 
 
 class App(Closing):
-    """An app that is up until it is closed, nobody holds this any more, or the process ends.
+    """An attached app. It is up until it is closed or garbage-collected, or the process exits.
 
-    Closed, it has ended in order: the others are told ``detached``. Else, and when an error leaves the
-    ``with``, they are told ``lost``.
+    If it is closed, the other members see the cause ``detached``. Otherwise they see ``lost``,
+    which includes an exception that leaves the ``with`` block.
 
     If the agent restarts, the app is attached again, with its health and its ledger.
     """
@@ -473,11 +493,11 @@ class App(Closing):
         _lib.asked(_lib.lib.muster_attached_check, self._owned.use())
 
     def close(self) -> None:
-        """Detaches it, and has the agent say that it ended in order."""
+        """Detaches the app, which is then reported as ``detached``."""
         try:
-            # Whoever cannot say it is lost. A forked child has nothing to say.
+            # If this fails, the app is reported as `lost`. A forked child sends nothing.
             with contextlib.suppress(MusterError):
-                # Another start of the agent may have given its number to another app.
+                # Read the number now: a restarted agent may have given the old one to another app.
                 number = self.attachment
                 if number is not None:
                     ask(self._client, _questions.detach(self._name, number), GOODBYE)
@@ -490,7 +510,7 @@ class App(Closing):
         error: Optional[BaseException],
         trace: Optional[TracebackType],
     ) -> None:
-        # Ctrl-C and `sys.exit` are no errors: programs are ended so.
+        # Ctrl-C and `sys.exit` are normal ways to stop a program.
         if isinstance(error, Exception):
             self._owned.close()
         else:
@@ -498,14 +518,14 @@ class App(Closing):
 
 
 def event_from(handle: Any) -> model.Event:
-    """An event of the library as a value."""
+    """Converts an event of the C library."""
     text = _lib.text(_lib.lib.muster_event_json(handle))
     try:
         return model.event_of(json.loads(text))
     except (KeyError, TypeError, ValueError, AttributeError) as error:
         raise VersionMismatch(
-            f"an event of the agent cannot be read ({error!r}): update the older of the agent and "
-            f"this package; it was {text}"
+            f"cannot parse an event ({error!r}): upgrade the older of the agent and this package; "
+            f"the event was {text}"
         ) from error
 
 

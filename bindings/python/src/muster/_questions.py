@@ -256,7 +256,7 @@ def publish_lock(name: str, token: int, value: str) -> Question[None]:
     return Question("PUT", f"{_lock(name)}/value?token={token}", _ignore_body, bytes_of(value))
 
 
-def take_lock(name: str, token: Optional[int]) -> Question[None]:
+def revoke_lock(name: str, token: Optional[int]) -> Question[None]:
     path = _lock(name) + ("" if token is None else f"?token={token}")
     return Question("DELETE", path, _ignore_body)
 

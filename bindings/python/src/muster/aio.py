@@ -222,7 +222,7 @@ class Client:
         """Changes the value (up to 256 bytes) that the holder with this token publishes."""
         await self._ask(_questions.publish_lock(name, token, value), timeout)
 
-    async def take_lock(
+    async def revoke_lock(
         self,
         name: str,
         token: Optional[int] = None,
@@ -231,7 +231,13 @@ class Client:
     ) -> None:
         """Revokes a lock. With ``token``, it is revoked only from the holder with that token. The
         next waiter acquires it when the holder releases it or the lease expires."""
-        await self._ask(_questions.take_lock(name, token), timeout)
+        await self._ask(_questions.revoke_lock(name, token), timeout)
+
+    async def take_lock(
+        self, name: str, token: Optional[int] = None, *, timeout: Optional[float] = LONG_PATIENCE
+    ) -> None:
+        """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
+        await self.revoke_lock(name, token, timeout=timeout)
 
     async def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> App:
         """Attaches an app. See ``muster.Client.attach``. Uses a thread until the agent has

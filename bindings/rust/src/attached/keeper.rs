@@ -59,7 +59,7 @@ impl Keeper {
             drop(lines);
             (lines, first) = match self.reattach() {
                 Ok(attached) => attached,
-                Err(error) => break Phase::Failed(format!("it was not attached again ({error})")),
+                Err(error) => break Phase::Failed(format!("cannot attach the app again: {error}")),
             };
         };
         self.shared.update(|status| status.phase = end);

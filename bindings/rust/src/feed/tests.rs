@@ -115,7 +115,7 @@ fn every_failure_is_an_error_until_an_agent_has_responded() {
         world.close();
         let news = world.news().concat();
         assert!(
-            news.starts_with("error: ") && news.contains("did it stop?"),
+            news.starts_with("error: ") && news.contains("check that the agent is running"),
             "{news}"
         );
     }
@@ -135,8 +135,11 @@ fn permanent_failures_are_reported_each_time_and_retried() {
     let unknown = refused.replace("stopping", "no-such-route");
     let page = HEAD.replace("text/event-stream", "text/html");
     for (answer, expected) in [
-        (refused.as_str(), "the agent refused: no cursor"),
-        (&unknown, "update the older of the two"),
+        (
+            refused.as_str(),
+            "the agent rejected the request: no cursor",
+        ),
+        (&unknown, "upgrade the older of the two"),
         (&page, "not an event stream"),
         ("220 mail.example ESMTP\r\n", "is not HTTP"),
     ] {

@@ -1,7 +1,7 @@
 use std::borrow::Cow;
 use std::fmt;
 
-/// What is asked of an agent: for what has no method of its own yet.
+/// A raw HTTP request, for routes that have no method on the client.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -22,7 +22,7 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// A request without a body. The target is a path with its query, percent-encoded.
+    /// Creates a request without a body. `target` is the percent-encoded path and query.
     pub fn new(method: impl Into<Cow<'a, str>>, target: impl Into<Cow<'a, str>>) -> Request<'a> {
         Request {
             method: method.into(),
@@ -31,7 +31,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// The same with this body. A body that is borrowed is sent without a copy of it.
+    /// Sets the body. A borrowed body is not copied.
     #[must_use]
     pub fn with_body(
         self,
@@ -44,17 +44,17 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// `GET`, `PUT`, …
+    /// The HTTP method, such as `GET`.
     pub fn method(&self) -> &str {
         &self.method
     }
 
-    /// The path with its query.
+    /// The path and query.
     pub fn target(&self) -> &str {
         &self.target
     }
 
-    /// What is sent after the head.
+    /// The body, which is empty if none was set.
     pub fn body(&self) -> &[u8] {
         self.body.as_ref().map_or(&[], |(_, body)| body)
     }
@@ -73,17 +73,20 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// What is sent before the body, or why no part of it may be: it would pass for another.
+    /// Formats the request line and headers. Fails if a part could inject other headers or
+    /// requests.
     pub(crate) fn head(&self) -> Result<Vec<u8>, String> {
         self.head_with("")
     }
 
-    /// The same with further header lines.
+    /// Like [`Request::head`], with additional header lines.
     pub(crate) fn head_with(&self, headers: &str) -> Result<Vec<u8>, String> {
         let is_token = |byte: u8| byte.is_ascii_alphabetic();
         if self.method.is_empty() || !self.method.bytes().all(is_token) {
             let method = &self.method;
-            return Err(format!("the method {method:?} is not one of letters only"));
+            return Err(format!(
+                "the method {method:?} is invalid: use only ASCII letters"
+            ));
         }
         let visible = |byte: u8| byte.is_ascii_graphic();
         if !self.target.starts_with('/') || !self.target.bytes().all(visible) {
@@ -102,7 +105,7 @@ impl<'a> Request<'a> {
             let allowed = |byte: u8| visible(byte) || byte == b' ';
             if media_type.trim().is_empty() || !media_type.bytes().all(allowed) {
                 return Err(format!(
-                    "the content type {media_type:?} is none: it has visible ASCII and spaces only"
+                    "the content type {media_type:?} is invalid: use only visible ASCII and spaces"
                 ));
             }
             head.push_str(&format!("content-type: {media_type}\r\n"));
@@ -115,7 +118,7 @@ impl<'a> Request<'a> {
     }
 }
 
-/// Without the body, which may be a key.
+/// Omits the body, which may be a key.
 impl fmt::Debug for Request<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (method, target, bytes) = (&self.method, &self.target, self.body().len());

@@ -60,22 +60,25 @@ fn a_bad_response_is_an_error_with_its_cause() {
     let other = json("200 OK", r#"{"version":"9.1.0"}"#);
     let page = "HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>";
     for (answers, wanted) in [
-        (vec![says("")], "in the middle; did it stop?"),
+        (
+            vec![says("")],
+            "incomplete; check that the agent is running",
+        ),
         (
             vec![says("HTTP/1.1 200 OK\r\ncontent-le")],
-            "in the middle; did it stop?",
+            "incomplete; check that the agent is running",
         ),
         (
             vec![says("HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{")],
-            "in the middle; did it stop?",
+            "incomplete; check that the agent is running",
         ),
         (
             vec![says("220 mail.example ESMTP\r\n")],
-            "is no Muster agent (its response is not HTTP)",
+            "is not a Muster agent (its response is not HTTP)",
         ),
         (
             vec![says(page)],
-            "is no Muster agent (its response is not JSON)",
+            "is not a Muster agent (its response is not JSON)",
         ),
         (
             vec![says(&json("404 No", "<html>"))],
@@ -83,11 +86,11 @@ fn a_bad_response_is_an_error_with_its_cause() {
         ),
         (
             vec![says(&problem("503 No", "stopping"))],
-            "the agent refused: this is why",
+            "the agent rejected the request: this is why",
         ),
         (
             vec![says(&json("403 No", r#"{"detail":"not you"}"#))],
-            "the agent refused: not you",
+            "the agent rejected the request: not you",
         ),
         // After a version mismatch, the client requests the agent's version.
         (
@@ -115,7 +118,7 @@ fn a_silent_agent_times_out() {
     for answered in members(&[Does::Holds("HTTP/1.1 200 OK\r\n".to_owned())]) {
         let error = answered.expect_err("the response is incomplete");
         assert!(
-            error.to_string().contains("did not answer within 1000 ms"),
+            error.to_string().contains("did not respond within 1000 ms"),
             "{error}"
         );
         assert!(error.is_passing());
@@ -266,7 +269,7 @@ fn find_within_waits_for_an_agent_to_start() {
     drop(starting.join());
     let stale = Client::find(Some(&path)).expect_err("the agent has stopped");
     assert!(
-        stale.to_string().contains("no longer runs") && stale.is_passing(),
+        stale.to_string().contains("no longer running") && stale.is_passing(),
         "{stale}"
     );
     // A permanent error ends the wait immediately.

@@ -1,4 +1,4 @@
-//! Apps, which live as long as what attached them.
+//! Apps stay attached for as long as their handle exists.
 
 use muster_client::{AsyncClient, AttachmentState, Client, Error};
 
@@ -12,7 +12,7 @@ const DOWN: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"down\",\"att
 
 #[test]
 fn an_app_is_up_as_long_as_what_attached_it() {
-    // The empty line says that the agent is there.
+    // The empty line is a keepalive.
     let peer = Peer::new([
         Does::Holds(format!("{HEAD}{UP}\n")),
         Does::Holds(format!("{HEAD}{UP}")),
@@ -22,7 +22,7 @@ fn an_app_is_up_as_long_as_what_attached_it() {
         .attach("web", None)
         .expect("it is attached");
     assert_eq!(web.attachment(), 7);
-    assert!(web.check().expect("it is held").is_none());
+    assert!(web.check().expect("the app is up").is_none());
     drop(web);
     let web = block_on(AsyncClient::at(&socket).attach("my app", Some(17)));
     assert_eq!(web.expect("it is attached").attachment(), 7);
@@ -44,12 +44,15 @@ fn its_end_is_told_and_an_agent_that_goes_away_is_an_error() {
     let peer = Peer::new([ends.clone(), ends, Does::Says(format!("{HEAD}{UP}"))]);
     let client = Client::at(peer.socket());
     let ended = client.attach("web", None).and_then(|mut web| web.ended());
-    assert_eq!(ended.expect("it is told").status, Some(3));
+    assert_eq!(ended.expect("the end is reported").status, Some(3));
     let ended = block_on(async {
         let mut web = AsyncClient::at(client.socket()).attach("web", None).await?;
         web.ended().await
     });
-    assert_eq!(ended.expect("it is told").ended.as_deref(), Some("exited"));
+    assert_eq!(
+        ended.expect("the end is reported").ended.as_deref(),
+        Some("exited")
+    );
     let lost = client.attach("web", None).and_then(|mut web| web.ended());
     assert!(matches!(lost, Err(Error::Broken { .. })));
 }
@@ -67,7 +70,7 @@ fn it_is_attached_again_with_the_last_resume_value_until_its_name_is_taken() {
     let web = Client::at(peer.socket()).attach("web", Some(17));
     let mut web = web.expect("it is attached");
     let error = web.ended().expect_err("its name is taken").to_string();
-    assert!(error.contains("it was not attached again"), "{error}");
+    assert!(error.contains("cannot attach the app again"), "{error}");
     assert_eq!(
         (web.state(), web.attachment()),
         (AttachmentState::Detached, 2)
@@ -90,14 +93,14 @@ fn who_attaches_nothing_says_why() {
     for (answer, wanted) in [
         (
             problem("409 No", "app-attached"),
-            "the agent refused: this is why",
+            "the agent rejected the request: this is why",
         ),
         (
             "HTTP/1.1 200 OK\r\n\r\n{}\n".to_owned(),
-            "it attaches no apps",
+            "it does not support apps",
         ),
-        (HEAD.to_owned(), "it did not keep the app"),
-        (format!("{HEAD}{}", "x".repeat(600_000)), "has no end"),
+        (HEAD.to_owned(), "the app's request was closed"),
+        (format!("{HEAD}{}", "x".repeat(600_000)), "is too long"),
     ] {
         let peer = Peer::new([Does::Says(answer)]);
         let refused = Client::at(peer.socket()).attach("web", None);

@@ -187,7 +187,10 @@ fn a_stream_that_never_connected_returns_its_first_error() {
         .next()
         .expect("the stream continues")
         .expect_err("the request is rejected");
-    assert_eq!(refused.to_string(), "the agent refused: this is why");
+    assert_eq!(
+        refused.to_string(),
+        "the agent rejected the request: this is why"
+    );
     // The next call retries.
     assert_eq!(cursor(events.next().expect("the stream continues")), "1.1");
 }

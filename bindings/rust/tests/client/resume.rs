@@ -86,7 +86,7 @@ fn it_is_not_resumed_without_a_secret_near_its_end_or_after_a_release() {
         ),
         (
             states_after(&[held(now() + 0.9, Some("s"))], |_| ()),
-            "not back in time",
+            "did not restart in time",
         ),
         (
             states_after(&[held(later, Some("s"))], LockLines::release),
@@ -121,5 +121,5 @@ fn an_agent_that_cannot_resume_locks_ends_the_lock() {
         Does::Says(problem("400 Bad Request", "invalid-request")),
     ]);
     let states = states(lock(&peer));
-    assert!(states[1].contains("the lock was not resumed"), "{states:?}");
+    assert!(states[1].contains("cannot resume the lock"), "{states:?}");
 }

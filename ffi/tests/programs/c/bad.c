@@ -117,11 +117,11 @@ static void check_members(const char *answer, muster_status expected, const char
 }
 
 static void answers(void) {
-    check_members(NULL, MUSTER_STATUS_BROKEN, "did it stop?");
-    check_members("HTTP/1.1 200 OK\r\ncontent-le", MUSTER_STATUS_BROKEN, "did it stop?");
+    check_members(NULL, MUSTER_STATUS_BROKEN, "check that the agent is running");
+    check_members("HTTP/1.1 200 OK\r\ncontent-le", MUSTER_STATUS_BROKEN, "check that the agent is running");
     check_members("HTTP/1.1 200 OK\r\ncontent-length: 99\r\n\r\n{\"view\":", MUSTER_STATUS_BROKEN,
-            "in the middle");
-    check_members("", MUSTER_STATUS_SILENT, "did not answer within 30");
+            "incomplete");
+    check_members("", MUSTER_STATUS_SILENT, "did not respond within 30");
     check_members("220 mail.example ESMTP\r\n", MUSTER_STATUS_NOT_MUSTER, "not HTTP");
     check_members("HTTP/1.1 404 Not Found\r\ncontent-type: application/json\r\n\r\n{}",
             MUSTER_STATUS_NOT_MUSTER, "404");
@@ -235,10 +235,10 @@ static void check_attach(const char *answer, muster_status expected, const char 
 
 static void attachments(void) {
     check_attach("HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>",
-              MUSTER_STATUS_NOT_MUSTER, "attaches no apps");
-    check_attach(JSON("{\"hello\":1}\n"), MUSTER_STATUS_NOT_MUSTER, "attaches no apps");
+              MUSTER_STATUS_NOT_MUSTER, "does not support apps");
+    check_attach(JSON("{\"hello\":1}\n"), MUSTER_STATUS_NOT_MUSTER, "does not support apps");
     check_attach("HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n",
-              MUSTER_STATUS_BROKEN, "did not keep the app");
+              MUSTER_STATUS_BROKEN, "request was closed");
 }
 
 /* While the listen queue is full, both a stream and an attach request keep retrying. */
