@@ -6,9 +6,9 @@ use std::sync::{Mutex, PoisonError};
 use muster_client::{AttachmentState, question};
 
 use crate::client::Client;
-use crate::deadline::patience;
+use crate::deadline::timeout;
 use crate::failure::{Failure, Status};
-use crate::origin::{MAKE_ONE, Origin};
+use crate::origin::{CREATE_NEW, Origin};
 
 /// An attached app of the local member.
 #[derive(Debug)]
@@ -31,7 +31,7 @@ impl Attached {
         if let Some(body) = body {
             request = request.with_body("application/json", body.as_bytes());
         }
-        let app = client.within(patience(timeout_ms)).hold(&request)?;
+        let app = client.within(timeout(timeout_ms)).hold(&request)?;
         Ok(Attached {
             origin: Origin::here(),
             descriptor: app.as_fd().as_raw_fd(),
@@ -62,7 +62,7 @@ impl Attached {
 
     /// Succeeds while the app is up. Otherwise the error is the reason why it is not.
     pub(crate) fn check(&self) -> Result<(), Failure> {
-        self.origin.check("attached app", MAKE_ONE)?;
+        self.origin.check("attached app", CREATE_NEW)?;
         let mut app = self.app.try_lock().map_err(|_| Failure::busy("app"))?;
         match app.check() {
             Ok(None) => Ok(()),

@@ -9,9 +9,9 @@ use std::time::Duration;
 use muster_client::{Error, Request};
 use serde_json::Value;
 
-use crate::deadline::patience;
+use crate::deadline::timeout;
 use crate::failure::Failure;
-use crate::origin::{MAKE_ONE, Origin};
+use crate::origin::{CREATE_NEW, Origin};
 use crate::text::{Content, Text};
 
 /// The maximum size of a request. It fits into the socket buffer of a new connection, so sending
@@ -55,24 +55,24 @@ impl Client {
     /// listening.
     pub(crate) fn find(socket: Option<&str>, timeout_ms: i64) -> Result<Client, Failure> {
         let socket = socket.map(Path::new);
-        let agent = muster_client::Client::find_within(socket, patience(timeout_ms))?;
+        let agent = muster_client::Client::find_within(socket, timeout(timeout_ms))?;
         let socket_path = Text::new(agent.socket().to_string_lossy().as_bytes());
         Ok(Client { agent, socket_path })
     }
 
     /// A client of the same agent with a different timeout.
-    pub(crate) fn within(&self, patience: Duration) -> muster_client::Client {
-        self.agent.clone().with_patience(patience)
+    pub(crate) fn within(&self, timeout: Duration) -> muster_client::Client {
+        self.agent.clone().with_patience(timeout)
     }
 
     /// Sends a request and waits for the response. Signals do not interrupt the wait.
     pub(crate) fn request(
         &self,
         request: &Request<'_>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Response, Failure> {
         check(request)?;
-        Ok(Response::new(self.within(patience).request(request)?))
+        Ok(Response::new(self.within(timeout).request(request)?))
     }
 
     /// Sends a request without blocking. Fails with
@@ -92,9 +92,9 @@ impl Client {
     pub(crate) fn ask(
         &self,
         request: &Request<'_>,
-        patience: Duration,
+        timeout: Duration,
     ) -> Result<Response, Failure> {
-        let answered = self.request(request, patience);
+        let answered = self.request(request, timeout);
         answered.map_err(|failure| match &failure.problem {
             Some(problem) if problem.kind == NO_SUCH_ROUTE => self.unreadable(&failure.message),
             Some(_) | None => failure,
@@ -173,7 +173,7 @@ impl Call {
 
     /// Returns the response if it is complete.
     pub(crate) fn take(&self) -> Result<Response, Failure> {
-        self.origin.check("call", MAKE_ONE)?;
+        self.origin.check("call", CREATE_NEW)?;
         let lock = self.call.try_lock();
         let mut call = lock.map_err(|_| Failure::busy("call"))?;
         let Some(pending) = call.as_mut() else {

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 /// Converts milliseconds to a duration. A negative value means no limit.
-pub(crate) fn patience(timeout_ms: i64) -> Duration {
+pub(crate) fn timeout(timeout_ms: i64) -> Duration {
     u64::try_from(timeout_ms).map_or(Duration::MAX, Duration::from_millis)
 }
 
@@ -11,7 +11,7 @@ pub(crate) fn patience(timeout_ms: i64) -> Duration {
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Deadline {
     start: Instant,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl Deadline {
@@ -19,7 +19,7 @@ impl Deadline {
     pub(crate) fn after(timeout_ms: i64) -> Deadline {
         Deadline {
             start: Instant::now(),
-            patience: patience(timeout_ms),
+            timeout: timeout(timeout_ms),
         }
     }
 
@@ -28,6 +28,6 @@ impl Deadline {
     }
 
     pub(crate) fn left(&self) -> Duration {
-        self.patience.saturating_sub(self.start.elapsed())
+        self.timeout.saturating_sub(self.start.elapsed())
     }
 }

@@ -184,7 +184,7 @@ impl<'a> StringArgument<'a> {
 
     /// A string that becomes a path segment. It must not be empty, which would select another
     /// route.
-    pub(crate) fn filled(self) -> Result<&'a str, Failure> {
+    pub(crate) fn non_empty(self) -> Result<&'a str, Failure> {
         let name = self.name;
         match self.required()? {
             "" => Err(Failure::empty(name)),

@@ -7,7 +7,7 @@ use muster_client::{Canceller, Line, PendingLines, Request};
 
 use crate::client::{Client, Response, check};
 use crate::failure::Failure;
-use crate::origin::{MAKE_ONE, Origin};
+use crate::origin::{CREATE_NEW, Origin};
 
 /// A pending request whose response is read line by line.
 #[derive(Debug)]
@@ -64,7 +64,7 @@ impl Lines {
     }
 
     fn lock(&self) -> Result<MutexGuard<'_, PendingLines>, Failure> {
-        self.origin.check("streaming response", MAKE_ONE)?;
+        self.origin.check("streaming response", CREATE_NEW)?;
         let lock = self.lines.try_lock();
         lock.map_err(|_| Failure::busy("streaming response"))
     }

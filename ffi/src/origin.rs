@@ -10,7 +10,7 @@ use crate::failure::{Failure, Status};
 static AGENTS: AtomicU32 = AtomicU32::new(0);
 
 /// The advice for an inherited handle that the child can replace.
-pub(crate) const MAKE_ONE: &str = "create a new one in this process";
+pub(crate) const CREATE_NEW: &str = "create a new one in this process";
 
 /// The process that created a handle.
 #[derive(Clone, Copy, Debug)]

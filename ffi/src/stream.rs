@@ -10,7 +10,7 @@ use crate::client::Client;
 use crate::deadline::Deadline;
 use crate::document::Event;
 use crate::failure::Failure;
-use crate::origin::{MAKE_ONE, Origin};
+use crate::origin::{CREATE_NEW, Origin};
 
 /// An event stream.
 #[derive(Debug)]
@@ -77,7 +77,7 @@ impl Events {
 
     /// Interrupts the current wait, or else the next one.
     pub(crate) fn wake(&self) -> Result<(), Failure> {
-        self.origin.check("event stream", MAKE_ONE)?;
+        self.origin.check("event stream", CREATE_NEW)?;
         self.waker.wake();
         Ok(())
     }
@@ -100,7 +100,7 @@ impl Events {
     }
 
     fn lock(&self) -> Result<MutexGuard<'_, muster_client::Events>, Failure> {
-        self.origin.check("event stream", MAKE_ONE)?;
+        self.origin.check("event stream", CREATE_NEW)?;
         self.events
             .try_lock()
             .map_err(|_| Failure::busy("event stream"))

@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::attached::{Attached, Attaching, AttachmentState, Changing};
-use crate::calls::{Call, Calling, Inbox, Outcomes};
-use crate::client::{Client, VERSION_PATIENCE};
+use crate::calls::{Call, CallRequest, Inbox, Outcomes};
+use crate::client::{Client, VERSION_TIMEOUT};
 use crate::error::Error;
 use crate::feed::News;
 use crate::http::Request;
-use crate::lines::Opening;
-use crate::locks::{LockLines, Locking, WantedLock};
-use crate::pending::{Asking, Response};
+use crate::lines::LinesRequest;
+use crate::locks::{LockLines, LockRequest, WantedLock};
+use crate::pending::{Exchange, Response};
 use crate::question::{self, Question};
 use crate::shapes::{App, CallSummary, Called, LockLine, Offered};
 use crate::sse::StreamData;
 use crate::stream::Stream;
-use crate::waiting::{Awaited, Work, finish_async};
+use crate::waiting::{Operation, Readiness, finish_async};
 
 /// Like [`Client`], with async methods. It works with tokio, smol or a plain `block_on`, and needs
 /// none of their features. Dropping a future cancels its wait.
@@ -75,7 +75,7 @@ impl AsyncClient {
         let answer = self.send(question.request(), patience).await;
         match answer.and_then(|answer| question.read(&answer, self.socket())) {
             Ok(answer) => Ok(answer),
-            Err(error) => Err(self.explained(error).await),
+            Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
@@ -103,7 +103,7 @@ impl AsyncClient {
             Ok(opened) => {
                 Attached::start(self.socket(), question.request(), opened).map(AsyncAttached)
             }
-            Err(error) => Err(self.explained(error).await),
+            Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
@@ -111,24 +111,24 @@ impl AsyncClient {
     pub async fn call(&self, call: &Call<'_>) -> Result<AsyncOutcomes, Error> {
         let request = call.request();
         let patience = call.patience();
-        let mut calling = Calling::new(self.socket(), &request, patience);
+        let mut calling = CallRequest::new(self.socket(), &request, patience);
         match finish_async(&mut calling, patience).await {
             Ok(outcomes) => Ok(AsyncOutcomes(outcomes)),
-            Err(error) => Err(self.explained(error).await),
+            Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub async fn inbox(&self, topic: &str) -> Result<AsyncInbox, Error> {
         let question = question::inbox(topic);
-        let mut opening = Opening::new(
+        let mut opening = LinesRequest::new(
             self.socket(),
             question.request(),
             "it does not support calls",
         );
         match finish_async(&mut opening, self.patience()).await {
             Ok(lines) => Ok(AsyncInbox(Inbox::new(lines))),
-            Err(error) => Err(self.explained(error).await),
+            Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
@@ -136,25 +136,25 @@ impl AsyncClient {
     /// and it is renewed only while they are read.
     pub async fn lock(&self, lock: &WantedLock<'_>) -> Result<AsyncLockLines, Error> {
         let request = lock.request();
-        let mut locking = Locking::new(self.socket(), &request);
+        let mut locking = LockRequest::new(self.socket(), &request);
         match finish_async(&mut locking, self.patience()).await {
             Ok(lines) => Ok(AsyncLockLines(lines)),
-            Err(error) => Err(self.explained(error).await),
+            Err(error) => Err(self.with_agent_version(error).await),
         }
     }
 
     async fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
-        finish_async(&mut Asking::new(self.socket(), request), patience).await
+        finish_async(&mut Exchange::new(self.socket(), request), patience).await
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
-    async fn explained(&self, error: Error) -> Error {
+    async fn with_agent_version(&self, error: Error) -> Error {
         let error = error.of_own_request(self.socket());
         if !matches!(error, Error::OtherVersion { .. }) {
             return error;
         }
         let question = question::version();
-        let answer = self.send(question.request(), VERSION_PATIENCE).await;
+        let answer = self.send(question.request(), VERSION_TIMEOUT).await;
         let version = answer.and_then(|answer| question.read(&answer, self.socket()));
         error.with_agent(version.ok())
     }
@@ -204,7 +204,7 @@ impl AsyncEvents {
     }
 }
 
-impl Work for Stream {
+impl Operation for Stream {
     type Output = News;
 
     fn advance(&mut self) -> Result<Option<News>, Error> {
@@ -213,11 +213,11 @@ impl Work for Stream {
         self.poll_news()
     }
 
-    fn awaits(&self) -> Awaited<'_> {
-        Awaited::until(self.deadline(), self.connection().map(AsFd::as_fd))
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::until(self.deadline(), self.connection().map(AsFd::as_fd))
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(self.socket(), waited)
     }
 }

@@ -19,9 +19,9 @@ use crate::cancel::Canceller;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, Opening};
+use crate::lines::{Line, Lines, LinesRequest};
 use crate::shapes::{App, AttachedLine};
-use crate::waiting::{Awaited, Work, finish};
+use crate::waiting::{Operation, Readiness, finish};
 use keeper::Keeper;
 pub(crate) use registry::mark_write;
 
@@ -275,18 +275,18 @@ impl AsFd for Attached {
     }
 }
 
-impl Work for Attached {
+impl Operation for Attached {
     type Output = App;
 
     fn advance(&mut self) -> Result<Option<App>, Error> {
         self.check()
     }
 
-    fn awaits(&self) -> Awaited<'_> {
-        Awaited::from(self.as_fd())
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::from(self.as_fd())
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(&self.socket, waited)
     }
 }
@@ -296,7 +296,7 @@ impl Work for Attached {
 pub(crate) struct Changing<'a>(pub(crate) &'a mut Attached, pub(crate) AttachmentState);
 
 #[cfg(feature = "async")]
-impl Work for Changing<'_> {
+impl Operation for Changing<'_> {
     type Output = AttachmentState;
 
     fn advance(&mut self) -> Result<Option<AttachmentState>, Error> {
@@ -304,18 +304,18 @@ impl Work for Changing<'_> {
         Ok((state != self.1 || state == AttachmentState::Detached).then_some(state))
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.0.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.0.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
     }
 }
 
 /// The request that attaches an app, until its first line has arrived.
 pub(crate) struct Attaching<'a> {
-    opening: Opening<'a, AppLine>,
+    opening: LinesRequest<'a, AppLine>,
     lines: Option<Lines<AppLine>>,
     /// Until then, the name may still belong to a handle that this request has superseded.
     retries_until: Option<Instant>,
@@ -337,7 +337,7 @@ impl<'a> Attaching<'a> {
         canceller: Canceller,
     ) -> Attaching<'a> {
         let resume: String = resume.chars().filter(char::is_ascii_graphic).collect();
-        let opening = Opening::new(socket, request, "it does not support apps");
+        let opening = LinesRequest::new(socket, request, "it does not support apps");
         Attaching {
             opening: opening.with(format!("muster-resume: {resume}\r\n"), canceller),
             lines: None,
@@ -351,7 +351,7 @@ impl<'a> Attaching<'a> {
     }
 }
 
-impl Work for Attaching<'_> {
+impl Operation for Attaching<'_> {
     type Output = (Lines<AppLine>, AppLine);
 
     fn advance(&mut self) -> Result<Option<Self::Output>, Error> {
@@ -368,15 +368,15 @@ impl Work for Attaching<'_> {
         Ok(self.lines.take_if(|_| first.is_some()).zip(first))
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         match &self.lines {
             Some(lines) => lines.awaits(),
             None => self.opening.awaits(),
         }
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.opening.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.opening.timeout_error(waited)
     }
 }
 

@@ -9,11 +9,11 @@ use serde::Deserialize;
 
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, Opening};
+use crate::lines::{Line, Lines, LinesRequest};
 use crate::question::{BYTES, written};
 use crate::shapes::{CallSummary, Called, Offered};
 use crate::uri::{percent_encoded, query, target};
-use crate::waiting::{Awaited, Work, finish};
+use crate::waiting::{Operation, Readiness, finish};
 
 /// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -172,7 +172,7 @@ impl Outcomes {
     }
 }
 
-impl Work for Outcomes {
+impl Operation for Outcomes {
     type Output = Option<Called>;
 
     fn advance(&mut self) -> Result<Option<Option<Called>>, Error> {
@@ -196,13 +196,13 @@ impl Work for Outcomes {
         Ok(Some(None))
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.lines.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         self.is_over = true;
-        self.lines.late(waited)
+        self.lines.timeout_error(waited)
     }
 }
 
@@ -219,24 +219,24 @@ impl Iterator for Outcomes {
 }
 
 /// A call request that the agent has not accepted yet.
-pub(crate) struct Calling<'a> {
-    opening: Opening<'a, CallLine>,
+pub(crate) struct CallRequest<'a> {
+    opening: LinesRequest<'a, CallLine>,
     patience: Duration,
 }
 
-impl<'a> Calling<'a> {
+impl<'a> CallRequest<'a> {
     /// `patience` is the timeout for each outcome.
     pub(crate) fn new(
         socket: &'a Path,
         request: &'a Request<'a>,
         patience: Duration,
-    ) -> Calling<'a> {
-        let opening = Opening::new(socket, request, "it does not support calls");
-        Calling { opening, patience }
+    ) -> CallRequest<'a> {
+        let opening = LinesRequest::new(socket, request, "it does not support calls");
+        CallRequest { opening, patience }
     }
 }
 
-impl Work for Calling<'_> {
+impl Operation for CallRequest<'_> {
     type Output = Outcomes;
 
     fn advance(&mut self) -> Result<Option<Outcomes>, Error> {
@@ -249,12 +249,12 @@ impl Work for Calling<'_> {
         }))
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.opening.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.opening.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.opening.timeout_error(waited)
     }
 }
 
@@ -282,7 +282,7 @@ impl Inbox {
     }
 }
 
-impl Work for Inbox {
+impl Operation for Inbox {
     type Output = Offered;
 
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
@@ -293,12 +293,12 @@ impl Work for Inbox {
         }
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.0.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.0.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
     }
 }
 

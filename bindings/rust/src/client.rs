@@ -5,23 +5,23 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::attached::{Attached, Attaching};
-use crate::calls::{Call, Calling, Inbox, Outcomes};
+use crate::calls::{Call, CallRequest, Inbox, Outcomes};
 use crate::connection::Connection;
 use crate::error::{Attempt, Error};
 use crate::events::Events;
 use crate::http::Request;
-use crate::lines::{Opening, PendingLines};
-use crate::locks::{LockLines, Locking, WantedLock};
-use crate::pending::{Asking, Pending, Response};
-use crate::places::socket_candidates;
+use crate::lines::{LinesRequest, PendingLines};
+use crate::locks::{LockLines, LockRequest, WantedLock};
+use crate::pending::{Exchange, Pending, Response};
 use crate::question::{self, Question};
-use crate::waiting::{Awaited, Work, finish};
+use crate::socket_paths::socket_candidates;
+use crate::waiting::{Operation, Readiness, finish};
 
 /// The default timeout of a request.
-const PATIENCE: Duration = Duration::from_secs(10);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The timeout for reading the agent's version for a version mismatch error.
-pub(crate) const VERSION_PATIENCE: Duration = Duration::from_secs(2);
+pub(crate) const VERSION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A blocking client of one agent.
 ///
@@ -75,14 +75,14 @@ impl Client {
     /// assert!(result.is_err());
     /// ```
     pub fn find_within(socket: Option<&Path>, patience: Duration) -> Result<Client, Error> {
-        finish(&mut Looking { socket, last: None }, patience)
+        finish(&mut AgentSearch { socket, last: None }, patience)
     }
 
     /// Creates a client for this socket, without checking that an agent is listening.
     pub fn at(socket: impl Into<PathBuf>) -> Client {
         Client {
             socket: socket.into(),
-            patience: PATIENCE,
+            patience: DEFAULT_TIMEOUT,
         }
     }
 
@@ -113,7 +113,7 @@ impl Client {
         let patience = self.patience.saturating_add(question.takes());
         let answer = self.send(question.request(), patience);
         let read = answer.and_then(|answer| question.read(&answer, &self.socket));
-        read.map_err(|error| self.explained(error))
+        read.map_err(|error| self.with_agent_version(error))
     }
 
     /// Sends a request without blocking, for your own event loop. Returns `None` if the agent
@@ -172,63 +172,65 @@ impl Client {
     pub fn call(&self, call: &Call<'_>) -> Result<Outcomes, Error> {
         let (request, patience) = (call.request(), call.patience());
         let calling = finish(
-            &mut Calling::new(&self.socket, &request, patience),
+            &mut CallRequest::new(&self.socket, &request, patience),
             patience,
         );
-        calling.map_err(|error| self.explained(error))
+        calling.map_err(|error| self.with_agent_version(error))
     }
 
     /// Receives the calls of a topic until the returned inbox is dropped.
     pub fn inbox(&self, topic: &str) -> Result<Inbox, Error> {
         let question = question::inbox(topic);
-        let mut opening = Opening::new(
+        let mut opening = LinesRequest::new(
             &self.socket,
             question.request(),
             "it does not support calls",
         );
         let lines = finish(&mut opening, self.patience);
-        lines.map(Inbox::new).map_err(|error| self.explained(error))
+        lines
+            .map(Inbox::new)
+            .map_err(|error| self.with_agent_version(error))
     }
 
     /// Requests a cluster-wide lock. Keep reading the returned lines: they report the lock's state,
     /// and it is renewed only while they are read.
     pub fn lock(&self, lock: &WantedLock<'_>) -> Result<LockLines, Error> {
         let request = lock.request();
-        let lines = finish(&mut Locking::new(&self.socket, &request), self.patience);
-        lines.map_err(|error| self.explained(error))
+        let lines = finish(&mut LockRequest::new(&self.socket, &request), self.patience);
+        lines.map_err(|error| self.with_agent_version(error))
     }
 
     /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.
     pub fn hold(&self, request: &Request<'_>) -> Result<Attached, Error> {
         let opened = finish(&mut Attaching::new(&self.socket, request), self.patience);
-        let opened = opened.map_err(|error| self.explained(error))?;
+        let opened = opened.map_err(|error| self.with_agent_version(error))?;
         Attached::start(&self.socket, request, opened)
     }
 
     fn send(&self, request: &Request<'_>, patience: Duration) -> Result<Response, Error> {
-        finish(&mut Asking::new(&self.socket, request), patience)
+        finish(&mut Exchange::new(&self.socket, request), patience)
     }
 
     /// Adds the agent's version to an error that indicates a version mismatch.
-    fn explained(&self, error: Error) -> Error {
+    fn with_agent_version(&self, error: Error) -> Error {
         let error = error.of_own_request(&self.socket);
         if !matches!(error, Error::OtherVersion { .. }) {
             return error;
         }
         let question = question::version();
-        let answer = self.send(question.request(), VERSION_PATIENCE);
+        let answer = self.send(question.request(), VERSION_TIMEOUT);
         let version = answer.and_then(|answer| question.read(&answer, &self.socket));
         error.with_agent(version.ok())
     }
 }
 
 /// Polls for an agent that may be about to start.
-struct Looking<'a> {
+struct AgentSearch<'a> {
     socket: Option<&'a Path>,
     last: Option<Error>,
 }
 
-impl Work for Looking<'_> {
+impl Operation for AgentSearch<'_> {
     type Output = Client;
 
     fn advance(&mut self) -> Result<Option<Client>, Error> {
@@ -241,11 +243,11 @@ impl Work for Looking<'_> {
         }
     }
 
-    fn awaits(&self) -> Awaited<'_> {
-        Awaited::moment()
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::moment()
     }
 
-    fn late(&mut self, _: Duration) -> Error {
+    fn timeout_error(&mut self, _: Duration) -> Error {
         let last = self.last.take();
         last.expect("at least one attempt has failed")
     }

@@ -16,7 +16,7 @@ use rustix::net::{
 pub(crate) const READ_BYTES: usize = 64 * 1024;
 
 /// The maximum size of a response. It is enough for 65,536 members with all their tags.
-pub(crate) const ANSWER_BYTES: usize = 256 * 1024 * 1024;
+pub(crate) const RESPONSE_BYTES: usize = 256 * 1024 * 1024;
 
 /// A connection, and the unsent part of its request. Forked children do not keep it open.
 #[derive(Debug)]

@@ -30,7 +30,7 @@ const PROBLEM: &str = "application/problem+json";
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// No agent could be reached at any of the paths that were tried.
-    #[error("{}", nobody(.0))]
+    #[error("{}", no_agent(.0))]
     NoAgent(Vec<Attempt>),
     /// The program listening on the socket is not a Muster agent.
     #[error(
@@ -125,7 +125,7 @@ impl Error {
         }
     }
 
-    pub(crate) fn nobody(socket: &Path, error: io::Error) -> Error {
+    pub(crate) fn no_agent(socket: &Path, error: io::Error) -> Error {
         Error::NoAgent(vec![Attempt::new(socket, error)])
     }
 
@@ -282,7 +282,7 @@ fn is_other_file(path: &Path) -> bool {
     std::fs::metadata(path).is_ok_and(|found| !found.file_type().is_socket())
 }
 
-fn nobody(attempts: &[Attempt]) -> String {
+fn no_agent(attempts: &[Attempt]) -> String {
     if let [attempt] = attempts {
         return attempt.to_string();
     }

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::connection::ANSWER_BYTES;
+use crate::connection::RESPONSE_BYTES;
 use crate::error::Error;
 use crate::http::{Decoder, Request};
 use crate::sse::{Message, Parser};
@@ -185,7 +185,7 @@ impl Feed {
         };
         if head.status != 200 {
             refusal.extend_from_slice(&body);
-            if is_done || pushed.is_err() || refusal.len() > ANSWER_BYTES {
+            if is_done || pushed.is_err() || refusal.len() > RESPONSE_BYTES {
                 let error = Error::refusal(&self.socket, head, refusal);
                 self.handle_failure(error.of_own_request(&self.socket), now);
             }
@@ -201,7 +201,7 @@ impl Feed {
                 let error = Error::not_muster(&self.socket, error);
                 self.handle_failure(error, now);
             }
-            Ok(()) if self.parser.pending() > ANSWER_BYTES => {
+            Ok(()) if self.parser.pending() > RESPONSE_BYTES => {
                 let error = Error::not_muster(&self.socket, "an event is too long");
                 self.handle_failure(error, now);
             }

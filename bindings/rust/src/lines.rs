@@ -15,7 +15,7 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::pending::{Pending, Progress};
 use crate::resume::{self, Observer, Resumer};
-use crate::waiting::{Awaited, Work};
+use crate::waiting::{Operation, Readiness};
 
 /// The media type of these responses.
 const LINES: &str = "application/x-ndjson";
@@ -114,10 +114,10 @@ impl PendingLines {
         }
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         match &self.resumer {
-            Some(resumer) => Awaited::from(resumer.as_fd()),
-            None => Awaited::answer_to(Some(&self.reader.pending)),
+            Some(resumer) => Readiness::from(resumer.as_fd()),
+            None => Readiness::response_to(Some(&self.reader.pending)),
         }
     }
 }
@@ -133,7 +133,7 @@ impl AsFd for PendingLines {
 pub(crate) struct LineReader {
     pending: Pending,
     /// The reason to report if the response is not a stream of lines.
-    lacks: &'static str,
+    unsupported: &'static str,
     clock: ClockCheck,
 }
 
@@ -150,7 +150,7 @@ impl LineReader {
         let pending = Pending::begin_with(socket, request, &headers, connected)?;
         Ok(pending.map(|pending| LineReader {
             pending,
-            lacks: "its response is not a stream of JSON lines",
+            unsupported: "its response is not a stream of JSON lines",
             clock,
         }))
     }
@@ -207,7 +207,7 @@ impl LineReader {
         };
         match head.status {
             200 if head.media_type == LINES => self.clock.verify(head).map(|()| true),
-            200 => Err(Error::not_muster(self.socket(), self.lacks)),
+            200 => Err(Error::not_muster(self.socket(), self.unsupported)),
             _ if progress == Progress::Done => {
                 Err(Error::refusal(self.socket(), head, &self.pending.body))
             }
@@ -254,44 +254,44 @@ impl<T> AsFd for Lines<T> {
     }
 }
 
-impl<T: DeserializeOwned> Work for Lines<T> {
+impl<T: DeserializeOwned> Operation for Lines<T> {
     type Output = Line<T>;
 
     fn advance(&mut self) -> Result<Option<Line<T>>, Error> {
         self.try_next()
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.lines.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(self.socket(), waited)
     }
 }
 
 /// A request for a stream of lines that the agent has not accepted yet.
-pub(crate) struct Opening<'a, T> {
+pub(crate) struct LinesRequest<'a, T> {
     socket: &'a Path,
     request: &'a Request<'a>,
-    lacks: &'static str,
+    unsupported: &'static str,
     headers: String,
     canceller: Canceller,
     lines: Option<PendingLines>,
     of: PhantomData<fn() -> T>,
 }
 
-impl<'a, T> Opening<'a, T> {
-    /// `lacks` is the reason to report if the response is not a stream of lines.
+impl<'a, T> LinesRequest<'a, T> {
+    /// `unsupported` is the reason to report if the response is not a stream of lines.
     pub(crate) fn new(
         socket: &'a Path,
         request: &'a Request<'a>,
-        lacks: &'static str,
-    ) -> Opening<'a, T> {
-        Opening {
+        unsupported: &'static str,
+    ) -> LinesRequest<'a, T> {
+        LinesRequest {
             socket,
             request,
-            lacks,
+            unsupported,
             headers: String::new(),
             canceller: Canceller::new(),
             lines: None,
@@ -300,8 +300,8 @@ impl<'a, T> Opening<'a, T> {
     }
 
     /// Adds header lines, and uses an existing canceller.
-    pub(crate) fn with(self, headers: String, canceller: Canceller) -> Opening<'a, T> {
-        Opening {
+    pub(crate) fn with(self, headers: String, canceller: Canceller) -> LinesRequest<'a, T> {
+        LinesRequest {
             headers,
             canceller,
             ..self
@@ -314,7 +314,7 @@ impl<'a, T> Opening<'a, T> {
     }
 }
 
-impl<T: DeserializeOwned> Work for Opening<'_, T> {
+impl<T: DeserializeOwned> Operation for LinesRequest<'_, T> {
     type Output = Lines<T>;
 
     fn advance(&mut self) -> Result<Option<Lines<T>>, Error> {
@@ -326,7 +326,7 @@ impl<T: DeserializeOwned> Work for Opening<'_, T> {
         let Some(lines) = &mut self.lines else {
             return Ok(None);
         };
-        lines.reader.lacks = self.lacks;
+        lines.reader.unsupported = self.unsupported;
         loop {
             let progress = lines.reader.pending.receive()?;
             if lines.reader.check(progress)? {
@@ -342,11 +342,11 @@ impl<T: DeserializeOwned> Work for Opening<'_, T> {
         }
     }
 
-    fn awaits(&self) -> Awaited<'_> {
-        Awaited::answer_to(self.lines.as_ref().map(|lines| &lines.reader.pending))
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::response_to(self.lines.as_ref().map(|lines| &lines.reader.pending))
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(self.socket, waited)
     }
 }

@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use crate::error::Error;
 use crate::http::Request;
-use crate::lines::{Line, Lines, Opening};
+use crate::lines::{Line, Lines, LinesRequest};
 use crate::question::written;
 use crate::shapes::LockLine;
 use crate::uri::{percent_encoded, query, target};
-use crate::waiting::{Awaited, Work, finish};
+use crate::waiting::{Operation, Readiness, finish};
 
 /// A request for a lock. Send it with [`Client::lock`](crate::Client::lock).
 ///
@@ -128,7 +128,7 @@ impl AsFd for LockLines {
     }
 }
 
-impl Work for LockLines {
+impl Operation for LockLines {
     type Output = Option<LockLine>;
 
     fn advance(&mut self) -> Result<Option<Option<LockLine>>, Error> {
@@ -149,12 +149,12 @@ impl Work for LockLines {
         }
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.lines.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.lines.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.lines.timeout_error(waited)
     }
 }
 
@@ -171,15 +171,19 @@ impl Iterator for LockLines {
 }
 
 /// A lock request that the agent has not accepted yet.
-pub(crate) struct Locking<'a>(Opening<'a, LockLine>);
+pub(crate) struct LockRequest<'a>(LinesRequest<'a, LockLine>);
 
-impl<'a> Locking<'a> {
-    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Locking<'a> {
-        Locking(Opening::new(socket, request, "it does not support locks"))
+impl<'a> LockRequest<'a> {
+    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> LockRequest<'a> {
+        LockRequest(LinesRequest::new(
+            socket,
+            request,
+            "it does not support locks",
+        ))
     }
 }
 
-impl Work for Locking<'_> {
+impl Operation for LockRequest<'_> {
     type Output = LockLines;
 
     fn advance(&mut self) -> Result<Option<LockLines>, Error> {
@@ -190,11 +194,11 @@ impl Work for Locking<'_> {
         }))
     }
 
-    fn awaits(&self) -> Awaited<'_> {
+    fn awaits(&self) -> Readiness<'_> {
         self.0.awaits()
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
-        self.0.late(waited)
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
     }
 }

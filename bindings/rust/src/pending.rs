@@ -8,10 +8,10 @@ use std::{fmt, io};
 use serde::de::DeserializeOwned;
 
 use crate::attached::mark_write;
-use crate::connection::{ANSWER_BYTES, Connection, READ_BYTES, Read};
+use crate::connection::{Connection, READ_BYTES, RESPONSE_BYTES, Read};
 use crate::error::Error;
 use crate::http::{Decoder, Head, Request};
-use crate::waiting::{Awaited, Work};
+use crate::waiting::{Operation, Readiness};
 
 /// A complete, successful response.
 ///
@@ -130,7 +130,7 @@ impl Pending {
         connected: impl FnOnce(&Connection) -> io::Result<()>,
     ) -> Result<Option<Pending>, Error> {
         let head = request.head_with(headers).map_err(Error::Invalid)?;
-        let opened = Connection::open(socket).map_err(|error| Error::nobody(socket, error))?;
+        let opened = Connection::open(socket).map_err(|error| Error::no_agent(socket, error))?;
         let Some(mut connection) = opened else {
             return Ok(None);
         };
@@ -197,7 +197,7 @@ impl Pending {
         };
         let pushed = self.decoder.push(&self.buffer[..count], &mut self.body);
         pushed.map_err(|error| Error::not_muster(&self.socket, error))?;
-        if self.body.len() > ANSWER_BYTES {
+        if self.body.len() > RESPONSE_BYTES {
             return Err(Error::not_muster(&self.socket, "its response is too long"));
         }
         match self.decoder.is_done() {
@@ -214,15 +214,15 @@ impl AsFd for Pending {
 }
 
 /// A whole request and response, including retries while the agent's listen queue is full.
-pub(crate) struct Asking<'a> {
+pub(crate) struct Exchange<'a> {
     socket: &'a Path,
     request: &'a Request<'a>,
     call: Option<Pending>,
 }
 
-impl<'a> Asking<'a> {
-    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Asking<'a> {
-        Asking {
+impl<'a> Exchange<'a> {
+    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Exchange<'a> {
+        Exchange {
             socket,
             request,
             call: None,
@@ -230,7 +230,7 @@ impl<'a> Asking<'a> {
     }
 }
 
-impl Work for Asking<'_> {
+impl Operation for Exchange<'_> {
     type Output = Response;
 
     fn advance(&mut self) -> Result<Option<Response>, Error> {
@@ -240,11 +240,11 @@ impl Work for Asking<'_> {
         self.call.as_mut().map_or(Ok(None), Pending::take)
     }
 
-    fn awaits(&self) -> Awaited<'_> {
-        Awaited::answer_to(self.call.as_ref())
+    fn awaits(&self) -> Readiness<'_> {
+        Readiness::response_to(self.call.as_ref())
     }
 
-    fn late(&mut self, waited: Duration) -> Error {
+    fn timeout_error(&mut self, waited: Duration) -> Error {
         Error::silent(self.socket, waited)
     }
 }

@@ -78,7 +78,7 @@ impl Stream {
     fn connect(&mut self) -> Result<(), Error> {
         let (socket, request) = (&self.feed.socket, self.feed.request());
         let head = request.head().map_err(Error::Invalid)?;
-        let opened = Connection::open(socket).map_err(|error| Error::nobody(socket, error))?;
+        let opened = Connection::open(socket).map_err(|error| Error::no_agent(socket, error))?;
         let Some(mut connection) = opened else {
             self.feed.handle_full(Instant::now());
             return Ok(());

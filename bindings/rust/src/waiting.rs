@@ -10,25 +10,25 @@ use crate::error::Error;
 use crate::pending::Pending;
 
 /// The delay before a retry if no agent is listening yet, or its listen queue is full.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 /// An operation that proceeds in non-blocking steps.
-pub(crate) trait Work {
+pub(crate) trait Operation {
     type Output;
 
     /// Makes as much progress as possible, and returns the result once there is one.
     fn advance(&mut self) -> Result<Option<Self::Output>, Error>;
 
     /// What to wait for before the next `advance`.
-    fn awaits(&self) -> Awaited<'_>;
+    fn awaits(&self) -> Readiness<'_>;
 
     /// The error to return when the timeout expires.
-    fn late(&mut self, waited: Duration) -> Error;
+    fn timeout_error(&mut self, waited: Duration) -> Error;
 }
 
 /// The conditions of which any one lets an operation make progress.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Awaited<'a> {
+pub(crate) struct Readiness<'a> {
     /// This descriptor is readable.
     descriptor: Option<BorrowedFd<'a>>,
     /// Whether to wait for the descriptor to be writable too.
@@ -37,10 +37,10 @@ pub(crate) struct Awaited<'a> {
     at: Option<Instant>,
 }
 
-impl<'a> Awaited<'a> {
+impl<'a> Readiness<'a> {
     /// Waits for the descriptor to be readable.
-    pub(crate) fn from(descriptor: BorrowedFd<'a>) -> Awaited<'a> {
-        Awaited {
+    pub(crate) fn from(descriptor: BorrowedFd<'a>) -> Readiness<'a> {
+        Readiness {
             descriptor: Some(descriptor),
             sends: false,
             at: None,
@@ -48,8 +48,8 @@ impl<'a> Awaited<'a> {
     }
 
     /// Waits until `at`, or for the descriptor to be readable.
-    pub(crate) fn until(at: Instant, descriptor: Option<BorrowedFd<'a>>) -> Awaited<'a> {
-        Awaited {
+    pub(crate) fn until(at: Instant, descriptor: Option<BorrowedFd<'a>>) -> Readiness<'a> {
+        Readiness {
             descriptor,
             sends: false,
             at: Some(at),
@@ -57,26 +57,26 @@ impl<'a> Awaited<'a> {
     }
 
     /// Waits briefly, for a condition that can only be polled.
-    pub(crate) fn moment() -> Awaited<'a> {
-        Awaited::until(Instant::now() + LOOK_AGAIN, None)
+    pub(crate) fn moment() -> Readiness<'a> {
+        Readiness::until(Instant::now() + RETRY_DELAY, None)
     }
 
     /// Waits for the response, or briefly if the request could not be sent yet.
-    pub(crate) fn answer_to(call: Option<&'a Pending>) -> Awaited<'a> {
-        call.map_or_else(Awaited::moment, |call| Awaited {
+    pub(crate) fn response_to(call: Option<&'a Pending>) -> Readiness<'a> {
+        call.map_or_else(Readiness::moment, |call| Readiness {
             sends: call.is_sending(),
-            ..Awaited::from(call.as_fd())
+            ..Readiness::from(call.as_fd())
         })
     }
 }
 
 /// Runs an operation to completion on this thread. Signals do not interrupt it.
-pub(crate) fn finish<W: Work>(work: &mut W, patience: Duration) -> Result<W::Output, Error> {
+pub(crate) fn finish<W: Operation>(work: &mut W, patience: Duration) -> Result<W::Output, Error> {
     finish_unless(work, patience, None)
 }
 
 /// Like [`finish`], but fails once `stop` is readable.
-pub(crate) fn finish_unless<W: Work>(
+pub(crate) fn finish_unless<W: Operation>(
     work: &mut W,
     patience: Duration,
     stop: Option<BorrowedFd<'_>>,
@@ -89,7 +89,7 @@ pub(crate) fn finish_unless<W: Work>(
         }
         let left = patience.saturating_sub(begun.elapsed());
         if left.is_zero() {
-            return Err(work.late(patience));
+            return Err(work.timeout_error(patience));
         }
         let awaited = work.awaits();
         let flags = match awaited.sends {
@@ -153,11 +153,11 @@ mod task {
 
     use async_io::{Async, Timer};
 
-    use super::{Awaited, Work};
+    use super::{Operation, Readiness};
     use crate::error::Error;
 
     /// Runs an operation to completion on any async runtime.
-    pub(crate) async fn finish<W: Work>(
+    pub(crate) async fn finish<W: Operation>(
         work: &mut W,
         patience: Duration,
     ) -> Result<W::Output, Error> {
@@ -167,7 +167,7 @@ mod task {
                 return Ok(output);
             }
             if deadline.is_some_and(|deadline| Instant::now() >= deadline) {
-                return Err(work.late(patience));
+                return Err(work.timeout_error(patience));
             }
             let ready = ready(work.awaits(), deadline).await;
             ready.map_err(|error| Error::System {
@@ -177,7 +177,7 @@ mod task {
         }
     }
 
-    async fn ready(awaited: Awaited<'_>, deadline: Option<Instant>) -> io::Result<()> {
+    async fn ready(awaited: Readiness<'_>, deadline: Option<Instant>) -> io::Result<()> {
         let watched = awaited.descriptor.map(Async::new_nonblocking).transpose()?;
         let first = awaited.at.into_iter().chain(deadline).min();
         let mut timer = first.map_or_else(Timer::never, Timer::at);

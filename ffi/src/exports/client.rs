@@ -4,7 +4,7 @@ use std::time::Duration;
 use muster_client::{Request, percent_encoded, question};
 
 use crate::client::{Call, Client, Response};
-use crate::deadline::patience;
+use crate::deadline::timeout;
 use crate::document::{Coordinator, Member, Members};
 use crate::failure::Failure;
 use crate::guard::{Out, export};
@@ -61,7 +61,7 @@ export! {
         let (path, content_type) = (path.required()?, content_type.optional()?);
         let body = body.optional()?;
         let request = request(method.required()?, path, content_type, body);
-        response.put(client.request(&request, patience(timeout_ms))?);
+        response.put(client.request(&request, timeout(timeout_ms))?);
         Ok(())
     }
 
@@ -169,9 +169,9 @@ export! {
         timeout_ms: i64,
         members: Out<'_, Members>,
     ) -> Status {
-        let patience = patience(timeout_ms);
-        let question = question::members(query.optional()?.unwrap_or_default(), patience);
-        let response = client.ask(question.request(), patience)?;
+        let timeout = timeout(timeout_ms);
+        let question = question::members(query.optional()?.unwrap_or_default(), timeout);
+        let response = client.ask(question.request(), timeout)?;
         let document = client.read(&response)?;
         let parsed = Members::parse(&document, response.body.into());
         members.put(parsed.map_err(|reason| client.unreadable(reason))?);
@@ -185,8 +185,8 @@ export! {
         timeout_ms: i64,
         member: Out<'_, Member>,
     ) -> Status {
-        let question = question::member(name.filled()?);
-        let document = client.read(&client.ask(question.request(), patience(timeout_ms))?)?;
+        let question = question::member(name.non_empty()?);
+        let document = client.read(&client.ask(question.request(), timeout(timeout_ms))?)?;
         member.put(Member::parse(&document).map_err(|reason| client.unreadable(reason))?);
         Ok(())
     }
@@ -199,11 +199,11 @@ export! {
         timeout_ms: i64,
         coordinator: Out<'_, Coordinator>,
     ) -> Status {
-        let patience = patience(timeout_ms);
-        let question = question::coordinator(Some(patience.min(question::LONGEST_WAIT)));
+        let timeout = timeout(timeout_ms);
+        let question = question::coordinator(Some(timeout.min(question::LONGEST_WAIT)));
         // The agent responds when the timeout expires, so allow time for that response.
         let moment = Duration::from_secs(u64::from(timeout_ms > 0));
-        let response = client.ask(question.request(), patience.saturating_add(moment))?;
+        let response = client.ask(question.request(), timeout.saturating_add(moment))?;
         let document = client.read(&response)?;
         coordinator.put(Coordinator::parse(&document).map_err(|why| client.unreadable(why))?);
         Ok(())
@@ -216,7 +216,7 @@ export! {
         value: *const c_char,
         timeout_ms: i64,
     ) -> Status {
-        let question = question::set_tag(key.filled()?, value.required()?);
+        let question = question::set_tag(key.non_empty()?, value.required()?);
         send_and_discard(client, question.request(), timeout_ms)
     }
 
@@ -226,7 +226,7 @@ export! {
         key: *const c_char,
         timeout_ms: i64,
     ) -> Status {
-        send_and_discard(client, question::remove_tag(key.filled()?).request(), timeout_ms)
+        send_and_discard(client, question::remove_tag(key.non_empty()?).request(), timeout_ms)
     }
 
     /// Joins a cluster through the member at `seed` (`host:port`). Returns immediately: check the
@@ -301,5 +301,5 @@ fn send_and_discard(
     request: &Request<'_>,
     timeout_ms: i64,
 ) -> Result<(), Failure> {
-    client.ask(request, patience(timeout_ms)).map(drop)
+    client.ask(request, timeout(timeout_ms)).map(drop)
 }

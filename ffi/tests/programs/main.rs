@@ -298,7 +298,9 @@ fn the_c_example_holds_a_lock_until_it_is_revoked() {
     let token = client.held_lock("a").expect("look up the lock").token;
     let token = token.expect("the lock has a holder");
     assert_eq!(held, format!("held with token {token}"));
-    client.revoke_lock("a", Some(token)).expect("revoke the lock");
+    client
+        .revoke_lock("a", Some(token))
+        .expect("revoke the lock");
     assert_eq!(lines.next().as_deref(), Some("lost"));
     assert!(holder.wait().expect("wait for the process").success());
 }

@@ -32,9 +32,9 @@ class Agent:
 
     def __init__(self, *, start_timeout: Optional[float] = 30.0, **settings: Setting) -> None:
         lines = (f"{name} = {toml(name, value)}\n" for name, value in settings.items())
-        text, patience = _lib.given("".join(lines)), _lib.milliseconds(start_timeout)
+        text, patience = _lib.c_string("".join(lines)), _lib.milliseconds(start_timeout)
         start = _lib.lib.muster_agent_start
-        handle = _lib.patiently(lambda: _lib.made("muster_agent", start, text, patience))
+        handle = _lib.interruptibly(lambda: _lib.call_for_handle("muster_agent", start, text, patience))
         self._socket = _lib.text(_lib.lib.muster_agent_socket(handle))
         self._owned = _lib.Owned("agent", handle)
         self._process = os.getpid()
@@ -50,13 +50,13 @@ class Agent:
 
     def check(self) -> None:
         """Raises ``AgentEnded``, ``NameTaken`` or ``AgentFailed`` if the agent has stopped."""
-        _lib.asked(_lib.lib.muster_agent_check, self._owned.use())
+        _lib.call_for_status(_lib.lib.muster_agent_check, self._owned.use())
 
     def stop(self, timeout: Optional[float] = LONG_PATIENCE) -> None:
         """Leaves the cluster gracefully, and waits for the agent to stop."""
         deadline = Deadline(timeout)
         # Use short waits, so that signal handlers can run and `kill` takes effect promptly.
-        while _lib.asked(_lib.lib.muster_agent_stop, self._owned.use(), POLL_MS) != _lib.OK:
+        while _lib.call_for_status(_lib.lib.muster_agent_stop, self._owned.use(), POLL_MS) != _lib.OK:
             if deadline.is_over:
                 raise Silent(
                     f"the agent did not stop within {timeout} s and is still leaving the cluster: "

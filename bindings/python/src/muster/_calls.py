@@ -48,10 +48,10 @@ class Lines:
     def send(self) -> bool:
         """Sends the request, once. Returns False if the agent cannot accept a connection now."""
         if self._handle is None:
-            method, path = _lib.given("POST"), _lib.given(self._path)
+            method, path = _lib.c_string("POST"), _lib.c_string(self._path)
             body = _lib.ffi.from_buffer(self._body)
             begin = _lib.lib.muster_client_lines
-            _, self._handle = _lib.attempt(
+            _, self._handle = _lib.try_for_handle(
                 "muster_lines", begin, self._client, method, path, body, len(self._body)
             )
         return self._handle is not None
@@ -61,7 +61,7 @@ class Lines:
         if not self.send():
             return None
         try:
-            status, line = _lib.attempt("muster_response", _lib.lib.muster_lines_next, self._handle)
+            status, line = _lib.try_for_handle("muster_response", _lib.lib.muster_lines_next, self._handle)
         except Refused as refused:
             if refused.problem == "no-such-route":
                 raise _questions.unsupported(self.socket, self._path) from None
@@ -133,7 +133,7 @@ def answer_of(call: _questions.Call, called: Optional[model.Called]) -> model.Ca
     raise _questions.unanswered(call.topic, called)
 
 
-def unheard(call: _questions.Call, error: MusterError) -> MusterError:
+def unreported(call: _questions.Call, error: MusterError) -> MusterError:
     """The exception for a call that was sent, and whose outcome the local agent did not report."""
     reason = "agent-silent" if isinstance(error, Silent) else "agent-gone"
     if isinstance(error, Closed):
@@ -363,7 +363,7 @@ def call_one(client: Any, asked: _questions.Call, waits: Waits) -> model.Called:
         try:
             called = next(outcomes, None)
         except (Broken, Closed, Silent) as error:
-            raise unheard(asked, error) from error
+            raise unreported(asked, error) from error
     return answer_of(asked, called)
 
 

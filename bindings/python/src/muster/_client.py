@@ -19,7 +19,7 @@ T = TypeVar("T")
 Path = Union[str, bytes, "os.PathLike[str]"]
 
 #: The timeout for detaching an app, in seconds.
-GOODBYE = 1.0
+DETACH_TIMEOUT = 1.0
 
 
 class Client(Closing):
@@ -362,11 +362,11 @@ class Events(Closing):
         waits: Optional[Waits] = None,
     ) -> None:
         self._waits = waits or Waits()
-        handle = _lib.made(
+        handle = _lib.call_for_handle(
             "muster_events",
             _lib.lib.muster_client_watch,
             client,
-            _lib.given(since),
+            _lib.c_string(since),
             _lib.types_of(types),
         )
         self._owned = _lib.Owned("event stream", handle)
@@ -396,7 +396,7 @@ class Events(Closing):
     def _take(self, handle: Any) -> Optional[model.Event]:
         slot = self._slot
         if slot[0] == _lib.ffi.NULL:
-            _lib.asked(_lib.lib.muster_events_next, handle, slot)
+            _lib.call_for_status(_lib.lib.muster_events_next, handle, slot)
         if slot[0] == _lib.ffi.NULL:
             return None
         try:
@@ -427,7 +427,7 @@ class Events(Closing):
     def cursor(self) -> Optional[str]:
         """The cursor from which another stream can resume."""
         handle = self._owned.use()
-        response = _lib.made("muster_response", _lib.lib.muster_events_cursor, handle)
+        response = _lib.call_for_handle("muster_response", _lib.lib.muster_events_cursor, handle)
         return _lib.body_of(response) or None
 
     @property
@@ -473,10 +473,10 @@ class App(Closing):
         self, client: Any, app: str, timeout: Optional[float], waits: Optional[Waits] = None
     ) -> None:
         check = (waits or Waits()).checker()
-        name, patience = _lib.given(app), _lib.milliseconds(timeout)
+        name, patience = _lib.c_string(app), _lib.milliseconds(timeout)
         attach, nothing = _lib.lib.muster_client_attach, _lib.ffi.NULL
-        handle = _lib.patiently(
-            lambda: _lib.made("muster_attached", attach, client, name, nothing, patience), check
+        handle = _lib.interruptibly(
+            lambda: _lib.call_for_handle("muster_attached", attach, client, name, nothing, patience), check
         )
         self._owned = _lib.Owned("app", handle)
         self._client, self._name = client, app
@@ -490,7 +490,7 @@ class App(Closing):
     def check(self) -> None:
         """Raises ``Broken`` if the app has ended, while the agent has been gone for more than three
         seconds, and while the app's ledger is closed because of a takeover."""
-        _lib.asked(_lib.lib.muster_attached_check, self._owned.use())
+        _lib.call_for_status(_lib.lib.muster_attached_check, self._owned.use())
 
     def close(self) -> None:
         """Detaches the app, which is then reported as ``detached``."""
@@ -500,7 +500,7 @@ class App(Closing):
                 # Read the number now: a restarted agent may have given the old one to another app.
                 number = self.attachment
                 if number is not None:
-                    ask(self._client, _questions.detach(self._name, number), GOODBYE)
+                    ask(self._client, _questions.detach(self._name, number), DETACH_TIMEOUT)
         finally:
             self._owned.close()
 

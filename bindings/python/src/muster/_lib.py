@@ -32,7 +32,7 @@ def text(pointer: Any) -> str:
     return value.decode("utf-8", "replace")
 
 
-def given(value: Optional[str]) -> Any:
+def c_string(value: Optional[str]) -> Any:
     """Converts a string to a C argument, and None to NULL."""
     if value is None:
         return ffi.NULL
@@ -61,7 +61,7 @@ def milliseconds(timeout: Optional[float]) -> int:
     return -1 if patience is None else int(min(patience, 1e9) * 1000)
 
 
-def fail(status: int, error: Any) -> errors.MusterError:
+def exception_for(status: int, error: Any) -> errors.MusterError:
     """Returns the exception for a failed call, and frees the C error."""
     if error == ffi.NULL:
         return errors.from_status(status, text(lib.muster_status_text(status)))
@@ -77,17 +77,17 @@ def fail(status: int, error: Any) -> errors.MusterError:
         lib.muster_error_free(error)
 
 
-def asked(function: Any, *arguments: Any) -> int:
+def call_for_status(function: Any, *arguments: Any) -> int:
     """Calls a function that returns only a status. Raises unless that is OK or means "call
     again"."""
     error = ffi.new("muster_error **")
     status = int(function(*arguments, error))
     if status == OK or (status in (AGAIN, TIMEOUT, INTERRUPTED) and error[0] == ffi.NULL):
         return status
-    raise fail(status, error[0])
+    raise exception_for(status, error[0])
 
 
-def attempt(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
+def try_for_handle(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
     """Calls a function that returns a handle. The handle is None if the status means "call
     again"."""
     free = getattr(lib, kind + "_free")
@@ -105,12 +105,12 @@ def attempt(kind: str, function: Any, *arguments: Any) -> Tuple[int, Any]:
             free(place[0])
     if status in (AGAIN, TIMEOUT, INTERRUPTED) and error[0] == ffi.NULL:
         return int(status), None
-    raise fail(status, error[0])
+    raise exception_for(status, error[0])
 
 
-def made(kind: str, function: Any, *arguments: Any) -> Any:
+def call_for_handle(kind: str, function: Any, *arguments: Any) -> Any:
     """Calls a function that returns a handle. Raises unless the status is OK."""
-    status, handle = attempt(kind, function, *arguments)
+    status, handle = try_for_handle(kind, function, *arguments)
     if status != OK:
         raise errors.from_status(status, text(lib.muster_status_text(status)))
     return handle
@@ -138,7 +138,7 @@ class Owned:
         self._handle = None
 
 
-def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None) -> T:
+def interruptibly(call: Callable[[], T], check: Optional[Callable[[], None]] = None) -> T:
     """Runs a blocking library call so that signal handlers, including Ctrl-C's, can interrupt it.
 
     ``check`` is called regularly, and raises to end the wait. The result of an interrupted call is
@@ -169,8 +169,8 @@ def patiently(call: Callable[[], T], check: Optional[Callable[[], None]] = None)
 
 def open_client(socket: Optional[str], timeout: Optional[float]) -> Any:
     """Finds the agent and returns a client handle."""
-    path, patience = given(socket), milliseconds(timeout)
-    return patiently(lambda: made("muster_client", lib.muster_client_open, path, patience))
+    path, patience = c_string(socket), milliseconds(timeout)
+    return interruptibly(lambda: call_for_handle("muster_client", lib.muster_client_open, path, patience))
 
 
 def bytes_of(response: Any) -> bytes:
@@ -181,7 +181,7 @@ def bytes_of(response: Any) -> bytes:
 
 def header_of(response: Any, name: str) -> Optional[str]:
     """The value of a response header, or None if it is absent."""
-    value = lib.muster_response_header(response, given(name))
+    value = lib.muster_response_header(response, c_string(name))
     return None if value == ffi.NULL else text(value)
 
 
@@ -209,5 +209,5 @@ def path_of(socket: "Optional[str | bytes | os.PathLike[Any]]") -> Optional[str]
 def types_of(types: "Optional[str | Iterable[str]]") -> Any:
     """Converts event types to the C library's comma-separated list."""
     if types is None or isinstance(types, str):
-        return given(types)
-    return given(",".join(str(kind) for kind in types))
+        return c_string(types)
+    return c_string(",".join(str(kind) for kind in types))

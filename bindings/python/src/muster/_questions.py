@@ -83,14 +83,14 @@ class Question(Generic[T]):
     def begin(self, client: Any) -> Any:
         """Sends the request without blocking. Returns None if the agent's listen queue is full."""
         path = self.path if self.waiting is None else f"{self.path}&{self.waiting.parameter}"
-        call, body = _lib.lib.muster_client_call, [_lib.given(None)]
+        call, body = _lib.lib.muster_client_call, [_lib.c_string(None)]
         if isinstance(self.body, bytes):
             call = _lib.lib.muster_client_call_bytes
             body = [_lib.ffi.from_buffer(self.body), len(self.body)]
         elif self.body is not None:
-            body = [_lib.given(self.body)]
-        head = map(_lib.given, [self.method, path, self.content_type])
-        _, pending = _lib.attempt("muster_call", call, client, *head, *body)
+            body = [_lib.c_string(self.body)]
+        head = map(_lib.c_string, [self.method, path, self.content_type])
+        _, pending = _lib.try_for_handle("muster_call", call, client, *head, *body)
         return pending
 
     def refused(self, socket: str, refused: errors.Refused) -> Optional[errors.MusterError]:

@@ -52,7 +52,7 @@ async def _await(
         # ready.
         ready = asyncio.get_running_loop().create_future()
         await readable(descriptor, ready, min(deadline.left, _lib.CHECK_INTERVAL))
-        _, response = _lib.attempt("muster_response", _lib.lib.muster_call_take, call)
+        _, response = _lib.try_for_handle("muster_response", _lib.lib.muster_call_take, call)
         if response is not None:
             return response
         deadline.check(socket, last)

@@ -145,7 +145,7 @@ def _await(
 ) -> Any:
     interval = Deadline(_lib.CHECK_INTERVAL)
     while True:
-        _, response = _lib.attempt("muster_response", _lib.lib.muster_call_take, call)
+        _, response = _lib.try_for_handle("muster_response", _lib.lib.muster_call_take, call)
         if response is not None:
             return response
         deadline.check(socket, last)

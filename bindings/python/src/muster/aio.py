@@ -22,7 +22,7 @@ from typing import (
 )
 
 from . import _lib, _questions, model
-from ._calls import MAX_CONCURRENT, Calling, Lines, Offer, Offers, answer_of, unheard
+from ._calls import MAX_CONCURRENT, Calling, Lines, Offer, Offers, answer_of, unreported
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
@@ -286,7 +286,7 @@ class Client:
             try:
                 called = await outcomes.next()
             except (Broken, Closed, Silent) as error:
-                raise unheard(call, error) from error
+                raise unreported(call, error) from error
         return answer_of(call, called)
 
     def call_all(

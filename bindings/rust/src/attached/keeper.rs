@@ -12,7 +12,7 @@ use crate::error::Error;
 use crate::events::Events;
 use crate::http::Request;
 use crate::lines::Lines;
-use crate::pending::Asking;
+use crate::pending::Exchange;
 use crate::question::{self, Question};
 use crate::resume::is_restart;
 use crate::shapes::App;
@@ -132,8 +132,8 @@ impl Keeper {
         });
         let tolerance = || TOLERATED.saturating_sub(since.elapsed());
         let report_late = || {
-            let late = Phase::Reattaching { is_late: true };
-            self.shared.update(|status| status.phase = late);
+            let timeout_error = Phase::Reattaching { is_late: true };
+            self.shared.update(|status| status.phase = timeout_error);
         };
         loop {
             let (socket, stop) = (self.client.socket(), Some(self.shared.stop.as_fd()));
@@ -174,7 +174,7 @@ impl Keeper {
 
     fn ask<T>(&self, question: &Question<'_, T>) -> Result<T, Error> {
         let (socket, stop) = (self.client.socket(), Some(self.shared.stop.as_fd()));
-        let mut asking = Asking::new(socket, question.request());
+        let mut asking = Exchange::new(socket, question.request());
         question.read(&finish_unless(&mut asking, TOLERATED, stop)?, socket)
     }
 

@@ -93,7 +93,7 @@ fn transient_failures_are_reported_once_and_retried_with_backoff() {
             }
             _ => {
                 let gone = std::io::ErrorKind::ConnectionRefused.into();
-                let gone = Error::nobody("/a.sock".as_ref(), gone);
+                let gone = Error::no_agent("/a.sock".as_ref(), gone);
                 world.feed.handle_failure(gone, world.now);
             }
         }

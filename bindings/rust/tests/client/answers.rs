@@ -9,7 +9,7 @@ use muster_client::shapes::Members;
 use muster_client::{AsyncClient, Client, Error, Request, question};
 use tempfile::TempDir;
 
-use crate::peer::{Does, Peer, block_on, json, problem};
+use crate::peer::{Peer, Step, block_on, json, problem};
 
 const EMPTY_LIST: &str = r#"{"view":1,"epoch":2,"cursor":"7.1","members":[],"new":{"a":[1]}}"#;
 
@@ -17,17 +17,17 @@ const EMPTY_LIST: &str = r#"{"view":1,"epoch":2,"cursor":"7.1","members":[],"new
 const SHORT: Duration = Duration::from_millis(100);
 
 /// Lists the members with the blocking and the async client, against the same scripted responses.
-fn members(answers: &[Does]) -> [Result<Members, Error>; 2] {
+fn members(answers: &[Step]) -> [Result<Members, Error>; 2] {
     let peer = || Peer::new(answers.iter().cloned());
     let (one, other) = (peer(), peer());
     let blocking = Client::at(one.socket()).with_patience(SHORT * 10);
     let task = AsyncClient::at(other.socket()).with_patience(SHORT * 10);
     let answers = [blocking.members(&[]), block_on(task.members(&[]))];
     for peer in [one, other] {
-        let asked = peer.asked();
+        let requests = peer.requests();
         assert!(
-            asked[0].starts_with("GET /v1/members HTTP/1.1\r\n"),
-            "{asked:?}"
+            requests[0].starts_with("GET /v1/members HTTP/1.1\r\n"),
+            "{requests:?}"
         );
     }
     answers
@@ -46,8 +46,8 @@ fn a_response_may_be_fragmented_chunked_or_close_delimited() {
         chunked,
         format!("{head}\r\n{EMPTY_LIST}"),
     ] {
-        for does in [Does::Says(answer.clone()), Does::Stutters(answer)] {
-            for answered in members(&[does]) {
+        for step in [Step::Sends(answer.clone()), Step::SendsBytewise(answer)] {
+            for answered in members(&[step]) {
                 assert_eq!(answered.expect("the response is valid").cursor, "7.1");
             }
         }
@@ -56,7 +56,7 @@ fn a_response_may_be_fragmented_chunked_or_close_delimited() {
 
 #[test]
 fn a_bad_response_is_an_error_with_its_cause() {
-    let says = |answer: &str| Does::Says(answer.to_owned());
+    let says = |answer: &str| Step::Sends(answer.to_owned());
     let other = json("200 OK", r#"{"version":"9.1.0"}"#);
     let page = "HTTP/1.1 200 OK\r\ncontent-type: text/html\r\n\r\n<html>";
     for (answers, wanted) in [
@@ -115,7 +115,7 @@ fn a_bad_response_is_an_error_with_its_cause() {
 
 #[test]
 fn a_silent_agent_times_out() {
-    for answered in members(&[Does::Holds("HTTP/1.1 200 OK\r\n".to_owned())]) {
+    for answered in members(&[Step::SendsAndWaits("HTTP/1.1 200 OK\r\n".to_owned())]) {
         let error = answered.expect_err("the response is incomplete");
         assert!(
             error.to_string().contains("did not respond within 1000 ms"),
@@ -164,15 +164,19 @@ fn a_full_listen_queue_is_retried() {
 #[test]
 fn a_request_may_exceed_the_socket_buffer() {
     let names: Vec<String> = (0..200_000).map(|number| format!("n{number}")).collect();
-    let done = || Does::Says("HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\n\r\n".to_owned());
+    let done = || Step::Sends("HTTP/1.1 202 Accepted\r\ncontent-length: 0\r\n\r\n".to_owned());
     let peer = Peer::new([done(), done()]);
     let socket = peer.socket();
     Client::at(&socket)
         .recover(&names)
         .expect("the request succeeds");
     block_on(AsyncClient::at(&socket).recover(&names)).expect("the request succeeds");
-    for asked in peer.asked() {
-        assert!(asked.ends_with(r#","n199999"]}"#), "{} bytes", asked.len());
+    for requests in peer.requests() {
+        assert!(
+            requests.ends_with(r#","n199999"]}"#),
+            "{} bytes",
+            requests.len()
+        );
     }
 }
 
@@ -199,8 +203,8 @@ fn a_rejection_before_the_request_is_complete_is_reported() {
 #[test]
 fn a_tag_change_returns_its_incarnation() {
     let head = "HTTP/1.1 204 No Content\r\n";
-    let with = Does::Says(format!("{head}Muster-Incarnation: 17.2\r\n\r\n"));
-    let peer = Peer::new([with, Does::Says(format!("{head}\r\n"))]);
+    let with = Step::Sends(format!("{head}Muster-Incarnation: 17.2\r\n\r\n"));
+    let peer = Peer::new([with, Step::Sends(format!("{head}\r\n"))]);
     let client = Client::at(peer.socket());
     assert_eq!(
         client
@@ -213,12 +217,12 @@ fn a_tag_change_returns_its_incarnation() {
         client.remove_tag("a b").expect("the request succeeds"),
         None
     );
-    let asked = peer.asked();
+    let requests = peer.requests();
     assert!(
-        asked[0].starts_with("PUT /v1/tags/a%20b HTTP/1.1\r\n"),
-        "{asked:?}"
+        requests[0].starts_with("PUT /v1/tags/a%20b HTTP/1.1\r\n"),
+        "{requests:?}"
     );
-    assert!(asked[0].ends_with("content-type: text/plain\r\ncontent-length: 2\r\n\r\nü"));
+    assert!(requests[0].ends_with("content-type: text/plain\r\ncontent-length: 2\r\n\r\nü"));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use muster_client::{AsyncClient, AttachmentState, Client, Error};
 
-use crate::peer::{Does, Peer, block_on, problem};
+use crate::peer::{Peer, Step, block_on, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
 const UP: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"up\",\"attachment\":7,\
@@ -11,11 +11,11 @@ const DOWN: &str = "{\"member\":\"n1\",\"name\":\"web\",\"state\":\"down\",\"att
                     \"ended\":\"exited\",\"status\":3}\n";
 
 #[test]
-fn an_app_is_up_as_long_as_what_attached_it() {
+fn an_app_is_up_while_its_handle_exists() {
     // The empty line is a keepalive.
     let peer = Peer::new([
-        Does::Holds(format!("{HEAD}{UP}\n")),
-        Does::Holds(format!("{HEAD}{UP}")),
+        Step::SendsAndWaits(format!("{HEAD}{UP}\n")),
+        Step::SendsAndWaits(format!("{HEAD}{UP}")),
     ]);
     let socket = peer.socket();
     let mut web = Client::at(&socket)
@@ -26,22 +26,25 @@ fn an_app_is_up_as_long_as_what_attached_it() {
     drop(web);
     let web = block_on(AsyncClient::at(&socket).attach("my app", Some(17)));
     assert_eq!(web.expect("it is attached").attachment(), 7);
-    let asked = peer.asked();
+    let requests = peer.requests();
     assert!(
-        asked[0].starts_with("POST /v1/apps/web HTTP/1.1\r\n"),
-        "{asked:?}"
+        requests[0].starts_with("POST /v1/apps/web HTTP/1.1\r\n"),
+        "{requests:?}"
     );
     assert!(
-        asked[1].starts_with("POST /v1/apps/my%20app HTTP/1.1\r\n"),
-        "{asked:?}"
+        requests[1].starts_with("POST /v1/apps/my%20app HTTP/1.1\r\n"),
+        "{requests:?}"
     );
-    assert!(asked[1].ends_with("\r\n\r\n{\"pid\":17}"), "{asked:?}");
+    assert!(
+        requests[1].ends_with("\r\n\r\n{\"pid\":17}"),
+        "{requests:?}"
+    );
 }
 
 #[test]
-fn its_end_is_told_and_an_agent_that_goes_away_is_an_error() {
-    let ends = Does::Stutters(format!("{HEAD}{UP}\n{DOWN}"));
-    let peer = Peer::new([ends.clone(), ends, Does::Says(format!("{HEAD}{UP}"))]);
+fn an_exit_is_reported_and_a_lost_agent_is_an_error() {
+    let ends = Step::SendsBytewise(format!("{HEAD}{UP}\n{DOWN}"));
+    let peer = Peer::new([ends.clone(), ends, Step::Sends(format!("{HEAD}{UP}"))]);
     let client = Client::at(peer.socket());
     let ended = client.attach("web", None).and_then(|mut web| web.ended());
     assert_eq!(ended.expect("the end is reported").status, Some(3));
@@ -62,10 +65,10 @@ fn it_is_attached_again_with_the_last_resume_value_until_its_name_is_taken() {
     let second = UP.replace("first", "second");
     let third = UP.replace("first", "third").replace('7', "2");
     let peer = Peer::new([
-        Does::Says(format!("{HEAD}{UP}{second}")),
-        Does::Says(problem("503 Service Unavailable", "stopping")),
-        Does::Says(format!("{HEAD}{third}")),
-        Does::Says(problem("409 Conflict", "app-attached")),
+        Step::Sends(format!("{HEAD}{UP}{second}")),
+        Step::Sends(problem("503 Service Unavailable", "stopping")),
+        Step::Sends(format!("{HEAD}{third}")),
+        Step::Sends(problem("409 Conflict", "app-attached")),
     ]);
     let web = Client::at(peer.socket()).attach("web", Some(17));
     let mut web = web.expect("it is attached");
@@ -75,21 +78,21 @@ fn it_is_attached_again_with_the_last_resume_value_until_its_name_is_taken() {
         (web.state(), web.attachment()),
         (AttachmentState::Detached, 2)
     );
-    for (asked, resume) in peer
-        .asked()
+    for (requests, resume) in peer
+        .requests()
         .iter()
         .zip(["new", "second", "second", "third"])
     {
         assert!(
-            asked.contains(&format!("\r\nmuster-resume: {resume}\r\n")),
-            "{asked}"
+            requests.contains(&format!("\r\nmuster-resume: {resume}\r\n")),
+            "{requests}"
         );
-        assert!(asked.ends_with("{\"pid\":17}"), "{asked}");
+        assert!(requests.ends_with("{\"pid\":17}"), "{requests}");
     }
 }
 
 #[test]
-fn who_attaches_nothing_says_why() {
+fn a_failed_attach_reports_its_cause() {
     for (answer, wanted) in [
         (
             problem("409 No", "app-attached"),
@@ -102,7 +105,7 @@ fn who_attaches_nothing_says_why() {
         (HEAD.to_owned(), "the app's request was closed"),
         (format!("{HEAD}{}", "x".repeat(600_000)), "is too long"),
     ] {
-        let peer = Peer::new([Does::Says(answer)]);
+        let peer = Peer::new([Step::Sends(answer)]);
         let refused = Client::at(peer.socket()).attach("web", None);
         let refused = refused.expect_err("it is not attached").to_string();
         assert!(refused.contains(wanted), "{wanted}: {refused}");

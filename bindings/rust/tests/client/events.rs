@@ -7,7 +7,7 @@ use std::time::Duration;
 use muster_client::{AsyncClient, Client, Error, Events, News, StreamData, Waited};
 use rustix::event::{PollFd, PollFlags, poll};
 
-use crate::peer::{Does, Peer, block_on, problem};
+use crate::peer::{Peer, Step, block_on, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: text/event-stream\r\n\r\n";
 
@@ -31,17 +31,17 @@ fn cursor(received: Result<StreamData, Error>) -> String {
 fn restarting() -> Peer {
     let (first, second) = (reset("7.1"), reset("7.2"));
     Peer::new([
-        Does::Says(format!("{HEAD}{first}{}", &second[..40])),
-        Does::Says(String::new()),
-        Does::Says(problem("503 No", "stopping")),
-        Does::Stutters(format!("{HEAD}{second}")),
-        Does::Holds(format!("{HEAD}{}", reset("7.3"))),
+        Step::Sends(format!("{HEAD}{first}{}", &second[..40])),
+        Step::Sends(String::new()),
+        Step::Sends(problem("503 No", "stopping")),
+        Step::SendsBytewise(format!("{HEAD}{second}")),
+        Step::SendsAndWaits(format!("{HEAD}{}", reset("7.3"))),
     ])
 }
 
 fn assert_resumed(peer: Peer) {
-    let sinces = peer.asked().into_iter().map(|asked| {
-        let line = asked.lines().next().unwrap_or_default().to_owned();
+    let sinces = peer.requests().into_iter().map(|requests| {
+        let line = requests.lines().next().unwrap_or_default().to_owned();
         line.replace("GET /v1/events?since=", "")
             .replace(" HTTP/1.1", "")
     });
@@ -127,7 +127,7 @@ fn the_descriptor_is_readable_while_work_is_pending() {
 
 #[test]
 fn a_waker_interrupts_a_wait_and_keeps_the_connection() {
-    let peer = Peer::new([Does::Holds(HEAD.to_owned())]);
+    let peer = Peer::new([Step::SendsAndWaits(HEAD.to_owned())]);
     let mut events = Client::at(peer.socket())
         .watch(None, &[])
         .expect("connect to the agent");
@@ -147,7 +147,10 @@ fn a_waker_interrupts_a_wait_and_keeps_the_connection() {
 
 #[test]
 fn dropping_a_future_loses_no_event() {
-    let peer = Peer::new([Does::Stutters(format!("{HEAD}{}", reset("7.1").repeat(20)))]);
+    let peer = Peer::new([Step::SendsBytewise(format!(
+        "{HEAD}{}",
+        reset("7.1").repeat(20)
+    ))]);
     let mut events = AsyncClient::at(peer.socket())
         .watch(None, &[])
         .expect("connect to the agent");
@@ -176,8 +179,8 @@ fn a_stream_that_never_connected_returns_its_first_error() {
         .expect_err("no agent is listening");
     assert!(matches!(nobody, Error::NoAgent(_)), "{nobody}");
     let answers = [
-        Does::Says(problem("400 No", "invalid")),
-        Does::Holds(HEAD.to_owned() + &reset("1.1")),
+        Step::Sends(problem("400 No", "invalid")),
+        Step::SendsAndWaits(HEAD.to_owned() + &reset("1.1")),
     ];
     let peer = Peer::new(answers);
     let mut events = Client::at(peer.socket())
@@ -198,7 +201,7 @@ fn a_stream_that_never_connected_returns_its_first_error() {
 #[test]
 fn a_malformed_event_is_an_error_and_the_stream_continues() {
     let odd = format!("{HEAD}event: x\ndata: {{1}}\n\n{}", reset("1.2"));
-    let peer = Peer::new([Does::Holds(odd)]);
+    let peer = Peer::new([Step::SendsAndWaits(odd)]);
     let mut events = Client::at(peer.socket())
         .watch(None, &[])
         .expect("connect to the agent");

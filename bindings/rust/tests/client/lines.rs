@@ -3,7 +3,7 @@
 use muster_client::{Client, Error, Line, PendingLines, Request};
 use rustix::event::{PollFd, PollFlags, poll};
 
-use crate::peer::{Does, Peer, problem};
+use crate::peer::{Peer, Step, problem};
 
 const HEAD: &str = "HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n";
 
@@ -25,8 +25,8 @@ fn read(lines: &mut PendingLines) -> Result<Vec<String>, Error> {
 #[test]
 fn lines_are_returned_verbatim_and_empty_ones_are_skipped() {
     let peer = Peer::new([
-        Does::Stutters(format!("{HEAD}\n{{\"b\":1, \"a\":2}}\r\n\n{{}}\n")),
-        Does::Says(problem("404 No", "no-such-member")),
+        Step::SendsBytewise(format!("{HEAD}\n{{\"b\":1, \"a\":2}}\r\n\n{{}}\n")),
+        Step::Sends(problem("404 No", "no-such-member")),
     ]);
     let client = Client::at(peer.socket());
     let request = Request::new("POST", "/v1/calls/m3/kill");

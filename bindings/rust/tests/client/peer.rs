@@ -13,13 +13,13 @@ use tempfile::TempDir;
 
 /// What the mock does with a connection after it has read the request.
 #[derive(Clone, Debug)]
-pub(crate) enum Does {
+pub(crate) enum Step {
     /// Sends this response, and closes the connection.
-    Says(String),
+    Sends(String),
     /// Sends this response one byte at a time, and closes the connection.
-    Stutters(String),
+    SendsBytewise(String),
     /// Sends this response, and stays silent until the client closes the connection.
-    Holds(String),
+    SendsAndWaits(String),
 }
 
 /// A mock agent that handles each connection with the next step of its script.
@@ -29,12 +29,12 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    pub(crate) fn new(does: impl IntoIterator<Item = Does>) -> Peer {
+    pub(crate) fn new(step: impl IntoIterator<Item = Step>) -> Peer {
         let folder = TempDir::new().expect("create a directory");
         let listener = UnixListener::bind(socket(folder.path())).expect("bind the socket");
-        let does: Vec<Does> = does.into_iter().collect();
+        let step: Vec<Step> = step.into_iter().collect();
         let serve = move || {
-            does.into_iter()
+            step.into_iter()
                 .map(|each| serve(&listener, each))
                 .collect()
         };
@@ -47,7 +47,7 @@ impl Peer {
     }
 
     /// Waits for the script to finish, and returns the requests.
-    pub(crate) fn asked(self) -> Vec<String> {
+    pub(crate) fn requests(self) -> Vec<String> {
         self.thread.join().expect("join the thread")
     }
 }
@@ -56,21 +56,21 @@ fn socket(folder: &Path) -> PathBuf {
     folder.join("a.sock")
 }
 
-fn serve(listener: &UnixListener, does: Does) -> String {
+fn serve(listener: &UnixListener, step: Step) -> String {
     let (mut stream, _) = listener.accept().expect("accept a connection");
-    let asked = request(&mut stream);
+    let requests = request(&mut stream);
     // The client may close the connection before it has read everything.
-    let _ = match &does {
-        Does::Says(answer) | Does::Holds(answer) => stream.write_all(answer.as_bytes()),
-        Does::Stutters(answer) => {
+    let _ = match &step {
+        Step::Sends(answer) | Step::SendsAndWaits(answer) => stream.write_all(answer.as_bytes()),
+        Step::SendsBytewise(answer) => {
             let mut bytes = answer.as_bytes().chunks(1);
             bytes.try_for_each(|byte| stream.write_all(byte))
         }
     };
-    if matches!(does, Does::Holds(_)) {
+    if matches!(step, Step::SendsAndWaits(_)) {
         let _ = stream.read(&mut [0]);
     }
-    asked
+    requests
 }
 
 /// Reads a complete request.

@@ -4,7 +4,7 @@ use muster_client::{Client, Error, LockLines, WantedLock};
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::{Value, json};
 
-use crate::peer::{Does, Peer, problem};
+use crate::peer::{Peer, Step, problem};
 
 fn now() -> f64 {
     let now = clock_gettime(ClockId::Boottime);
@@ -44,33 +44,36 @@ fn it_is_resumed_with_the_last_secret_and_lease_once_the_agent_is_ready() {
         held(until + 2.5, None),
     ];
     let peer = Peer::new([
-        Does::Says(lines(&first)),
-        Does::Says(problem("503 Service Unavailable", "stopping")),
-        Does::Says(String::new()),
-        Does::Holds(lines(&[held(until + 3.0, None), json!({"state": "lost"})])),
+        Step::Sends(lines(&first)),
+        Step::Sends(problem("503 Service Unavailable", "stopping")),
+        Step::Sends(String::new()),
+        Step::SendsAndWaits(lines(&[held(until + 3.0, None), json!({"state": "lost"})])),
     ]);
     assert_eq!(
         states(lock(&peer)),
         ["held", "held", "held", "held", "lost"]
     );
-    let asked = peer.asked();
-    assert!(asked[0].contains("\r\nmuster-resume: new\r\n"), "{asked:?}");
+    let requests = peer.requests();
+    assert!(
+        requests[0].contains("\r\nmuster-resume: new\r\n"),
+        "{requests:?}"
+    );
     let resume = format!(
         "POST /v1/locks/job?app=web&resume=two&until={} ",
         until + 2.5
     );
     assert!(
-        asked[1..]
+        requests[1..]
             .iter()
             .all(|request| request.starts_with(&resume)),
-        "{asked:?}"
+        "{requests:?}"
     );
 }
 
 /// A second connection would be granted the lock, which the states would show.
 fn states_after(first: &[Value], act: impl FnOnce(&LockLines)) -> Vec<String> {
     let again = lines(&[held(now() + 600.0, None), json!({"state": "resumed"})]);
-    let peer = Peer::new([Does::Says(lines(first)), Does::Says(again)]);
+    let peer = Peer::new([Step::Sends(lines(first)), Step::Sends(again)]);
     let lines = lock(&peer);
     act(&lines);
     states(lines)
@@ -104,11 +107,11 @@ fn it_is_not_resumed_without_a_secret_near_its_end_or_after_a_release() {
 #[test]
 fn it_is_not_resumed_after_a_lost_line() {
     let first = [held(now() + 600.0, Some("s")), json!({"state": "lost"})];
-    let peer = Peer::new([Does::Says(lines(&first))]);
+    let peer = Peer::new([Step::Sends(lines(&first))]);
     let request = muster_client::Request::new("POST", "/v1/locks/job");
     let pending = Client::at(peer.socket()).begin_lines(&request);
     let mut pending = pending.expect("it connects").expect("the queue has room");
-    peer.asked();
+    peer.requests();
     let mut next = || pending.try_next().expect("it is well-formed");
     assert!(next().is_some() && next().is_some());
     assert_eq!(next(), Some(muster_client::Line::End));
@@ -117,8 +120,8 @@ fn it_is_not_resumed_after_a_lost_line() {
 #[test]
 fn an_agent_that_cannot_resume_locks_ends_the_lock() {
     let peer = Peer::new([
-        Does::Says(lines(&[held(now() + 600.0, Some("s"))])),
-        Does::Says(problem("400 Bad Request", "invalid-request")),
+        Step::Sends(lines(&[held(now() + 600.0, Some("s"))])),
+        Step::Sends(problem("400 Bad Request", "invalid-request")),
     ]);
     let states = states(lock(&peer));
     assert!(states[1].contains("cannot resume the lock"), "{states:?}");
