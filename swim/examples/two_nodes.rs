@@ -1,8 +1,8 @@
-//! Two members in one thread, without a socket: the program carries what they say to each other.
+//! Two members in one thread, without sockets. The program passes their messages between them.
 //!
 //! `cargo run -p muster-swim --example two_nodes`
 
-#![allow(clippy::disallowed_macros, reason = "an example shows what happens")]
+#![allow(clippy::disallowed_macros, reason = "the example prints its events")]
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -12,13 +12,13 @@ use muster_swim::{
     Action, Config, Identity, Instance, Memory, Name, Node, StreamEnd, StreamId, Tags, Time,
 };
 
-/// What happens to a node next.
+/// An input for a node.
 enum Input {
-    /// Its program has it look for a cluster here.
+    /// Join a cluster through this seed.
     Join(String),
     Datagram(Vec<u8>),
     Resolved(String),
-    /// The other node opens this stream of its own.
+    /// The other node opens a stream, for which it uses this id.
     Call(StreamId),
     Connected(StreamId),
     Data(StreamId, Vec<u8>),
@@ -29,8 +29,8 @@ fn main() {
     let addrs: [SocketAddr; 2] = [7001, 7002].map(|port| ([127, 0, 0, 1], port).into());
     let mut nodes = [0, 1].map(|me| {
         let identity = Identity {
-            cluster: Name::new("example").expect("a name"),
-            name: Name::new(["anna", "bert"][me]).expect("a name"),
+            cluster: Name::new("example").expect("a valid name"),
+            name: Name::new(["anna", "bert"][me]).expect("a valid name"),
             addr: addrs[me],
             instance: Instance(1 + me as u64),
             tags: Tags::default(),
@@ -42,11 +42,11 @@ fn main() {
             me as u64,
             Time::ZERO,
         );
-        node.expect("good settings")
+        node.expect("valid settings")
     });
     let join = (1, Input::Join(addrs[0].to_string()));
     let (mut now, mut inputs) = (Time::ZERO, VecDeque::from([join]));
-    // Which stream of the one is which of the other.
+    // For each node, maps its stream ids to those of the other node.
     let mut streams = [BTreeMap::new(), BTreeMap::new()];
 
     while nodes.iter().any(|node| node.present() < 2) {
@@ -57,7 +57,7 @@ fn main() {
                 Some((to, _)) if *to != me => {}
                 Some((_, Input::Join(seed))) => {
                     node.join(std::slice::from_ref(seed), now)
-                        .expect("a good seed");
+                        .expect("a valid seed");
                 }
                 Some((_, Input::Datagram(bytes))) => node.handle_datagram(addrs[other], bytes, now),
                 Some((_, Input::Resolved(seed))) => {
@@ -65,7 +65,7 @@ fn main() {
                 }
                 Some((_, Input::Call(theirs))) => {
                     let stream = node.handle_stream_accepted(addrs[other], now);
-                    let stream = stream.expect("there is room for one");
+                    let stream = stream.expect("the stream limit is not reached");
                     streams[me].insert(stream, *theirs);
                     streams[other].insert(*theirs, stream);
                     inputs.push_back((other, Input::Connected(*theirs)));
@@ -77,10 +77,10 @@ fn main() {
                 Some((_, Input::Closed(stream))) => {
                     node.handle_stream_closed(*stream, StreamEnd::Closed, now);
                 }
-                // Early is harmless: only what is due happens.
+                // Calling this early is harmless: the node only handles what is due.
                 None => node.handle_timeout(now),
             }
-            // After each call all that the node has to say is taken.
+            // After every call, drain all outputs of the node.
             let mut datagram = Vec::new();
             while node.poll_transmit(&mut datagram).is_some() {
                 inputs.push_back((other, Input::Datagram(datagram.clone())));

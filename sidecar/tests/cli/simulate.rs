@@ -150,7 +150,7 @@ fn mistakes_are_told_before_anything_runs() {
     .expect("room for it");
     let bad = simulate(&[&path]);
     assert_eq!(bad.status.code(), Some(2));
-    let expected = format!("{path}:4:8: whom is \"all\", nobody would be on the other side");
+    let expected = format!("{path}:4:8: whom is \"all\", which leaves the other side empty");
     assert!(stderr(&bad).contains(&expected), "{}", stderr(&bad));
     assert!(bad.stdout.is_empty());
     for (words, expected) in [

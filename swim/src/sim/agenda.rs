@@ -1,4 +1,4 @@
-//! Virtual time: what happens when, in a total order.
+//! Virtual time, and the queue of scheduled events.
 
 use std::cmp::{Ordering, Reverse};
 use std::collections::BinaryHeap;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::time::Time;
 
-/// The clock, and all that is planned: earliest first, and in the order of planning at one instant.
+/// The simulation clock and the scheduled events, ordered by time and then by insertion.
 #[derive(Debug)]
 pub(super) struct Agenda<E> {
     now: Time,
@@ -34,7 +34,7 @@ impl<E> Agenda<E> {
         self.now
     }
 
-    /// Plans an event; what is planned for the past happens now.
+    /// Schedules an event. A time in the past is treated as now.
     pub(super) fn at(&mut self, at: Time, event: E) {
         self.planned += 1;
         let entry = Entry {
@@ -49,7 +49,8 @@ impl<E> Agenda<E> {
         self.at(self.now + delay, event);
     }
 
-    /// The next event up to `limit`; moves the clock to it, or to `limit` when there is none.
+    /// Removes the next event that is due by `limit`, and advances the clock to it. If there is
+    /// none, advances the clock to `limit`.
     pub(super) fn next_until(&mut self, limit: Time) -> Option<E> {
         let due = self
             .heap

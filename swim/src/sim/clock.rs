@@ -1,17 +1,19 @@
-//! The clock of one process: it may run faster or slower than the world's.
+//! A process's clock, which may run faster or slower than simulation time.
 
 use smallvec::SmallVec;
 
 use crate::time::Time;
 
-/// Reads `(1 + ppm / 1,000,000)` times the world's time. Its rate may change; it never goes back.
+/// A monotonic clock that runs at `1 + ppm / 1,000,000` times the rate of simulation time. The rate
+/// can change.
 #[derive(Clone, Debug)]
 pub(super) struct Clock {
-    /// In order: each counts until the next one.
+    /// In chronological order. Each piece applies until the next one begins.
     pieces: SmallVec<[Piece; 1]>,
 }
 
-/// From a point of the world's time on it runs at one rate.
+/// A period with a constant rate. It begins at simulation time `world`, when the clock shows
+/// `read`.
 #[derive(Clone, Copy, Debug)]
 struct Piece {
     world: Time,
@@ -21,11 +23,11 @@ struct Piece {
 
 const MILLION: u128 = 1_000_000;
 
-/// The most by which a clock may be off: 1 % (design: One decider).
+/// The largest supported rate error: 1% (design: One decider).
 pub(super) const PPM_MAX: i32 = 10_000;
 
 impl Clock {
-    /// A clock that is so many millionths too fast, or too slow when negative.
+    /// A clock that runs fast by `ppm` parts per million, or slow if that is negative.
     pub(super) fn new(ppm: i32) -> Clock {
         let mut clock = Clock {
             pieces: SmallVec::new(),
@@ -34,14 +36,14 @@ impl Clock {
         clock
     }
 
-    /// The clock of a machine that stood still since it read so much, and goes on now.
+    /// A clock that was suspended at `read` and resumes at simulation time `world`.
     pub(super) fn since(read: Time, world: Time) -> Clock {
         let mut clock = Clock::new(0);
         clock.push(world, read, 0);
         clock
     }
 
-    /// Runs at another rate from now on; false when it does so already.
+    /// Changes the rate from simulation time `world` on. Returns false if it is unchanged.
     pub(super) fn change(&mut self, ppm: i32, world: Time) -> bool {
         let last = self.pieces.last();
         if last.is_some_and(|piece| piece.ppm == ppm) {
@@ -54,12 +56,12 @@ impl Clock {
     fn push(&mut self, world: Time, read: Time, ppm: i32) {
         assert!(
             (-PPM_MAX..=PPM_MAX).contains(&ppm),
-            "clocks are off by at most {PPM_MAX} millionths: {ppm}"
+            "a clock's rate error must be at most {PPM_MAX} ppm: {ppm}"
         );
         self.pieces.push(Piece { world, read, ppm });
     }
 
-    /// What it reads at a point of the world's time.
+    /// Converts simulation time to this clock's time.
     pub(super) fn read(&self, world: Time) -> Time {
         let piece = self.piece(|piece| piece.world <= world);
         if piece.ppm == 0 {
@@ -69,7 +71,7 @@ impl Clock {
         after(piece.read, passed * piece.rate() / MILLION)
     }
 
-    /// The first point of the world's time at which it reads so much or more.
+    /// The earliest simulation time at which this clock shows at least `read`.
     pub(super) fn world(&self, read: Time) -> Time {
         let piece = self.piece(|piece| piece.read <= read);
         if piece.ppm == 0 {

@@ -1,4 +1,4 @@
-//! The one source of randomness of a simulation.
+//! The simulation's only source of randomness.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -7,23 +7,23 @@ use rand::{Rng as _, RngExt, SeedableRng};
 use rand_xoshiro::Xoshiro256PlusPlus;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// Draws everything that is random; the same seed draws the same.
+/// A deterministic random generator: the same seed gives the same sequence.
 #[derive(Clone, Debug)]
 pub struct Dice(Xoshiro256PlusPlus);
 
 impl Dice {
-    /// The dice of one seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: u64) -> Dice {
         Dice(Xoshiro256PlusPlus::seed_from_u64(seed))
     }
 
-    /// The dice of one topic under a seed: what other topics draw, and how many topics there are,
-    /// does not matter to it.
+    /// Creates an independent generator for one topic. Its sequence depends only on the seed and
+    /// the topic, so adding other topics does not change it.
     pub fn of_topic(seed: u64, topic: &str) -> Dice {
         Dice::new(xxh3_64_with_seed(topic.as_bytes(), seed))
     }
 
-    /// Any number: the seed of something else.
+    /// A random number, for seeding another generator.
     pub fn seed(&mut self) -> u64 {
         self.0.next_u64()
     }
@@ -33,13 +33,13 @@ impl Dice {
         self.0.random_range(range)
     }
 
-    /// Whether something of this probability (0 to 1) happens.
+    /// Returns true with the given probability, from 0 to 1.
     pub fn chance(&mut self, probability: f64) -> bool {
-        // Draws nothing when nothing is open, so that a fault that is off changes no trace.
+        // Consume no randomness for probability 0, so that a disabled fault changes no trace.
         probability > 0.0 && self.0.random_bool(probability.min(1.0))
     }
 
-    /// A duration from `range`; its start when the range is empty.
+    /// A duration from `range`, or its start if the range is empty.
     pub fn duration(&mut self, range: &Range<Duration>) -> Duration {
         if range.is_empty() {
             return range.start;
@@ -53,7 +53,7 @@ impl Dice {
         &things[self.number(0..things.len())]
     }
 
-    /// Up to `count` different ones of `things`, in random order.
+    /// Up to `count` distinct elements of `things`, in random order.
     pub fn sample<T: Copy>(&mut self, things: &[T], count: usize) -> Vec<T> {
         let mut left = things.to_vec();
         let mut taken = Vec::new();

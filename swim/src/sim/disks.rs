@@ -1,4 +1,4 @@
-//! The data directories of processes: what a voter saved, and what a restart finds.
+//! Simulated data directories, which keep a voter's state across restarts.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
@@ -11,23 +11,23 @@ use crate::agreement::{VoterId, VoterKey};
 use crate::node::{Memory, SaveTicket, Write};
 use crate::time::Time;
 
-/// What a process has to remember what a voter must.
+/// Where a process stores its voter state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Keeping {
-    /// A data directory, which a restart finds again.
+    /// In a data directory, which survives a restart.
     #[default]
     Disk,
-    /// Its process only.
+    /// In RAM only.
     Process,
-    /// Nothing: it never votes.
+    /// Nowhere: the process never votes.
     Nothing,
 }
 
-/// The data directories, by the name of the member.
+/// The data directories, by member name.
 #[derive(Debug, Default)]
 pub(super) struct Disks {
     disks: BTreeMap<String, Disk>,
-    /// Which number the next new directory gets.
+    /// The number of the most recently generated voter key.
     last: u64,
 }
 
@@ -35,16 +35,15 @@ pub(super) struct Disks {
 struct Disk {
     key: Option<VoterKey>,
     stored: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Nothing can be written any more.
+    /// Whether all writes fail.
     full: bool,
-    /// The process that could not save something: it saves nothing more, as that would leave a
-    /// hole.
+    /// A process that had a failed write. Its later writes fail too, or they would leave a gap.
     failed: Option<Pid>,
-    /// It answers nothing any more.
+    /// Whether writes never complete.
     hangs: bool,
-    /// How much longer than usual each write takes.
+    /// The extra latency of each write.
     slow: Duration,
-    /// Written in order, one after the other.
+    /// Pending writes, which complete in order.
     under_way: VecDeque<(Pid, SaveTicket, Vec<Write>)>,
     busy_until: Time,
 }
@@ -52,7 +51,7 @@ struct Disk {
 /// How long a durable write takes.
 const FSYNC: Range<Duration> = Duration::from_micros(100)..Duration::from_millis(4);
 
-/// The key of the so many-th memory of a simulation.
+/// Derives a voter key from a serial number.
 fn new_key(number: u64) -> VoterKey {
     let mut seed = [0; 32];
     seed[..8].copy_from_slice(&number.to_le_bytes());
@@ -60,7 +59,7 @@ fn new_key(number: u64) -> VoterKey {
 }
 
 impl Cluster {
-    /// What a process that starts under a name finds.
+    /// The stored state that a new process with this name starts with.
     pub(super) fn memory_of(&mut self, name: &str, keeping: Keeping) -> Memory {
         self.disks.last += 1;
         let new = new_key(self.disks.last);
@@ -82,21 +81,19 @@ impl Cluster {
         }
     }
 
-    /// The data directory of a process is lost; the next one that starts under its name finds an
-    /// empty one.
+    /// Erases a process's data directory. The next process with its name finds an empty one.
     pub fn wipe_disk(&mut self, pid: Pid) {
         let name = self.process(pid).launch.name.to_string();
         self.disks.disks.remove(&name);
     }
 
-    /// From now on nothing can be written to the data directory of a process.
+    /// Makes all writes to a process's data directory fail, or succeed again.
     pub fn fill_disk(&mut self, pid: Pid, full: bool) {
         let name = self.process(pid).launch.name.to_string();
         self.disks.disks.entry(name).or_default().full = full;
     }
 
-    /// From now on the data directory of a process does not answer, or it does again: then it goes
-    /// on with what waits for it, in order.
+    /// Makes a process's disk hang, or recover. On recovery, the pending writes complete in order.
     pub fn hang_disk(&mut self, pid: Pid, hangs: bool) {
         let now = self.now();
         let name = self.process(pid).launch.name.to_string();
@@ -112,13 +109,13 @@ impl Cluster {
         }
     }
 
-    /// From now on each write to the data directory of a process takes so much longer.
+    /// Adds `by` to the latency of each write to a process's data directory.
     pub fn slow_disk(&mut self, pid: Pid, by: Duration) {
         let name = self.process(pid).launch.name.to_string();
         self.disks.disks.entry(name).or_default().slow = by;
     }
 
-    /// A process saves something.
+    /// Starts a write.
     pub(super) fn save(&mut self, pid: Pid, ticket: SaveTicket, writes: Vec<Write>) {
         let now = self.now();
         let took = self.dice.duration(&FSYNC);
@@ -130,7 +127,7 @@ impl Cluster {
         self.agenda.at(done, SimEvent::Saved { pid, ticket });
     }
 
-    /// A write is on the disk, or could not be.
+    /// Completes a write, successfully or not.
     pub(super) fn on_saved(&mut self, pid: Pid, ticket: SaveTicket) {
         let name = self.process(pid).launch.name.to_string();
         let Some(disk) = self.disks.disks.get_mut(&name) else {
@@ -159,7 +156,7 @@ impl Cluster {
         self.deliver(pid, Input::Saved { ticket, done });
     }
 
-    /// A process has ended: of what it was writing a part may be on the disk, in order.
+    /// Handles the pending writes of a process that has exited: a random prefix reaches the disk.
     pub(super) fn settle_disk(&mut self, pid: Pid) {
         let name = self.process(pid).launch.name.to_string();
         let Some(disk) = self.disks.disks.get_mut(&name) else {
@@ -182,13 +179,13 @@ impl Cluster {
 }
 
 impl Disks {
-    /// Whether the data directory of a name, if it has one, takes what is written, and soon.
+    /// Whether a member's disk, if it has one, accepts writes at normal speed.
     pub(super) fn is_well(&self, name: &str) -> bool {
         let disk = self.disks.get(name);
         disk.is_none_or(|disk| !disk.full && !disk.hangs && disk.slow.is_zero())
     }
 
-    /// Whether the data directory of a name holds this memory, and anything in it.
+    /// Whether a member's data directory belongs to this voter id and is not empty.
     pub(super) fn holds(&self, name: &str, memory: VoterId) -> bool {
         let disk = self.disks.get(name);
         disk.is_some_and(|disk| {

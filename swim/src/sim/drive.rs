@@ -1,4 +1,4 @@
-//! Driving a node as the draining rule says: an input, then all outputs, then the one timer.
+//! Drives nodes by the draining rule: give one input, take all outputs, then reset the timer.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,10 +13,10 @@ use crate::node::{Action, KeyTicket, Node, SaveTicket, Stop};
 use crate::time::Time;
 use crate::wire::ENCRYPTED;
 
-/// What is planned.
+/// A scheduled event.
 #[derive(Debug)]
 pub(super) enum SimEvent {
-    /// A process is to be woken.
+    /// A process's timer fires.
     Wake(Pid),
     /// A datagram arrives.
     Datagram {
@@ -24,37 +24,37 @@ pub(super) enum SimEvent {
         to: SocketAddr,
         bytes: Vec<u8>,
     },
-    /// A host's word that nobody listens at `at` arrives at whoever sent a datagram there.
+    /// The sender of a datagram receives an ICMP error, because nothing listens at `at`.
     Refused { at: SocketAddr, to: SocketAddr },
     /// A packet of a stream arrives.
     Stream(Arrival),
-    /// A process that is late comes to what has arrived.
+    /// A starved process gets to handle its queued input.
     Turn(Pid),
-    /// A write of a process to its disk is done.
+    /// A disk write completes.
     Saved { pid: Pid, ticket: SaveTicket },
-    /// A ring of keys of a process is on its disk.
+    /// A keyring has been saved to disk.
     KeysKept { pid: Pid, ticket: KeyTicket },
-    /// A name was looked up for a process.
+    /// A name lookup completes.
     Resolved { pid: Pid, seed: String },
 }
 
-/// How long a look-up of a name takes.
+/// How long a name lookup takes.
 const LOOKUP: std::ops::Range<Duration> = Duration::from_micros(100)..Duration::from_millis(20);
 
-/// How long a small file takes to be written.
+/// How long it takes to save a keyring.
 const KEEPING: Duration = Duration::from_millis(5);
 
-/// What an ICMP error carries: its head, and the head of the datagram that it is about.
+/// The size of an ICMP error: its own header and the headers of the offending datagram.
 const ICMP_BYTES: usize = 36;
 
-/// Buffers that are kept for datagrams to come.
+/// The most datagram buffers that are kept for reuse.
 const SPARE: usize = 1024;
 
-/// How long a process in a busy loop does nothing, so that time can pass.
+/// How long a process in a busy loop is suspended, so that time can pass.
 const BUSY_PAUSE: Duration = Duration::from_millis(1);
 
 impl Cluster {
-    /// Something planned happens.
+    /// Handles a scheduled event.
     pub(super) fn happen(&mut self, event: SimEvent) {
         match event {
             SimEvent::Wake(pid) => self.wake(pid),
@@ -85,8 +85,8 @@ impl Cluster {
         }
     }
 
-    /// The kernel of a host where no process listens says so (ICMP port unreachable). Real ones
-    /// say it a limited number of times in a second.
+    /// Sends ICMP port unreachable for a datagram to a closed port. Unlike a real kernel, the
+    /// simulator does not rate-limit these errors.
     fn refuse(&mut self, to: SocketAddr, at: SocketAddr) {
         let packet = Packet {
             from: at.ip(),
@@ -124,7 +124,8 @@ impl Cluster {
         if process.condition != Condition::Running {
             return;
         }
-        // Late as it is, it is awake: what was put off meanwhile, and is due, is done now.
+        // The deadline may have been postponed since this wakeup was scheduled. If it is due, even
+        // a starved process now handles its timer and all queued input.
         let deadline = process.node.poll_timeout();
         if deadline.is_some_and(|deadline| process.clock.world(deadline.at) <= now) {
             self.time_out(pid);
@@ -133,7 +134,7 @@ impl Cluster {
         self.arm(pid);
     }
 
-    /// The timer fires.
+    /// Fires a process's timer.
     pub(super) fn time_out(&mut self, pid: Pid) {
         let now = self.agenda.now();
         let process = self.process_mut(pid);
@@ -155,7 +156,7 @@ impl Cluster {
         }
     }
 
-    /// Something arrives at a process, or waits for it.
+    /// Delivers an input to a process, or queues it if the process is paused or starved.
     pub(super) fn deliver(&mut self, pid: Pid, input: Input) {
         let now = self.agenda.now();
         let process = &mut self.processes[pid.0 as usize];
@@ -174,8 +175,8 @@ impl Cluster {
         }
     }
 
-    /// A late process comes to what waits for it. A timer that is due goes ahead, so that the node
-    /// learns how late it is before it judges.
+    /// Lets a starved process handle its queued input. An overdue timer fires first, so that the
+    /// node learns how late it is before it judges other members.
     fn turn(&mut self, pid: Pid) {
         let now = self.agenda.now();
         let process = self.process(pid);
@@ -187,7 +188,7 @@ impl Cluster {
         self.arm(pid);
     }
 
-    /// The timer goes ahead of all that still waits, as the agent has it.
+    /// Fires the timer if it is due. As in the agent, the timer has priority over queued input.
     pub(super) fn time_out_if_due(&mut self, pid: Pid) {
         let now = self.agenda.now();
         let process = self.process_mut(pid);
@@ -201,7 +202,7 @@ impl Cluster {
         }
     }
 
-    /// A process takes all that waits for it.
+    /// Handles all queued input of a process.
     pub(super) fn take_all(&mut self, pid: Pid) {
         self.process_mut(pid).late.end_turn();
         while self.process(pid).condition == Condition::Running {
@@ -212,7 +213,7 @@ impl Cluster {
         }
     }
 
-    /// A running process takes an input, unless its messages are held.
+    /// Handles an input, or holds it back if it is a message and the process is blocked.
     pub(super) fn take(&mut self, pid: Pid, input: Input) {
         if let Some(gate) = &mut self.process_mut(pid).gate
             && gate::is_message(&input)
@@ -222,7 +223,7 @@ impl Cluster {
         self.apply(pid, input);
     }
 
-    /// A running process takes an input.
+    /// Passes an input to the process's node.
     pub(super) fn apply(&mut self, pid: Pid, input: Input) {
         let now = self.agenda.now();
         self.process_mut(pid).watch.on_input();
@@ -315,13 +316,13 @@ impl Cluster {
         }
     }
 
-    /// One input or command, then the draining rule.
+    /// Gives a node one input or command, and drains its outputs.
     pub(super) fn drive(&mut self, pid: Pid, call: impl FnOnce(&mut Node, Time) + Clone) {
         self.drive_with(pid, call);
         self.drain(pid);
     }
 
-    /// One input or command; the caller must drain.
+    /// Gives a node one input or command. The caller must drain the outputs.
     pub(super) fn drive_with<T>(
         &mut self,
         pid: Pid,
@@ -385,7 +386,7 @@ impl Cluster {
                     self.ledger.on_event(lineage, &event, now, at, found);
                 }
             }
-            // Who looks from outside has one clock only.
+            // Observers compare events of different processes, so convert to simulation time.
             event.member.since = process.clock.world(event.member.since);
             event.time = now;
             if self.options.news {
@@ -527,7 +528,7 @@ impl Cluster {
         }
     }
 
-    /// Plans the next wake-up, unless an earlier one is planned already.
+    /// Schedules the next wakeup, unless an earlier one is already scheduled.
     pub(super) fn arm(&mut self, pid: Pid) {
         let now = self.agenda.now();
         if self.process(pid).condition != Condition::Running {
@@ -544,7 +545,7 @@ impl Cluster {
         }
     }
 
-    /// When a process is woken for what its node waits for next, late as it may be.
+    /// The simulation time of a process's next wakeup, including any delay from starvation.
     fn wake_time(&mut self, pid: Pid) -> Option<Time> {
         let process = &mut self.processes[pid.0 as usize];
         let deadline = process.node.poll_timeout()?.at;
@@ -553,8 +554,8 @@ impl Cluster {
     }
 }
 
-/// The length of a datagram without what sealing added: whoever reports traffic counts that for
-/// every datagram, sealed or not.
+/// The length of a datagram without encryption overhead. Traffic reports add that overhead to every
+/// datagram, whether or not it was encrypted.
 fn plain_length(datagram: &[u8]) -> u64 {
     let is_sealed = datagram.first() == Some(&ENCRYPTED);
     let sealing = if is_sealed { limits::SEAL_BYTES } else { 0 };

@@ -1,5 +1,5 @@
-//! The anomaly of the Lifeguard paper (section V-A): a process whose messages stop just before they
-//! are sent and just after they are received, while its timers run.
+//! The anomaly from the Lifeguard paper (section V-A): a process's messages are held back just
+//! before they are sent and just after they are received, while its timers keep running.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -8,16 +8,16 @@ use super::cluster::Cluster;
 use super::process::{Condition, Input, Pid};
 use crate::node::{Action, StreamEnd};
 
-/// What a blocked process holds.
+/// The messages held back for a blocked process.
 #[derive(Debug, Default)]
 pub(super) struct Gate {
     outgoing: VecDeque<Held>,
     incoming: VecDeque<Input>,
-    /// Whether it opens as soon as the process goes on.
+    /// Whether to unblock the process as soon as it is resumed.
     pub(super) opens_later: bool,
 }
 
-/// What it would have sent.
+/// An outgoing message that is held back.
 #[derive(Debug)]
 enum Held {
     Datagram { to: SocketAddr, bytes: Vec<u8> },
@@ -39,7 +39,7 @@ impl Gate {
     }
 }
 
-/// Whether an action sends a message; opening a stream is the kernel's.
+/// Whether an action sends a message. Opening a stream does not count, because the kernel does it.
 pub(super) fn sends(action: &Action) -> bool {
     match action {
         Action::Send { .. } | Action::Close { .. } => true,
@@ -52,8 +52,8 @@ pub(super) fn sends(action: &Action) -> bool {
     }
 }
 
-/// Whether an input is a message; what the kernel says of streams is none, but their end, which
-/// comes after their last message.
+/// Whether an input is a message. The kernel's notifications about streams are not, except for the
+/// end of a stream, which must stay behind the stream's last message.
 pub(super) fn is_message(input: &Input) -> bool {
     match input {
         Input::Datagram { .. } | Input::Data { .. } | Input::Refused { .. } => true,
@@ -67,28 +67,28 @@ pub(super) fn is_message(input: &Input) -> bool {
 }
 
 impl Cluster {
-    /// From now on a process neither sends nor receives; its timers run. With `prober_too` its
-    /// prober waits for what it has sent, as a thread does
+    /// Holds back all messages to and from a process, while its timers keep running. With
+    /// `prober_too`, its prober also waits until its last ping is sent, like a blocked thread
     /// ([`Node::hold_prober`](crate::Node::hold_prober)).
     ///
     /// # Panics
-    /// When it does not run or is blocked already.
+    /// If the process is not running, or is already blocked.
     pub fn block(&mut self, pid: Pid, prober_too: bool) {
         let process = self.process_mut(pid);
         assert_eq!(
             process.condition,
             Condition::Running,
-            "only a running process is blocked"
+            "only a running process can be blocked"
         );
-        assert!(process.gate.is_none(), "it is not blocked yet");
+        assert!(process.gate.is_none(), "the process is already blocked");
         process.gate = Some(Gate::default());
         if prober_too {
             process.node.hold_prober();
         }
     }
 
-    /// Lets everything go that a blocked process held, in its order; none when it is not blocked.
-    /// A process that is paused does so when it goes on.
+    /// Releases the held messages of a blocked process, in order. Does nothing if it is not
+    /// blocked. For a paused process, this takes effect when it is resumed.
     pub fn unblock(&mut self, pid: Pid) {
         let process = self.process_mut(pid);
         if process.condition == Condition::Paused {
@@ -107,18 +107,18 @@ impl Cluster {
             }
         }
         if self.process(pid).condition == Condition::Running {
-            // Late answers come to a prober that has given up.
+            // Release the prober first, so that it times out before the late acks arrive.
             self.drive(pid, |node, now| node.release_prober(now));
         }
-        // One message after the other: whoever is confirmed to be gone by the first is not saved by
-        // the last, as it would be were all taken at once.
+        // Fire due timers between the messages. If the first message confirms a suspicion, the last
+        // must not be able to cancel it, as it could if all were handled in one batch.
         for input in gate.incoming {
             self.deliver(pid, input);
             self.time_out_if_due(pid);
         }
     }
 
-    /// Whether the messages of a process are held.
+    /// Whether a process's messages are being held back.
     pub fn is_blocked(&self, pid: Pid) -> bool {
         self.process(pid).gate.is_some()
     }

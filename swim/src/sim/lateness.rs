@@ -1,4 +1,4 @@
-//! How late a process comes to what it should do: a starved CPU.
+//! The scheduling delays of a process that is starved of CPU.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::dice::Dice;
 use crate::time::Time;
 
-/// By how much wake-ups and inputs come too late. Ranges that end at zero: in time.
+/// The ranges from which wakeup and input delays are drawn. `0..0` means no delay.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Lateness {
     wakes: Range<Duration>,
     inputs: Range<Duration>,
-    /// What was drawn for the present deadline: asking twice must not make it sooner.
+    /// The delay drawn for the current deadline. Drawing again could make the wakeup earlier.
     drawn: Option<(Time, Duration)>,
-    /// When the process takes what has arrived; `None`: nothing waits.
+    /// When the process will handle its queued input, or `None` if there is none.
     turn: Option<Time>,
 }
 
@@ -27,17 +27,17 @@ impl Lateness {
         }
     }
 
-    /// Whether inputs are taken as they come.
+    /// Whether inputs are handled without delay.
     pub(super) fn spares_inputs(&self) -> bool {
         is_zero(&self.inputs)
     }
 
-    /// Whether it does all in time.
+    /// Whether neither wakeups nor inputs are delayed.
     pub(super) fn is_never(&self) -> bool {
         is_zero(&self.wakes) && is_zero(&self.inputs)
     }
 
-    /// How late the wake-up for a deadline comes.
+    /// The delay of the wakeup for a deadline.
     pub(super) fn of_wake(&mut self, deadline: Time, dice: &mut Dice) -> Duration {
         if is_zero(&self.wakes) {
             return Duration::ZERO;
@@ -52,8 +52,8 @@ impl Lateness {
         }
     }
 
-    /// Something arrives: when it is taken, if that was not clear before. What arrives meanwhile is
-    /// taken in the same turn.
+    /// Schedules a turn to handle a new input. Returns `None` if a turn is already scheduled, in
+    /// which case the input is handled then.
     pub(super) fn next_turn(&mut self, now: Time, dice: &mut Dice) -> Option<Time> {
         if self.turn.is_some() {
             return None;
@@ -62,12 +62,11 @@ impl Lateness {
         self.turn
     }
 
-    /// Whether it is the process's turn.
     pub(super) fn is_turn(&self, now: Time) -> bool {
         self.turn == Some(now)
     }
 
-    /// The process has taken all that waited.
+    /// Records that the process has handled all its queued input.
     pub(super) fn end_turn(&mut self) {
         self.turn = None;
     }

@@ -1,11 +1,12 @@
-//! A whole cluster on one thread: virtual time, a virtual network, and faults, all from one seed.
+//! A deterministic simulator that runs a whole cluster on one thread, with virtual time, a virtual
+//! network and injected faults.
 //!
-//! The simulator drives the same few calls of [`Node`](crate::Node) as the sidecar does and is
-//! sans-IO like it. All randomness comes from one generator and events at one instant come in the
-//! order in which they were planned, so a seed replays byte for byte: see [`Cluster::trace_hash`].
+//! The simulator drives [`Node`](crate::Node) through the same calls as the agent, and does no I/O.
+//! All randomness comes from one seeded generator, and simultaneous events run in the order in
+//! which they were scheduled. A seed therefore replays exactly: see [`Cluster::trace_hash`].
 //!
-//! A packet takes this way: a node's `poll_transmit` -> [`Network`] decides its fate -> the agenda
-//! holds it until it arrives -> `handle_datagram` of the process that then has the address.
+//! A packet from a node's `poll_transmit` goes to the [`Network`], which drops or delays it. On
+//! arrival, it is passed to `handle_datagram` of the process that has the destination address then.
 
 mod agenda;
 pub mod checks;

@@ -1,4 +1,4 @@
-//! One process: a node, what it holds of the outside, and what waits for it.
+//! A simulated process: a node with its clock, sockets and queued input.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
@@ -21,50 +21,50 @@ use crate::node::{Answer, KeyTicket, Node, SaveTicket, Stop, StreamEnd, StreamId
 use crate::time::Time;
 use crate::wire::encryption::{Keyring, Plaintext};
 
-/// One life of one process. A restart under the same name is another process.
+/// Identifies a process. A restart under the same name creates a new process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Pid(pub u32);
 
-/// How a process is started. A restart ([`Cluster::restart`]) keeps that, and the data directory.
+/// The options for starting a process. [`Cluster::restart`] reuses them and the data directory.
 ///
 /// [`Cluster::restart`]: super::Cluster::restart
 #[derive(Clone, Debug)]
 pub struct Launch {
-    /// The cluster it belongs to; "sim" until told otherwise.
+    /// The cluster name. The default is "sim".
     pub cluster: Name,
-    /// Its name in the cluster.
+    /// The member name.
     pub name: Name,
-    /// Where it listens; the IP address is its host.
+    /// The listen address. Its IP address identifies the host.
     pub addr: SocketAddr,
-    /// `host:port` of members to join through.
+    /// The seeds to join through, as `host:port`.
     pub seeds: Vec<String>,
-    /// What it publishes from the start.
+    /// The initial tags.
     pub tags: Tags,
-    /// The settings of its protocol.
+    /// The protocol settings.
     pub config: Config,
-    /// How far its wall clock, from which its instance is made, is behind that of the others.
+    /// How far the wall clock, which determines the instance number, is behind other hosts'.
     pub clock_behind: Duration,
-    /// What remembers over a restart what a voter must.
+    /// Where the voter state is stored.
     pub keeping: Keeping,
-    /// By how many millionths its clocks run too fast; negative: too slow. At most 10,000 (1 %).
+    /// The clock's rate error in parts per million, positive if it is fast. At most 10,000 (1%).
     pub clock_ppm: i32,
-    /// The keys that it starts with. What it keeps of them stands here as well.
+    /// The initial keys. Updated whenever the node saves its keyring.
     pub keys: Option<Keyring>,
-    /// What it does about traffic that is not sealed.
+    /// The policy for unencrypted traffic.
     pub plaintext: Plaintext,
-    /// It is not of those that the scenario is about: nobody need find it, or agree with it.
+    /// Whether this is an outsider, which the members are not expected to find or agree with.
     pub stranger: bool,
 }
 
 impl Launch {
-    /// A member without seeds and tags and with default settings.
+    /// A member with default settings, and without seeds or tags.
     ///
     /// # Panics
-    /// When `name` is no name: a mistake in the scenario.
+    /// If `name` is not a valid member name.
     pub fn new(name: &str, addr: SocketAddr) -> Launch {
         Launch {
             cluster: Name::new("sim").expect("\"sim\" is a name"),
-            name: Name::new(name).expect("the scenario names its members"),
+            name: Name::new(name).expect("the scenario's member names are valid"),
             addr,
             seeds: Vec::new(),
             tags: Tags::default(),
@@ -78,28 +78,28 @@ impl Launch {
         }
     }
 
-    /// Member number `at`: `n7` on 10.0.0.7 for 7.
+    /// The member with number `at`. For example, number 7 is `n7` on 10.0.0.7.
     pub fn numbered(at: usize) -> Launch {
         let number = u32::try_from(at).expect("fewer than 2^24 members");
         let host = std::net::Ipv4Addr::from_bits(0x0a00_0000 | number);
         Launch::new(&format!("n{at}"), SocketAddr::from((host, 7946)))
     }
 
-    /// With these keys, and with this done about what is not sealed.
+    /// Sets the keys and the policy for unencrypted traffic.
     #[must_use]
     pub fn keys(mut self, keys: Keyring, plaintext: Plaintext) -> Launch {
         (self.keys, self.plaintext) = (Some(keys), plaintext);
         self
     }
 
-    /// With one more seed.
+    /// Adds a seed.
     #[must_use]
     pub fn seed(mut self, seed: impl ToString) -> Launch {
         self.seeds.push(seed.to_string());
         self
     }
 
-    /// With these settings.
+    /// Sets the protocol settings.
     #[must_use]
     pub fn config(mut self, config: Config) -> Launch {
         self.config = config;
@@ -107,44 +107,45 @@ impl Launch {
     }
 }
 
-/// Whether a process runs.
+/// The run state of a process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Condition {
-    /// It does.
+    /// The process is running.
     Running,
-    /// It is stopped by a signal; its kernel goes on.
+    /// The process is suspended, but its kernel keeps working.
     Paused,
-    /// It was killed, or its host was.
+    /// The process was killed, or its host was powered off.
     Crashed,
-    /// It ended by itself, at this time.
+    /// The process exited by itself, for this reason and at this time.
     Stopped(Stop, Time),
 }
 
-/// What a process sent and received, without IP, UDP and TCP headers and the sealing of datagrams.
+/// A process's traffic counters. Bytes exclude IP, UDP and TCP headers, and the encryption overhead
+/// of datagrams.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Traffic {
-    /// Datagrams handed to the network.
+    /// Datagrams sent.
     pub datagrams_sent: u64,
-    /// Their bytes.
+    /// Bytes sent in datagrams.
     pub bytes_sent: u64,
-    /// Datagrams that arrived.
+    /// Datagrams received.
     pub datagrams_received: u64,
-    /// Their bytes.
+    /// Bytes received in datagrams.
     pub bytes_received: u64,
     /// Streams opened.
     pub streams_opened: u64,
-    /// Messages handed to streams.
+    /// Messages sent on streams.
     pub stream_messages_sent: u64,
-    /// Bytes handed to streams.
+    /// Bytes sent on streams.
     pub stream_bytes_sent: u64,
-    /// Bytes that arrived on streams.
+    /// Bytes received on streams.
     pub stream_bytes_received: u64,
-    /// Wake-ups by the timer.
+    /// Timer wakeups.
     pub wakes: u64,
 }
 
 impl Traffic {
-    /// With what another one sent and received.
+    /// Adds another process's counters to these.
     pub fn add(&mut self, other: &Traffic) {
         self.datagrams_sent += other.datagrams_sent;
         self.bytes_sent += other.bytes_sent;
@@ -157,7 +158,7 @@ impl Traffic {
         self.wakes += other.wakes;
     }
 
-    /// What was added since `earlier`.
+    /// The increase of each counter since `earlier`.
     #[must_use]
     pub fn since(&self, earlier: &Traffic) -> Traffic {
         Traffic {
@@ -174,7 +175,7 @@ impl Traffic {
     }
 }
 
-/// Something arrives at a process.
+/// An input to a process.
 #[derive(Clone, Debug)]
 pub(super) enum Input {
     Datagram {
@@ -214,40 +215,39 @@ pub(super) enum Input {
     },
 }
 
-/// What one process holds.
 #[derive(Debug)]
 pub(super) struct Process {
     pub(super) pid: Pid,
     pub(super) launch: Launch,
     pub(super) node: Node,
-    /// The first life that it told of.
+    /// The instance that the process started as.
     pub(super) first_life: Instance,
     pub(super) condition: Condition,
-    /// The clock by which its node lives.
+    /// The monotonic clock that the node uses.
     pub(super) clock: Clock,
-    /// How late it comes to what it should do.
+    /// Delays from CPU starvation.
     pub(super) late: Lateness,
-    /// The earliest wake-up on the agenda; any other one there is stale.
+    /// The earliest scheduled wakeup. Any other wakeup on the agenda is stale.
     pub(super) wake: Option<Time>,
-    /// It is not woken before: it was in a busy loop.
+    /// The earliest time of the next wakeup after a busy loop.
     pub(super) busy_until: Time,
-    /// What it would send and receive while its messages are held.
+    /// The messages that are held back while the process is blocked.
     pub(super) gate: Option<Gate>,
-    /// What arrived and was not taken yet.
+    /// Input that has arrived but has not been handled.
     pub(super) inbox: VecDeque<Input>,
     pub(super) sockets: Sockets,
     pub(super) events: Vec<Event>,
     pub(super) answers: Vec<(Ticket, Answer)>,
-    /// What its callers and consumers are to hear.
+    /// Pending notifications for callers and consumers.
     pub(super) calls: Vec<CallNews>,
-    /// The answers to its questions about ledgers.
+    /// Results of ledger requests.
     pub(super) ledgers: BTreeMap<LedgerTicket, Result<LedgerAnswer, LedgerError>>,
-    /// What the programs beside it are to hear of locks, since when, and in which history.
+    /// Pending lock notifications, each with its time and history.
     pub(super) locks: Vec<(Time, Option<Lineage>, LockNews)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
     pub(super) traffic: Traffic,
     pub(super) watch: Watch,
-    /// What a copy of it would go on with.
+    /// A second node with the same state, for a snapshot.
     pub(super) twin: Option<Box<Node>>,
 }
 
@@ -285,12 +285,13 @@ impl Process {
         }
     }
 
-    /// Whether it is up, no stranger, and has its name.
+    /// Whether the process counts as a running member: it is up, is not an outsider, and is not
+    /// waiting for its name.
     pub(super) fn counts(&self) -> bool {
         self.is_up() && !self.launch.stranger && !self.node.waits_for_name()
     }
 
-    /// Something waits until the process takes it; a kernel keeps only so many datagrams.
+    /// Queues an input. A datagram is dropped if the socket buffer is full.
     pub(super) fn keep(&mut self, input: Input) {
         let is_datagram = |input: &Input| matches!(input, Input::Datagram { .. });
         let waiting = self.inbox.iter().filter(|input| is_datagram(input));
@@ -300,16 +301,16 @@ impl Process {
         self.inbox.push_back(input);
     }
 
-    /// Whether its messages were let go while it was paused.
+    /// Whether the process was unblocked while it was paused.
     pub(super) fn gate_opens_later(&self) -> bool {
         self.gate.as_ref().is_some_and(|gate| gate.opens_later)
     }
 }
 
-/// Datagrams that a socket's buffer holds: Linux's default of 208 KiB, counted as full pages.
+/// The datagrams that fit into a socket buffer: Linux's default of 208 KiB, at about 2 KiB each.
 const SOCKET_BUFFER: usize = 100;
 
-/// Which stream of the node is which connection.
+/// Maps between a node's stream ids and the simulator's connections.
 #[derive(Debug, Default)]
 pub(super) struct Sockets {
     streams: BTreeMap<StreamId, (Connection, Side)>,
@@ -319,7 +320,7 @@ pub(super) struct Sockets {
 impl Sockets {
     pub(super) fn insert(&mut self, stream: StreamId, id: Connection, side: Side) {
         let before = self.streams.insert(stream, (id, side));
-        assert!(before.is_none(), "{stream:?} is new");
+        assert!(before.is_none(), "{stream:?} is already in use");
         self.ends.insert((id, side), stream);
     }
 

@@ -1,4 +1,4 @@
-//! The streams by themselves, between two hosts without nodes.
+//! Tests of streams between two hosts, without nodes.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::time::Time;
 const CALLER: Pid = Pid(1);
 const CALLEE: Pid = Pid(2);
 
-/// Two hosts and the streams between them, without nodes.
+/// Two hosts and the streams between them.
 struct Wire {
     agenda: Agenda<SimEvent>,
     network: Network,
@@ -62,7 +62,7 @@ impl Wire {
         let end = self.agenda.now() + duration;
         while let Some(event) = self.agenda.next_until(end) {
             let SimEvent::Stream(arrival) = event else {
-                panic!("only streams here: {event:?}")
+                panic!("expected only stream events: {event:?}")
             };
             let knocks = matches!(arrival, Arrival::Knock(_));
             let listener = (knocks && self.listens).then_some(CALLEE);
@@ -73,7 +73,7 @@ impl Wire {
         }
     }
 
-    /// What a process heard, in words; data joined.
+    /// The inputs that a process received, as text, with the data concatenated.
     fn words(&self, of: Pid) -> Vec<String> {
         let mut words = Vec::new();
         let mut joined = Vec::new();
@@ -137,7 +137,7 @@ fn data_arrives_in_order_in_random_chunks_before_the_close() {
     chunkings.dedup();
     assert!(
         chunkings.len() > 3,
-        "the seed decides where it is cut: {chunkings:?}"
+        "the chunks depend on the seed: {chunkings:?}"
     );
 }
 
@@ -172,7 +172,7 @@ fn a_dead_process_closes_its_streams_and_a_dead_host_does_not() {
     wire.send(id, Side::Caller, b"hello?");
     wire.run(60 * SECOND);
     assert_eq!(wire.words(CALLER), ["connected"], "silence");
-    // The host is back and knows nothing of the stream.
+    // The host restarts, and has forgotten the stream.
     wire.network.set_down(host(2), false);
     wire.run(200 * SECOND);
     assert_eq!(wire.words(CALLER), ["connected", "", "Closed"]);
@@ -186,7 +186,7 @@ fn a_cut_is_silent_and_data_comes_when_it_heals() {
         wire.network.cut(way.0, way.1);
         wire.connect();
         wire.run(20 * SECOND);
-        assert!(wire.heard.is_empty(), "it takes both ways to open a stream");
+        assert!(wire.heard.is_empty(), "a handshake needs both directions");
         wire.network.heal();
         wire.run(60 * SECOND);
         assert_eq!(wire.words(CALLER), ["connected"]);
@@ -264,8 +264,8 @@ fn a_stream_takes_its_time_through_a_narrow_uplink() {
         wire.send(id, Side::Caller, text.as_bytes());
         wire.run(5 * SECOND);
         assert_eq!(wire.words(CALLEE), ["opened", &text]);
-        let took = wire.heard.last().expect("it arrived").0 - began;
-        // With the headers of its segments.
+        let took = wire.heard.last().expect("the data arrived").0 - began;
+        // The time includes the segment headers.
         let expected = Duration::from_millis(500)..Duration::from_millis(530);
         assert!(expected.contains(&took), "{took:?}");
     }
@@ -282,9 +282,13 @@ fn a_middlebox_resets_streams_at_both_ends() {
         .collect();
     assert_eq!(told, [(CALLER, true), (CALLEE, true)]);
     wire.run(SECOND);
-    assert_eq!(wire.words(CALLEE), ["opened"], "nothing comes after it");
+    assert_eq!(
+        wire.words(CALLEE),
+        ["opened"],
+        "no data arrives after the reset"
+    );
     assert_eq!(wire.streams.reset(CALLEE).len(), 0);
-    // What is not open yet is not reset.
+    // A connection that is not established yet is not reset.
     wire.connect();
     assert_eq!(wire.streams.reset(CALLER).len(), 0);
     wire.run(SECOND);
@@ -304,7 +308,7 @@ fn a_narrow_uplink_is_as_narrow_for_many_small_pieces() {
             wire.send(id, Side::Caller, &[b'x'; 100]);
         }
         wire.run(10 * SECOND);
-        let took = wire.heard.last().expect("it arrived").0 - began;
+        let took = wire.heard.last().expect("the data arrived").0 - began;
         assert!(took >= Duration::from_millis(500), "{took:?}");
     }
 }

@@ -1,4 +1,4 @@
-//! A fingerprint of everything that happened, and its last lines in words.
+//! A hash of everything that happens in a simulation, and the last entries as text.
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -10,7 +10,7 @@ use crate::event::Event;
 use crate::limits;
 use crate::time::Time;
 
-/// Runs over every input, output and event of every process.
+/// Covers every input, output and event of every process.
 #[derive(Debug)]
 pub(super) struct Trace {
     hash: u64,
@@ -34,7 +34,7 @@ impl Trace {
         self.hash
     }
 
-    /// How much happened.
+    /// The number of entries so far.
     pub(super) fn entries(&self) -> u64 {
         self.entries
     }
@@ -43,7 +43,7 @@ impl Trace {
         self.last.iter().map(String::as_str)
     }
 
-    /// Something happened to `pid`; `words` are made only when lines are kept.
+    /// Adds an entry for `pid`. Its text is only formatted if lines are kept.
     pub(super) fn note<W: Display>(
         &mut self,
         now: Time,
@@ -53,7 +53,7 @@ impl Trace {
         words: impl FnOnce() -> W,
     ) {
         self.entries += 1;
-        // The bytes by themselves: a seed makes hashing many of them slow.
+        // Hash the payload separately, because the seeded hash is slow for long inputs.
         let mut facts: Facts<64> = Facts::new();
         facts.add(&now.as_nanos().to_le_bytes());
         facts.add(&pid.0.to_le_bytes());
@@ -70,7 +70,7 @@ impl Trace {
             .push_back(format!("{now:?} #{} {what} {}", pid.0, words()));
     }
 
-    /// A process told something.
+    /// Adds an entry for an event.
     pub(super) fn event(&mut self, now: Time, pid: Pid, event: &Event) {
         let member = &event.member;
         let mut facts: Facts<{ 64 + limits::NAME_BYTES }> = Facts::new();
@@ -84,7 +84,7 @@ impl Trace {
     }
 }
 
-/// Bytes one after the other, of which there are at most so many.
+/// A byte buffer with a fixed capacity.
 struct Facts<const MOST: usize> {
     bytes: [u8; MOST],
     length: usize,

@@ -1,11 +1,11 @@
-//! Apps: how they end is known everywhere at once.
+//! Apps: all members learn promptly when an app starts or ends, and why.
 
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{AppHealth, Ending, EventKind, Time};
 
 use crate::support::*;
 
-/// What `at` told of the apps of `of` since `since`: when, and in a word.
+/// The app events that `at` has emitted about `of` since `since`, each as a time and a label.
 fn told_of_apps(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<(Time, String)> {
     let name = &cluster.launched(of).name;
     let events = cluster.events(at).iter();
@@ -52,38 +52,42 @@ fn the_end_of_an_app_is_known_to_60_members_within_100_ms() {
         let (mut cluster, pids) = settled(seed, 60);
         for busy in [false, true] {
             let since = cluster.now();
-            cluster.attach(pids[7], "web").expect("it fits");
-            must(&mut cluster, ms(100), "all know that it is up", |cluster| {
+            cluster.attach(pids[7], "web").expect("within the limits");
+            must(&mut cluster, ms(100), "all see the app start", |cluster| {
                 all_told_words(cluster, pids[7], since, &["web up"])
             });
             cluster.run_for(secs(3));
             if busy {
-                // All have something else to say, and have just begun to.
+                // Give all members other updates to gossip at the same time.
                 for pid in &pids {
-                    cluster.set_tag(*pid, "busy", "1").expect("it fits");
+                    cluster
+                        .set_tag(*pid, "busy", "1")
+                        .expect("within the limits");
                     cluster.run_for(ms(2));
                 }
             }
             let since = cluster.now();
             let exited = Ending::Exited { status: 3 };
-            cluster.end_app(pids[7], "web", exited).expect("it runs");
-            let took = must(&mut cluster, ms(100), "all know that it ended", |cluster| {
+            cluster
+                .end_app(pids[7], "web", exited)
+                .expect("the app is attached");
+            let took = must(&mut cluster, ms(100), "all see the app end", |cluster| {
                 all_told_words(cluster, pids[7], since, &["web exited"])
             });
-            println!("seed {seed}, busy: {busy}: 60 members know the end after {took:?}");
+            println!("seed {seed}, busy: {busy}: 60 members saw the app end after {took:?}");
         }
-        must(&mut cluster, secs(20), "all are one", Cluster::agrees);
+        must(&mut cluster, secs(20), "all agree", Cluster::agrees);
         cluster.check();
     }
 }
 
-/// A cluster with a quorum in which all know that `web` runs at one member.
+/// A cluster with a quorum, in which all members know that `web` runs on one of them.
 fn with_app(seed: u64, count: usize) -> (Cluster, Vec<Pid>, Pid) {
     let (mut cluster, pids) = settled_with(seed, options(), count, Launch::numbered);
     let of = pids[count - 1];
     let since = cluster.now();
-    cluster.attach(of, "web").expect("it fits");
-    must(&mut cluster, ms(100), "all know that it is up", |cluster| {
+    cluster.attach(of, "web").expect("within the limits");
+    must(&mut cluster, ms(100), "all see the app start", |cluster| {
         all_told_words(cluster, of, since, &["web up"])
     });
     (cluster, pids, of)
@@ -101,10 +105,12 @@ fn every_end_of_an_app_is_told_as_it_was() {
         let (mut cluster, _, of) = with_app(seed, 10);
         for (ending, word) in endings {
             let since = cluster.now();
-            cluster.end_app(of, "web", ending).expect("it runs");
+            cluster
+                .end_app(of, "web", ending)
+                .expect("the app is attached");
             cluster.run_for(ms(50));
             assert!(all_told_words(&cluster, of, since, &[word]));
-            cluster.attach(of, "web").expect("it ended");
+            cluster.attach(of, "web").expect("the name is free again");
             cluster.run_for(ms(50));
             assert!(all_told_words(&cluster, of, since, &[word, "web up"]));
         }
@@ -118,12 +124,17 @@ fn a_dead_member_ends_its_apps_by_the_verdict() {
         let (mut cluster, _, of) = with_app(seed, 10);
         let since = cluster.now();
         cluster.crash(of);
-        let took = must(&mut cluster, secs(10), "all know", |cluster| {
+        let took = must(&mut cluster, secs(10), "all detect the crash", |cluster| {
             all_told_words(cluster, of, since, &["web member-dead"])
         });
         println!("seed {seed}: all know after {took:?}");
         let restarted = cluster.restart(of);
-        must(&mut cluster, secs(30), "it is back", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(30),
+            "the member is back",
+            Cluster::agrees,
+        );
         assert!(cluster.node(restarted).apps().is_empty());
         cluster.check();
     }
@@ -148,7 +159,9 @@ fn the_end_of_an_app_is_known_also_when_its_member_leaves_at_once() {
         let (mut cluster, _, of) = with_app(seed, 60);
         let since = cluster.now();
         let exited = Ending::Exited { status: 3 };
-        cluster.end_app(of, "web", exited).expect("it runs");
+        cluster
+            .end_app(of, "web", exited)
+            .expect("the app is attached");
         cluster.leave(of);
         cluster.run_for(secs(15));
         assert!(all_told_words(&cluster, of, since, &["web exited"]));
@@ -163,8 +176,13 @@ fn a_member_that_was_restarted_ends_the_apps_of_its_former_life_once() {
         let since = cluster.now();
         cluster.crash(of);
         let again = cluster.restart(of);
-        cluster.attach(again, "web").expect("it fits");
-        must(&mut cluster, secs(30), "it is back", Cluster::agrees);
+        cluster.attach(again, "web").expect("within the limits");
+        must(
+            &mut cluster,
+            secs(30),
+            "the member is back",
+            Cluster::agrees,
+        );
         for at in cluster.up() {
             let told = words(&cluster, at, of, since);
             let ends = ["web member-replaced", "web member-dead"];
@@ -185,7 +203,7 @@ fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back
         cluster.network().mute(host);
         let others = cluster.up().into_iter().filter(|at| *at != of);
         let others: Vec<Pid> = others.collect();
-        must(&mut cluster, secs(60), "it is removed", |cluster| {
+        must(&mut cluster, secs(60), "the member is removed", |cluster| {
             let told = |at: &Pid| words(cluster, *at, of, since) == ["web member-dead"];
             others.iter().all(told)
         });
@@ -193,7 +211,7 @@ fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back
         must(
             &mut cluster,
             secs(120),
-            "it is a member again",
+            "the member is readmitted",
             Cluster::is_unanimous,
         );
         cluster.run_for(secs(20));
@@ -209,16 +227,23 @@ fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back
 fn one_that_joins_is_told_of_what_runs() {
     for seed in seeds(0..5) {
         let (mut cluster, _, of) = with_app(seed, 10);
-        cluster.attach(of, "batch").expect("it fits");
-        cluster.end_app(of, "batch", Ending::Lost).expect("it runs");
+        cluster.attach(of, "batch").expect("within the limits");
+        cluster
+            .end_app(of, "batch", Ending::Lost)
+            .expect("the app is attached");
         let note = "queue long";
         let reported = cluster.report_app(of, "web", AppHealth::Warning, note);
-        reported.expect("it runs");
+        reported.expect("the app is attached");
         let new = cluster.launch(Launch::numbered(10).seed(Launch::numbered(0).addr));
-        must(&mut cluster, secs(8), "it is one of them", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(8),
+            "the new member has joined",
+            Cluster::agrees,
+        );
         assert_eq!(words(&cluster, new, of, Time::ZERO), ["web up"]);
         let held = cluster.node(new).member(cluster.launched(of).name.as_str());
-        let apps = held.expect("it is known").apps;
+        let apps = held.expect("the member is known").apps;
         assert_eq!(apps, *cluster.node(of).apps());
         cluster.check();
     }
@@ -233,22 +258,29 @@ fn quick_changes_through_a_bad_network_come_to_one_end() {
         for round in 0..50_u64 {
             let (pid, app) = (pids[9], ["a", "b", "c"][round as usize % 3]);
             if cluster.attach(pid, app).is_err() {
-                cluster.end_app(pid, app, Ending::Lost).expect("it runs");
+                cluster
+                    .end_app(pid, app, Ending::Lost)
+                    .expect("the app is attached");
             }
             cluster.run_for(ms(7));
         }
-        must(&mut cluster, secs(15), "all hold the same", |cluster| {
-            let name = &cluster.launched(pids[9]).name;
-            let held = |at: &Pid| {
-                cluster
-                    .node(*at)
-                    .member(name.as_str())
-                    .map(|held| held.apps)
-            };
-            let truth = cluster.node(pids[9]).apps();
-            pids.iter().all(|at| held(at).as_ref() == Some(truth))
-        });
-        // And have told what they hold, each life once.
+        must(
+            &mut cluster,
+            secs(15),
+            "all see the final state",
+            |cluster| {
+                let name = &cluster.launched(pids[9]).name;
+                let held = |at: &Pid| {
+                    cluster
+                        .node(*at)
+                        .member(name.as_str())
+                        .map(|held| held.apps)
+                };
+                let truth = cluster.node(pids[9]).apps();
+                pids.iter().all(|at| held(at).as_ref() == Some(truth))
+            },
+        );
+        // The events must match the tables, with one up and one down per attachment.
         cluster.check();
     }
 }

@@ -1,4 +1,4 @@
-//! Bytes that nobody meant to send, and steps that nobody planned. What is asserted of each is in
+//! Runs the fuzz targets on corrupted messages and random steps. The assertions are in
 //! `muster_swim::fuzz`.
 
 use std::path::Path;
@@ -6,17 +6,17 @@ use std::path::Path;
 use muster_swim::fuzz;
 use proptest::prelude::*;
 
-/// What `tests/golden/wire` has of each kind of message: the name of the file and the bytes.
+/// The file name and the bytes of each message in `tests/golden/wire`.
 fn golden() -> Vec<(String, Vec<u8>)> {
     let folder = Path::new("../tests/golden/wire");
-    let files = folder.read_dir().expect("the folder is there");
+    let files = folder.read_dir().expect("the golden directory exists");
     let read = files.map(|file| {
-        let file = file.expect("it can be listed");
-        let text = std::fs::read_to_string(file.path()).expect("it is text");
+        let file = file.expect("a readable directory");
+        let text = std::fs::read_to_string(file.path()).expect("a text file");
         let rows = text.lines().filter(|line| !line.starts_with('#'));
         let bytes = rows.flat_map(str::split_whitespace);
-        let bytes = bytes.map(|byte| u8::from_str_radix(byte, 16).expect("two digits"));
-        let name = file.file_name().into_string().expect("a plain name");
+        let bytes = bytes.map(|byte| u8::from_str_radix(byte, 16).expect("two hex digits"));
+        let name = file.file_name().into_string().expect("a UTF-8 file name");
         (name, bytes.collect())
     });
     read.collect()

@@ -1,4 +1,4 @@
-//! Calls between simulated members: their outcome is exact, whatever dies meanwhile.
+//! Calls between members: the reported outcome is true, whichever process dies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,7 +15,7 @@ mod any;
 mod hurt;
 
 fn topic() -> Name {
-    Name::new("stop 工作").expect("a name")
+    Name::new("stop 工作").expect("a valid name")
 }
 
 fn of(target: Target, body: &[u8], deadline: Duration) -> NewCall {
@@ -36,7 +36,7 @@ fn to(cluster: &Cluster, pid: Pid, body: &[u8]) -> NewCall {
     of(Target::Member(name), body, secs(5))
 }
 
-/// What a process was told of a call, by who was called.
+/// The outcomes of a call that `pid` has received, by callee.
 fn outcomes(cluster: &mut Cluster, pid: Pid, call: CallId) -> BTreeMap<Name, CallOutcome> {
     let news = cluster.take_calls(pid);
     let told = news.into_iter().filter_map(|news| match news {
@@ -58,7 +58,7 @@ fn one(cluster: &mut Cluster, pid: Pid, call: CallId) -> Option<CallOutcome> {
     outcomes(cluster, pid, call).into_values().next()
 }
 
-/// What the consumers of a process were offered.
+/// The calls that were offered to a process's consumers.
 fn offered(cluster: &mut Cluster, pid: Pid) -> Vec<(ConsumerId, Offer)> {
     let news = cluster.take_calls(pid);
     let offers = news.into_iter().filter_map(|news| match news {
@@ -76,7 +76,7 @@ fn a_call_is_done_once_and_answered() {
         for caller in [pids[0], pids[1]] {
             for body in [&b""[..], &[7; 64 * 1024]] {
                 let wanted = to(&cluster, pids[1], body);
-                let call = cluster.call(caller, wanted).expect("it is known");
+                let call = cluster.call(caller, wanted).expect("the target is known");
                 cluster.run_for(ms(50));
                 let offers = offered(&mut cluster, pids[1]);
                 assert_eq!(offers.len(), 1, "seed {seed}");
@@ -87,13 +87,15 @@ fn a_call_is_done_once_and_answered() {
                 );
                 assert!(
                     cluster.answer_call(pids[1], offer.id, 0, b"").is_err(),
-                    "not begun"
+                    "a call cannot be answered before it has begun"
                 );
-                cluster.begin_call(pids[1], offer.id).expect("it waits");
+                cluster
+                    .begin_call(pids[1], offer.id)
+                    .expect("the call is pending");
                 cluster.run_for(ms(10));
                 cluster
                     .answer_call(pids[1], offer.id, 3, b"gone")
-                    .expect("it has begun");
+                    .expect("the call has begun");
                 cluster.run_for(ms(50));
                 let (status, body) = (3, b"gone".to_vec());
                 let answered = CallOutcome::Answered { status, body };
@@ -112,7 +114,7 @@ fn a_call_is_done_once_and_answered() {
 fn what_nobody_takes_is_not_done_and_that_is_known_at_once() {
     let (mut cluster, pids) = agreed(1, 3);
     let wanted = to(&cluster, pids[1], b"");
-    let call = cluster.call(pids[0], wanted).expect("it is known");
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(ms(50));
     let nobody = CallOutcome::NotDone(NotDone::NoConsumer);
     assert_eq!(one(&mut cluster, pids[0], call), Some(nobody));
@@ -120,7 +122,7 @@ fn what_nobody_takes_is_not_done_and_that_is_known_at_once() {
     let mut calls = Vec::new();
     for _ in 0..1000 {
         let wanted = to(&cluster, pids[1], b"");
-        calls.push(cluster.call(pids[0], wanted).expect("it is known"));
+        calls.push(cluster.call(pids[0], wanted).expect("the target is known"));
     }
     cluster.run_for(ms(200));
     let news = cluster.take_calls(pids[0]);
@@ -139,17 +141,17 @@ fn the_outcome_tells_whether_a_dead_consumer_had_begun() {
             redeliver,
             ..to(&cluster, pids[1], b"")
         };
-        let call = cluster.call(pids[0], wanted).expect("it is known");
+        let call = cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(50));
         assert_eq!(offered(&mut cluster, pids[1]).len(), 1);
         let second = cluster.attend(pids[1], &topic(), 1);
-        // It had not begun: the next one gets it.
+        // The first consumer had not begun the call, so it goes to the next one.
         cluster.dismiss(pids[1], first);
         let offers = offered(&mut cluster, pids[1]);
         assert_eq!(offers[0].0, second);
         cluster
             .begin_call(pids[1], offers[0].1.id)
-            .expect("it waits");
+            .expect("the call is pending");
         let third = cluster.attend(pids[1], &topic(), 1);
         cluster.dismiss(pids[1], second);
         cluster.run_for(ms(50));
@@ -164,7 +166,7 @@ fn the_outcome_tells_whether_a_dead_consumer_had_begun() {
     }
 }
 
-/// It has run once: that is never told as if it had not.
+/// A call that has run once must never be reported as `not-done`.
 #[test]
 fn what_was_begun_and_is_not_done_again_is_unknown() {
     let (mut cluster, pids) = agreed(3, 3);
@@ -173,24 +175,24 @@ fn what_was_begun_and_is_not_done_again_is_unknown() {
         redeliver: true,
         ..to(&cluster, pids[1], b"")
     };
-    let call = cluster.call(pids[0], wanted).expect("it is known");
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(ms(50));
     let offers = offered(&mut cluster, pids[1]);
     let begun = cluster.begin_call(pids[1], offers[0].1.id);
-    begun.expect("it waits");
+    begun.expect("the call is pending");
     cluster.dismiss(pids[1], only);
     cluster.run_for(ms(50));
     assert_eq!(
         one(&mut cluster, pids[0], call),
         None,
-        "it waits for the next one"
+        "the call waits for another consumer"
     );
     cluster.run_for(secs(20));
     let gone = CallOutcome::Unknown(Unknown::ConsumerGone);
     assert_eq!(one(&mut cluster, pids[0], call), Some(gone));
 }
 
-/// However long nobody called, a consumer has as much time as the caller gives.
+/// However long the stream was idle, the consumer gets the caller's full deadline.
 #[test]
 fn a_pause_between_calls_costs_none_of_their_time() {
     let (mut cluster, pids) = agreed(4, 3);
@@ -202,21 +204,26 @@ fn a_pause_between_calls_costs_none_of_their_time() {
             deadline: secs(3),
             ..to(&cluster, pids[1], b"")
         };
-        let call = cluster.call(pids[0], wanted).expect("it is known");
+        let call = cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(100));
         let offers = offered(&mut cluster, pids[1]);
         assert_eq!(offers.len(), 1, "after {pause} s");
         let (id, left) = (offers[0].1.id, offers[0].1.left);
         assert!(left > ms(2900), "{left:?} after {pause} s");
-        cluster.begin_call(pids[1], id).expect("it waits");
-        cluster.answer_call(pids[1], id, 0, b"").expect("it began");
+        cluster
+            .begin_call(pids[1], id)
+            .expect("the call is pending");
+        cluster
+            .answer_call(pids[1], id, 0, b"")
+            .expect("the call has begun");
         cluster.run_for(ms(50));
         let told = one(&mut cluster, pids[0], call).expect("an outcome");
         assert_eq!(told == CallOutcome::Told, !answers, "{told:?}");
     }
 }
 
-/// Who was at work while its agent was started anew answers nobody else's call.
+/// Otherwise, a consumer that kept working through a restart of its agent could answer the wrong
+/// call.
 #[test]
 fn no_number_of_a_call_comes_again_after_a_restart() {
     let (mut cluster, pids) = agreed(6, 3);
@@ -225,11 +232,11 @@ fn no_number_of_a_call_comes_again_after_a_restart() {
     for life in 0..3 {
         cluster.attend(callee, &topic(), 1);
         let wanted = to(&cluster, callee, b"");
-        cluster.call(pids[0], wanted).expect("it is known");
+        cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(100));
         let offers = offered(&mut cluster, callee);
-        assert_eq!(offers.len(), 1, "life {life}");
-        assert!(numbers.insert(offers[0].1.id), "life {life}");
+        assert_eq!(offers.len(), 1, "instance {life}");
+        assert!(numbers.insert(offers[0].1.id), "instance {life}");
         cluster.crash(callee);
         let first = cluster.launched(pids[0]).addr;
         let launch = cluster.launched(callee).clone().seed(first);
@@ -244,7 +251,7 @@ fn who_leaves_tells_what_it_knows_of_its_calls() {
     cluster.attend(pids[1], &topic(), 1);
     let mut call = |from: Pid| {
         let wanted = to(&cluster, pids[1], b"");
-        let call = cluster.call(from, wanted).expect("it is known");
+        let call = cluster.call(from, wanted).expect("the target is known");
         cluster.run_for(ms(50));
         call
     };
@@ -252,7 +259,7 @@ fn who_leaves_tells_what_it_knows_of_its_calls() {
     let offers = offered(&mut cluster, pids[1]);
     cluster
         .begin_call(pids[1], offers[0].1.id)
-        .expect("it waits");
+        .expect("the call is pending");
     cluster.leave(pids[0]);
     cluster.run_for(secs(1));
     let unknown = CallOutcome::Unknown(Unknown::Leaving);
@@ -269,7 +276,7 @@ fn nothing_begins_after_its_deadline() {
         let (mut cluster, pids) = agreed(seed, 3);
         cluster.attend(pids[1], &topic(), 1);
         let wanted = to(&cluster, pids[1], b"");
-        let call = cluster.call(pids[0], wanted).expect("it is known");
+        let call = cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(50));
         let offers = offered(&mut cluster, pids[1]);
         cluster.run_for(secs(5));
@@ -286,15 +293,15 @@ fn nothing_begins_after_its_deadline() {
     }
 }
 
-/// When hosts that slept go on, the consumer of one may be quicker than its timers, and than the
-/// caller that gives up.
+/// After a suspension, the consumer may run before the agent's timers fire, and before the caller
+/// cancels the call.
 #[test]
 fn who_slept_past_the_deadline_asks_before_it_begins() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         cluster.attend(pids[1], &topic(), 1);
         let wanted = to(&cluster, pids[1], b"");
-        let call = cluster.call(pids[0], wanted).expect("it is known");
+        let call = cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(50));
         let offers = offered(&mut cluster, pids[1]);
         cluster.pause(pids[0]);
@@ -310,7 +317,7 @@ fn who_slept_past_the_deadline_asks_before_it_begins() {
         assert!(!news.iter().any(may), "seed {seed}: {begun:?}: {news:?}");
         assert!(
             one(&mut cluster, pids[0], call).is_some(),
-            "its caller knows"
+            "the caller gets an outcome"
         );
     }
 }
@@ -320,47 +327,47 @@ fn a_stopped_member_asks_whether_somebody_still_waits() {
     let (mut cluster, pids) = agreed(3, 5);
     cluster.attend(pids[1], &topic(), 1);
     let wanted = to(&cluster, pids[1], b"");
-    let call = cluster.call(pids[0], wanted).expect("it is known");
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(ms(50));
     let offers = offered(&mut cluster, pids[1]);
     cluster
         .begin_call(pids[1], offers[0].1.id)
-        .expect("it waits");
+        .expect("the call is pending");
     cluster
         .answer_call(pids[1], offers[0].1.id, 0, b"")
-        .expect("it has begun");
+        .expect("the call has begun");
     cluster.run_for(ms(2000));
     assert!(one(&mut cluster, pids[0], call).is_some());
-    // The line is idle for two seconds: how old the next call is cannot be told by it.
+    // The stream was idle for two seconds, so its timestamps cannot bound the next call's age.
     let wanted = to(&cluster, pids[1], b"");
-    let call = cluster.call(pids[0], wanted).expect("it is known");
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(ms(4000));
     let offers = offered(&mut cluster, pids[1]);
     cluster
         .begin_call(pids[1], offers[0].1.id)
-        .expect("it was asked, and waits");
+        .expect("the caller confirmed that it is still waiting");
     cluster.run_for(ms(2000));
     let at_work = CallOutcome::Unknown(Unknown::AtWork);
     assert_eq!(one(&mut cluster, pids[0], call), Some(at_work));
 }
 
-/// It was removed wrongly, and came back as another life of the same process: its streams stand.
+/// The callee is wrongly removed, and rejoins as a new instance with its streams still open.
 #[test]
 fn who_came_back_is_called_in_its_new_life() {
     let (mut cluster, pids) = agreed(3, 5);
     cluster.attend(pids[1], &topic(), 8);
     let wanted = to(&cluster, pids[1], b"1");
-    cluster.call(pids[0], wanted).expect("it is known");
+    cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(secs(1));
     cluster.pause(pids[1]);
     cluster.run_for(secs(9));
     let wanted = to(&cluster, pids[1], b"2");
-    // Something is under way all the time, so the stream is never idle.
-    cluster.call(pids[0], wanted).expect("it is known");
+    // Keep a call in flight, so that the stream is never idle.
+    cluster.call(pids[0], wanted).expect("the target is known");
     cluster.resume(pids[1]);
     for _ in 0..40 {
         let wanted = to(&cluster, pids[1], b"3");
-        cluster.call(pids[0], wanted).expect("it is known");
+        cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(500));
     }
     cluster.take_calls(pids[0]);
@@ -369,11 +376,11 @@ fn who_came_back_is_called_in_its_new_life() {
         ..to(&cluster, pids[1], b"4")
     };
     offered(&mut cluster, pids[1]);
-    let call = cluster.call(pids[0], wanted).expect("it is known");
+    let call = cluster.call(pids[0], wanted).expect("the target is known");
     cluster.run_for(ms(100));
     let outcome = one(&mut cluster, pids[0], call);
     let full = CallOutcome::NotDone(NotDone::OtherLife);
-    assert_ne!(outcome, Some(full), "it lives the life that was asked for");
+    assert_ne!(outcome, Some(full), "the callee is the requested instance");
 }
 
 #[test]
@@ -385,13 +392,17 @@ fn a_call_to_a_member_that_dies_ends_at_once() {
             deadline: secs(60),
             ..to(&cluster, pids[1], b"")
         };
-        let call = cluster.call(pids[0], wanted.clone()).expect("it is known");
+        let call = cluster
+            .call(pids[0], wanted.clone())
+            .expect("the target is known");
         cluster.run_for(ms(50));
         cluster.crash(pids[1]);
         cluster.run_for(secs(1));
         let gone = CallOutcome::Unknown(Unknown::MemberGone);
         assert_eq!(one(&mut cluster, pids[0], call), Some(gone), "seed {seed}");
-        let call = cluster.call(pids[0], wanted).expect("it is remembered");
+        let call = cluster
+            .call(pids[0], wanted)
+            .expect("the dead member is still known");
         cluster.run_for(secs(1));
         let gone = CallOutcome::NotDone(NotDone::MemberGone);
         assert_eq!(one(&mut cluster, pids[0], call), Some(gone), "seed {seed}");
@@ -403,24 +414,31 @@ fn a_key_is_one_call_also_from_another_life_of_the_caller() {
     let (mut cluster, pids) = agreed(4, 5);
     cluster.attend(pids[1], &topic(), 4);
     let wanted = NewCall {
-        key: Some(Name::new("4711").expect("a name")),
+        key: Some(Name::new("4711").expect("a valid name")),
         ..to(&cluster, pids[1], b"")
     };
-    cluster.call(pids[0], wanted.clone()).expect("it is known");
+    cluster
+        .call(pids[0], wanted.clone())
+        .expect("the target is known");
     cluster.run_for(ms(50));
     let offers = offered(&mut cluster, pids[1]);
     cluster
         .begin_call(pids[1], offers[0].1.id)
-        .expect("it waits");
+        .expect("the call is pending");
     cluster.crash(pids[0]);
     let again = cluster.restart(pids[0]);
     cluster.run_for(secs(3));
-    let second = cluster.call(again, wanted.clone()).expect("it is known");
+    let second = cluster
+        .call(again, wanted.clone())
+        .expect("the target is known");
     cluster.run_for(ms(100));
-    assert!(offered(&mut cluster, pids[1]).is_empty(), "it runs already");
+    assert!(
+        offered(&mut cluster, pids[1]).is_empty(),
+        "the call is already running"
+    );
     cluster
         .answer_call(pids[1], offers[0].1.id, 0, b"done")
-        .expect("it has begun");
+        .expect("the call has begun");
     cluster.run_for(ms(100));
     let answered = CallOutcome::Answered {
         status: 0,
@@ -428,16 +446,17 @@ fn a_key_is_one_call_also_from_another_life_of_the_caller() {
     };
     assert_eq!(one(&mut cluster, again, second), Some(answered.clone()));
     cluster.run_for(secs(300));
-    let late = cluster.call(pids[2], wanted).expect("it is known");
+    let late = cluster.call(pids[2], wanted).expect("the target is known");
     cluster.run_for(ms(100));
     assert_eq!(
         one(&mut cluster, pids[2], late),
         Some(answered),
-        "it is kept"
+        "the result is retained"
     );
 }
 
-/// Of all members some die meanwhile: each has an outcome, and the call ends with the last.
+/// Some members die during the call. Each member still has an outcome, and the call ends with the
+/// last of them.
 #[test]
 fn all_members_are_called_at_once() {
     let (mut cluster, pids) = agreed(5, 200);
@@ -445,7 +464,7 @@ fn all_members_are_called_at_once() {
         cluster.attend(*pid, &topic(), 1);
     }
     let call = cluster.call(pids[0], of(Target::All(None), b"", secs(30)));
-    let call = call.expect("they are known");
+    let call = call.expect("the members are known");
     let dead: BTreeSet<Pid> = pids.iter().copied().skip(1).step_by(20).collect();
     cluster.run_for(ms(1));
     dead.iter().for_each(|pid| cluster.crash(*pid));
@@ -474,10 +493,12 @@ fn all_members_are_called_at_once() {
                             ends = cluster.now();
                         }
                         CallNews::Offered { offer, .. } => {
-                            cluster.begin_call(*pid, offer.id).expect("it waits");
+                            cluster
+                                .begin_call(*pid, offer.id)
+                                .expect("the call is pending");
                             cluster
                                 .answer_call(*pid, offer.id, 0, b"")
-                                .expect("it began");
+                                .expect("the call has begun");
                         }
                         CallNews::Told { .. } | CallNews::Over { .. } | CallNews::Begun { .. } => {}
                     }
@@ -485,10 +506,12 @@ fn all_members_are_called_at_once() {
                 continue;
             }
             for (_, offer) in offered(&mut cluster, *pid) {
-                cluster.begin_call(*pid, offer.id).expect("it waits");
+                cluster
+                    .begin_call(*pid, offer.id)
+                    .expect("the call is pending");
                 cluster
                     .answer_call(*pid, offer.id, 0, b"")
-                    .expect("it began");
+                    .expect("the call has begun");
             }
         }
     }

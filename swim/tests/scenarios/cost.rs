@@ -1,4 +1,4 @@
-//! The cost of a quiet cluster: the same for every member, whatever its size.
+//! The traffic per member does not grow with the size of the cluster.
 
 use std::time::Duration;
 
@@ -11,17 +11,17 @@ use crate::support::*;
 /// IPv4 and UDP headers of a datagram.
 const HEADER_BYTES: u64 = 28;
 
-/// What sealing will add to a datagram.
+/// The encryption overhead of a datagram.
 const SEAL_BYTES: u64 = 41;
 
-/// Packets and bytes on the wire that a member sends in a second.
+/// The packets and bytes on the wire that an idle member sends per second.
 fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
     let options = Options {
         watch: count <= 200,
         ..options()
     };
     let mut cluster = Cluster::new(seed, options);
-    // Fewer repetitions change nothing once all is said, and are sooner through.
+    // Fewer retransmissions drain the gossip queues sooner, and do not affect the idle cost.
     let config = Config {
         gossip_multiplier: 1,
         ..Config::default()
@@ -36,7 +36,7 @@ fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
     cluster.run_for(secs(60 + count as u64 / 25));
     let before: Vec<_> = pids.iter().map(|pid| cluster.traffic(*pid)).collect();
     cluster.run_for(measured);
-    assert!(cluster.agrees(), "quiet is quiet");
+    assert!(cluster.agrees(), "an idle cluster stays in agreement");
     let (mut packets, mut bytes) = (0, 0);
     let mut most = 0;
     for (pid, before) in pids.iter().zip(&before) {
@@ -46,7 +46,7 @@ fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
         packets += own;
         bytes += on_wire;
         most = most.max(on_wire);
-        assert_eq!(traffic.streams_opened, 0, "quiet members open no streams");
+        assert_eq!(traffic.streams_opened, 0, "idle members open no streams");
         assert_eq!(
             cluster.node(*pid).stats().datagrams_sent,
             cluster.traffic(*pid).datagrams_sent
@@ -88,7 +88,7 @@ fn names_of_usual_length_stay_within_the_budget() {
             Launch::numbered(at).addr,
         );
         launch.tags = muster_swim::Tags::new([("zone", "eu-west-1a"), ("role", "web")])
-            .expect("the tags fit");
+            .expect("within the limits");
         launch
     };
     let pids = cluster.grow(60, named);
@@ -110,29 +110,30 @@ fn names_of_usual_length_stay_within_the_budget() {
         .sum();
     let each = bytes as f64 / 60.0 / 120.0;
     println!("names of 24 bytes: {each:.1} B/s");
-    // What every member may cost, and its share of 30 packets a second of all voters together
-    // (design: Watching), each of them with headers and sealing.
+    // The budget per member, plus its share of the voters' 30 packets a second (design: Watching),
+    // including headers and encryption overhead.
     let share = 30.0 * (HEADER_BYTES as f64 + SEAL_BYTES as f64 + 75.0) / 60.0;
     assert!(each <= 270.0 + share, "{each:.1} B/s");
 }
 
-/// Many that watched the dead know it at once, and all would tell the coordinator.
+/// Many buddies notice at the same time, and all of them could report to the coordinator.
 #[test]
 fn a_tenth_that_is_killed_at_once_costs_nobody_much() {
     assert!(received_when_a_tenth_ends(Cluster::crash, secs(1)) < 20_000);
 }
 
-/// Each has eight witnesses, and each witness has heard of many suspects.
+/// Each dead member has eight witnesses, and each witness has many suspicions to gossip.
 #[test]
 fn a_tenth_that_is_switched_off_at_once_costs_nobody_much() {
     assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 40_000);
 }
 
-/// The most bytes that a survivor of 300 receives in the time in which all learn of it.
+/// Kills 30 of 300 members with `end`, and returns the most bytes that a survivor receives while
+/// they are removed.
 fn received_when_a_tenth_ends(end: fn(&mut Cluster, Pid), within: Duration) -> u64 {
     let mut cluster = Cluster::new(1, options());
     let pids = cluster.grow(300, Launch::numbered);
-    must(&mut cluster, secs(60), "they met", Cluster::is_unanimous);
+    must(&mut cluster, secs(60), "all agree", Cluster::is_unanimous);
     cluster.run_for(secs(10));
     let votes = voting(&cluster, &pids);
     let others = all_but(&pids, &votes);
@@ -144,7 +145,7 @@ fn received_when_a_tenth_ends(end: fn(&mut Cluster, Pid), within: Duration) -> u
         let at = pids.iter().position(|known| known == pid);
         let since = cluster
             .traffic(*pid)
-            .since(&before[at.expect("it is one of them")]);
+            .since(&before[at.expect("a known process")]);
         since.bytes_received + since.stream_bytes_received
     };
     let most = votes.iter().chain(rest).map(received).max();

@@ -1,4 +1,4 @@
-//! Crashes of processes and hosts: known to all in bounded time.
+//! All members detect a crashed process or host in bounded time.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::decided::{all_but, voting};
 use crate::support::*;
 use crate::verdicts::agreed;
 
-/// How long until the first and until the last survivor told that the victim is unreachable.
+/// The times until the first and the last survivor report the victim as unreachable.
 fn detection(
     seed: u64,
     count: usize,
@@ -20,16 +20,19 @@ fn detection(
     let victim = pids.remove(cluster.dice().number(0..count));
     let since = cluster.now();
     kill(&mut cluster, victim);
-    must(&mut cluster, limit, "all survivors know", |cluster| {
-        all_hold(cluster, &pids, &[victim], State::Unreachable)
-    });
+    must(
+        &mut cluster,
+        limit,
+        "all survivors detect the crash",
+        |cluster| all_hold(cluster, &pids, &[victim], State::Unreachable),
+    );
     cluster.run_for(secs(30));
-    assert!(cluster.agrees(), "nobody else is lost");
+    assert!(cluster.agrees(), "no other member is affected");
     cluster.check();
     let mut times = Vec::new();
     for pid in &pids {
         let told = told(&cluster, *pid, victim, "member-unreachable", since);
-        assert_eq!(told.len(), 1, "{pid:?} tells it once");
+        assert_eq!(told.len(), 1, "{pid:?} reports it once");
         times.push(told[0] - since);
     }
     times.sort();
@@ -47,7 +50,8 @@ fn measure(what: &str, count: usize, limit: Duration, kill: impl Fn(&mut Cluster
     firsts.sort();
     lasts.sort();
     println!(
-        "{what} of {count}: first knows after {:?} (median) {:?} (worst), all know after {:?}, {:?}",
+        "{what} of {count}: first detection after {:?} (median) {:?} (worst), last after {:?}, \
+         {:?}",
         firsts[firsts.len() / 2],
         firsts[firsts.len() - 1],
         lasts[lasts.len() / 2],
@@ -55,8 +59,9 @@ fn measure(what: &str, count: usize, limit: Duration, kill: impl Fn(&mut Cluster
     );
 }
 
-/// Without a coordinator: two observers whom the host refused are enough for the hint. Of two
-/// members one is left, and of three the other may be no buddy yet.
+/// Without a coordinator, two observers that were refused are enough for the hint. Small clusters
+/// are slower: of two members only one is left, and of three the second survivor may not be a buddy
+/// yet.
 #[test]
 fn a_killed_process_is_known_to_all() {
     for (count, limit) in [(2, secs(10)), (3, secs(10)), (5, ms(250)), (30, ms(250))] {
@@ -99,12 +104,12 @@ fn the_death_of_a_third_at_once_is_known_to_all_others() {
             let took = must(
                 &mut cluster,
                 secs(20),
-                "all survivors know all victims",
+                "all survivors detect all victims",
                 |cluster| all_hold(cluster, &survivors, &victims, State::Unreachable),
             );
-            println!("seed {seed}: 20 of 60 (hosts: {host}) are known to all after {took:?}");
+            println!("seed {seed}: all detected 20 of 60 (hosts: {host}) after {took:?}");
             cluster.run_for(secs(30));
-            assert!(cluster.agrees(), "and nobody else is lost");
+            assert!(cluster.agrees(), "no other member is affected");
             for (at, event) in all_told(&cluster, "member-unreachable", since) {
                 let names = victims.iter().map(|pid| &cluster.launched(*pid).name);
                 let about_victim = names
@@ -124,7 +129,12 @@ fn the_last_survivor_knows_that_it_is_alone() {
         for victim in &pids[1..] {
             cluster.crash(*victim);
         }
-        must(&mut cluster, secs(40), "one is left", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(40),
+            "the survivor detects all crashes",
+            Cluster::agrees,
+        );
     }
 }
 
@@ -154,7 +164,10 @@ fn the_kind_of_silence_is_told() {
                 }
             }));
         }
-        assert!(!seen.is_empty(), "somebody met {expected:?} itself");
+        assert!(
+            !seen.is_empty(),
+            "some member observed {expected:?} directly"
+        );
         assert!(
             seen.iter().all(|silence| *silence == expected),
             "{expected:?}, not {seen:?}"
@@ -176,7 +189,7 @@ fn a_member_that_crashes_while_it_joins_is_known_to_all_or_none() {
     }
 }
 
-/// At their own turns the last of them would be missed up to a second after the first.
+/// With regular probes alone, the last host would be detected up to a second after the first.
 #[test]
 fn hosts_that_are_cut_off_together_are_all_probed_when_the_first_is_missed() {
     for seed in seeds(0..10) {
@@ -188,11 +201,14 @@ fn hosts_that_are_cut_off_together_are_all_probed_when_the_first_is_missed() {
         cluster.run_for(secs(4));
         let missed = gone.iter().map(|of| {
             let suspects = |at: &Pid| told(&cluster, *at, *of, "member-suspect", cut);
-            pids.iter().flat_map(suspects).min().expect("it is missed")
+            pids.iter()
+                .flat_map(suspects)
+                .min()
+                .expect("the host is suspected")
         });
         let mut missed: Vec<_> = missed.collect();
         missed.sort();
-        // One round, and another one for whom a host that is gone was to probe.
+        // Allow one probe round, and a second one for a host whose prober has failed too.
         assert!(missed[3] - missed[0] < ms(600), "seed {seed}: {missed:?}");
     }
 }

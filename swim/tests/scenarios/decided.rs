@@ -1,4 +1,4 @@
-//! Verdicts under faults: who is faulty itself, what is lost at once, what stands still.
+//! Verdicts under faults: faulty observers, mass failures, stalls and partitions.
 
 use muster_swim::sim::checks::accuracy;
 use muster_swim::sim::{Cluster, Condition, Keeping, Launch, Pid};
@@ -7,7 +7,7 @@ use muster_swim::{Answer, Config, Finding, Quorum, Silence, State, Tags, Time};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator, quorum, view, voters};
 
-/// How often any of `at` told that any of `of` was removed, each removal once.
+/// How many removals of members in `of` the member `at` has reported since `since`.
 fn removals(cluster: &Cluster, at: Pid, of: &[Pid], since: Time) -> usize {
     let each = of.iter().filter(|of| **of != at);
     each.map(|of| told(cluster, at, *of, "member-dead", since).len())
@@ -72,7 +72,7 @@ fn one_that_accuses_everybody_convicts_nobody() {
         let others = all_but(&pids, &[deaf]);
         let since = cluster.now();
         let host = cluster.host(deaf);
-        // It gets its word out, and hears nobody: it accuses all of its buddies.
+        // It can send but not receive, so it accuses all its buddies.
         cluster.network().deafen(host);
         cluster.run_for(secs(60));
         assert!(!accusations_by(&cluster, deaf, since).is_empty());
@@ -103,7 +103,7 @@ fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
         let (mut cluster, pids) = agreed(seed, 12);
         let voting = voting(&cluster, &pids);
         let mut gone = all_but(&pids, &voting)[..4].to_vec();
-        let coordinator = coordinator(&cluster).expect("one decides");
+        let coordinator = coordinator(&cluster).expect("there is a coordinator");
         gone.extend(&all_but(&voting, &[coordinator])[..2]);
         for pid in &gone {
             cluster.crash_host(*pid);
@@ -112,8 +112,8 @@ fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
         let took = must(&mut cluster, secs(60), "all are removed", |cluster| {
             all_hold(cluster, &left, &gone, State::Dead)
         });
-        println!("half is removed after {took:?}");
-        must(&mut cluster, secs(10), "they agree", Cluster::is_unanimous);
+        println!("half of the cluster was removed after {took:?}");
+        must(&mut cluster, secs(10), "all agree", Cluster::is_unanimous);
     }
 }
 
@@ -121,7 +121,7 @@ fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
 fn a_coordinator_that_was_paused_neither_decides_nor_answers_from_the_past() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 7);
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         let epoch = cluster.node(old).agreement(cluster.clock(old)).epoch;
         cluster.pause(old);
         cluster.run_for(secs(30));
@@ -133,7 +133,7 @@ fn a_coordinator_that_was_paused_neither_decides_nor_answers_from_the_past() {
         cluster.run_for(secs(6));
         let answers = cluster.answers(old).iter();
         let mut answers = answers.filter(|(of, _)| *of == ticket);
-        let (_, answer) = answers.next().expect("it is answered");
+        let (_, answer) = answers.next().expect("the read is answered");
         match answer {
             Answer::Current(view) => assert!(*view >= last),
             Answer::Failed(_) => {}
@@ -145,18 +145,18 @@ fn a_coordinator_that_was_paused_neither_decides_nor_answers_from_the_past() {
     }
 }
 
-/// While the patience with it lasts, the coordinator can tell what it waits for.
+/// During the stall timeout, the coordinator can show the evidence in the open case.
 #[test]
 fn of_a_process_that_stalls_the_coordinator_tells_who_found_it_so() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 10);
-        let decides = coordinator(&cluster).expect("somebody decides");
+        let decides = coordinator(&cluster).expect("there is a coordinator");
         let stalled = all_but(&pids, &[decides])[0];
         let (name, since) = (cluster.launched(stalled).name.clone(), cluster.now());
         cluster.pause(stalled);
         cluster.run_for(secs(4));
         let open = |cluster: &Cluster, at| cluster.node(at).open_case(name.as_str());
-        let case = open(&cluster, decides).expect("it is heard");
+        let case = open(&cluster, decides).expect("a case is open");
         assert!(case.opened >= since && case.opened < cluster.now());
         let found = |finding| finding == Finding::Unreached(Silence::Stalled);
         let words = case.testimonies.iter();
@@ -166,10 +166,14 @@ fn of_a_process_that_stalls_the_coordinator_tells_who_found_it_so() {
             .collect();
         assert!(by.len() >= 2, "{case:?}");
         for other in all_but(&pids, &[decides, stalled]) {
-            assert_eq!(open(&cluster, other), None, "only the coordinator has it");
+            assert_eq!(
+                open(&cluster, other),
+                None,
+                "only the coordinator has the case"
+            );
         }
         cluster.run_for(secs(4));
-        assert_eq!(open(&cluster, decides), None, "it is decided");
+        assert_eq!(open(&cluster, decides), None, "the case is closed");
         assert_eq!(removals(&cluster, decides, &[stalled], since), 1);
     }
 }
@@ -191,7 +195,7 @@ fn of_five_three_go_on_and_two_say_that_they_cannot() {
         must(
             &mut cluster,
             secs(60),
-            "the three remove the two",
+            "the majority removes the minority",
             |cluster| {
                 all_hold(cluster, &many, &few, State::Dead)
                     && few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
@@ -214,11 +218,16 @@ fn members_restarted_one_by_one_keep_their_quorum() {
         let since = cluster.now();
         for pid in &pids {
             cluster.leave(*pid);
-            must(&mut cluster, secs(20), "it has left", |cluster| {
+            must(&mut cluster, secs(20), "the member has left", |cluster| {
                 matches!(cluster.condition(*pid), Condition::Stopped(..))
             });
             cluster.restart(*pid);
-            must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
+            must(
+                &mut cluster,
+                secs(30),
+                "the member is back",
+                Cluster::is_unanimous,
+            );
         }
         assert_eq!(all_told(&cluster, "quorum-lost", since), []);
     }
@@ -241,7 +250,7 @@ fn a_quarter_of_all_datagrams_or_a_tenth_of_all_packets_lost_for_a_minute_remove
     }
 }
 
-/// Also when nothing happens that would have to be saved: it must be known before it is needed.
+/// This must work in an idle cluster too, so that a failed disk is found before it is needed.
 #[test]
 fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
     for seed in seeds(0..10) {
@@ -253,7 +262,7 @@ fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
         } else {
             cluster.hang_disk(bad, true);
         }
-        must(&mut cluster, secs(20), "another one votes", |cluster| {
+        must(&mut cluster, secs(20), "the voter is replaced", |cluster| {
             let some = all_but(&pids, &[bad])[0];
             let names = cluster.node(some).agreement(cluster.clock(some)).voters;
             cluster.is_unanimous()
@@ -269,12 +278,15 @@ fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
 fn a_coordinator_that_hears_nothing_is_replaced_within_ten_seconds() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
-        let deaf = coordinator(&cluster).expect("somebody decides");
+        let deaf = coordinator(&cluster).expect("there is a coordinator");
         let host = cluster.launched(deaf).addr.ip();
         cluster.network().deafen(host);
-        must(&mut cluster, secs(10), "another one decides", |cluster| {
-            coordinator(cluster).is_some_and(|pid| pid != deaf)
-        });
+        must(
+            &mut cluster,
+            secs(10),
+            "there is a new coordinator",
+            |cluster| coordinator(cluster).is_some_and(|pid| pid != deaf),
+        );
         let others = all_but(&pids, &[deaf]);
         assert!(
             others
@@ -297,14 +309,14 @@ fn who_never_votes_is_a_member_like_all_others() {
         assert_eq!(
             voters(&cluster, pids[0]),
             1,
-            "two that can vote are one voter"
+            "two eligible members give one voter"
         );
         let before = view(&cluster, pids[0]);
         cluster.crash(pids[7]);
         must(
             &mut cluster,
             secs(20),
-            "it is removed",
+            "the member is removed",
             Cluster::is_unanimous,
         );
         assert!(view(&cluster, pids[0]) > before);
@@ -316,24 +328,24 @@ fn voters_are_spread_over_zones() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed_with(seed, 9, |at| {
             let mut launch = Launch::numbered(at);
-            // Most, and the first of them, are in one zone.
+            // Most members, including the first ones, are in zone a.
             let zone = ["a", "a", "a", "a", "a", "a", "a", "b", "c"][at];
-            launch.tags = Tags::new([("zone", zone)]).expect("it fits");
+            launch.tags = Tags::new([("zone", zone)]).expect("within the limits");
             launch.config.voters = 3;
             launch
         });
+        must(&mut cluster, secs(20), "each zone has a voter", |cluster| {
+            let voting = voting(cluster, &pids);
+            voting.len() == 3 && voting.contains(&pids[7]) && voting.contains(&pids[8])
+        });
+        // The quorum survives the loss of a whole zone.
+        cluster.crash_host(pids[8]);
         must(
             &mut cluster,
-            secs(20),
-            "one of each zone votes",
-            |cluster| {
-                let voting = voting(cluster, &pids);
-                voting.len() == 3 && voting.contains(&pids[7]) && voting.contains(&pids[8])
-            },
+            secs(30),
+            "the cluster keeps its quorum",
+            Cluster::is_unanimous,
         );
-        // A zone lost as a whole leaves a quorum.
-        cluster.crash_host(pids[8]);
-        must(&mut cluster, secs(30), "it goes on", Cluster::is_unanimous);
     }
 }
 
@@ -372,8 +384,13 @@ fn two_clusters_that_meet_stay_two_and_say_so() {
             }
             cluster.run_for(secs(10));
         }
-        let lineage =
-            |cluster: &Cluster, pid: Pid| cluster.node(pid).mark().expect("it is in one").lineage;
+        let lineage = |cluster: &Cluster, pid: Pid| {
+            cluster
+                .node(pid)
+                .mark()
+                .expect("the member has a history")
+                .lineage
+        };
         let (one, two) = (lineage(&cluster, pids[0]), lineage(&cluster, pids[3]));
         assert_ne!(one, two);
         cluster.join(pids[4], &[Launch::numbered(1).addr.to_string()]);
@@ -385,7 +402,7 @@ fn two_clusters_that_meet_stay_two_and_say_so() {
             let voters = cluster.node(*pid).agreement(cluster.clock(*pid)).voters;
             assert_eq!(voters.len(), 3, "seed {seed}, member {at}: {voters:?}");
         }
-        // Nor do they take each other's cuts, which bear the same numbers.
+        // Neither cluster applies the other's cuts, although they have the same numbers.
         cluster.crash(pids[5]);
         cluster.run_for(secs(20));
         assert_eq!(cluster.state(pids[3], pids[5]), Some(State::Dead));
@@ -404,7 +421,7 @@ fn a_lone_member_that_lost_its_memory_admits_nobody_of_its_old_cluster() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         let lineage = cluster.node(pids[1]).mark().map(|mark| mark.lineage);
-        // It hears of them sooner than it learns their history.
+        // With this latency, it hears of the other members before it learns their history.
         cluster.network().faults().latency = (ms(40)..ms(50)).into();
         cluster.crash(pids[0]);
         cluster.wipe_disk(pids[0]);
@@ -431,7 +448,7 @@ fn a_cluster_of_one_holds_its_quorum_when_nothing_happens() {
     }
 }
 
-/// Packets that the coordinator sends in a second, and all members together.
+/// The packets per second sent by the coordinator, and by all members together.
 fn packets(count: usize, verdicts: bool, measured: std::time::Duration) -> (f64, f64) {
     let mut config = Config::default();
     config.parts.verdicts = verdicts;
@@ -448,7 +465,7 @@ fn packets(count: usize, verdicts: bool, measured: std::time::Duration) -> (f64,
     } else {
         Cluster::agrees
     };
-    must(&mut cluster, secs(60), "all are there", ready);
+    must(&mut cluster, secs(60), "all have joined", ready);
     cluster.run_for(secs(60));
     let one = coordinator(&cluster).unwrap_or(pids[0]);
     let before: Vec<_> = pids.iter().map(|pid| cluster.traffic(*pid)).collect();
@@ -469,7 +486,8 @@ fn the_cost_of_verdicts_does_not_depend_on_the_size() {
     let (small, with) = packets(10, true, secs(120));
     let (large, _) = packets(100, true, secs(120));
     println!(
-        "coordinator of 10: {small:.2}, of 100: {large:.2} packets/s; 10 in all: {with:.2}, without {without:.2}"
+        "packets/s: coordinator of 10: {small:.2}, of 100: {large:.2}; all 10: {with:.2}, without \
+         verdicts: {without:.2}"
     );
     assert!((small - large).abs() < 0.5);
     assert!(with - without <= 30.0);
@@ -481,13 +499,13 @@ fn voters_that_restart_keep_quiet_while_the_old_lease_lasts() {
         let (mut cluster, pids) = agreed_with(seed, 3, |at| {
             let mut launch = Launch::numbered(at);
             launch.config.lease = secs(5);
-            // Addresses are not stored: who restarts finds the others by its seeds.
+            // Give the restarted members seeds through which they can find each other.
             (1..3).fold(launch, |launch, seed| match at {
                 0 => launch,
                 _ => launch.seed(Launch::numbered(seed).addr),
             })
         });
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         if old != pids[0] {
             continue;
         }
@@ -498,10 +516,13 @@ fn voters_that_restart_keep_quiet_while_the_old_lease_lasts() {
         }
         let again: Vec<Pid> = others.iter().map(|pid| cluster.restart(*pid)).collect();
         cluster.partition(&[old]);
-        // That no two decide at once is looked at at every step.
-        let took = must(&mut cluster, secs(60), "another one decides", |cluster| {
-            coordinator(cluster).is_some_and(|new| again.contains(&new))
-        });
+        // The simulator checks at every step that there is at most one coordinator.
+        let took = must(
+            &mut cluster,
+            secs(60),
+            "there is a new coordinator",
+            |cluster| coordinator(cluster).is_some_and(|new| again.contains(&new)),
+        );
         assert!(took > secs(4), "{took:?}");
         cluster.check();
     }
@@ -511,9 +532,10 @@ fn voters_that_restart_keep_quiet_while_the_old_lease_lasts() {
 fn a_coordinator_that_is_cut_off_answers_nothing_from_the_past() {
     for seed in seeds(0..10) {
         let (mut cluster, _) = agreed(seed, 7);
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         cluster.partition(&[old]);
-        // It may take the quorum for held for a while; an older view than others saw is no answer.
+        // It may believe for a while that it has a quorum. The simulator checks that it never
+        // answers with an older view than others have seen.
         for _ in 0..40 {
             cluster.run_for(ms(500));
             cluster.confirm_view(old);
@@ -532,7 +554,7 @@ fn the_word_of_one_convicts_nobody_when_nobody_else_can_tell() {
             launch
         });
         let since = cluster.now();
-        let alone = coordinator(&cluster).expect("one decides");
+        let alone = coordinator(&cluster).expect("there is a coordinator");
         let others = all_but(&pids, &[alone]);
         cluster.separate(&[alone], &others[..1]);
         cluster.pause(others[1]);
@@ -554,12 +576,18 @@ fn what_was_proposed_under_loss_is_decided() {
             pids.push(cluster.launch(newcomer));
             cluster.run_for(secs(3));
             cluster.network().faults().loss = 0.0;
-            // Who was removed under loss waits to be a member again: that is no proposal.
+            // Do not require unanimity: a member that was removed during the loss is still waiting
+            // for readmission, which is not a pending proposal.
             let name = cluster.launched(pids[pids.len() - 1]).name.clone();
-            must(&mut cluster, secs(60), "it is decided", |cluster| {
-                let mut members = cluster.node(pids[0]).standings();
-                cluster.holds_one_view() && members.any(|member| member.name == name)
-            });
+            must(
+                &mut cluster,
+                secs(60),
+                "the new member is admitted",
+                |cluster| {
+                    let mut members = cluster.node(pids[0]).standings();
+                    cluster.holds_one_view() && members.any(|member| member.name == name)
+                },
+            );
         }
     }
 }

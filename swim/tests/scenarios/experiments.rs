@@ -1,4 +1,4 @@
-//! The set-ups are those of the papers; every one of them can be run.
+//! The experiments match the papers' setups and results, and all of them can be run.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ fn outcome(cell: &Cell) -> Outcome {
         watch: false,
         ..RunOptions::default()
     };
-    let mut run = Run::new(&cell.scenario, cell.seed, options).expect("set-ups can be run");
+    let mut run = Run::new(&cell.scenario, cell.seed, options).expect("a valid scenario");
     while run.advance() {}
     run.finish()
 }
@@ -27,7 +27,7 @@ fn run(experiment: &Experiment) -> Report {
 
 #[test]
 fn the_grid_of_the_interval_experiment_is_that_of_the_paper() {
-    let e1 = Experiment::named("e1").expect("it exists");
+    let e1 = Experiment::named("e1").expect("the experiment exists");
     let cells = e1.cells(Scale::Full, 10, 0);
     let swim = cells.iter().filter(|cell| cell.row == "SWIM here");
     assert_eq!(swim.count(), 4320);
@@ -35,8 +35,8 @@ fn the_grid_of_the_interval_experiment_is_that_of_the_paper() {
         let step = &cell.scenario.steps[0];
         let lasts = step.lasts.expect("an anomaly ends");
         assert!(cell.scenario.duration >= std::time::Duration::from_secs(120));
-        // To the end of the next anomaly: less than one more cycle.
-        let cycle = step.every.expect("it comes again");
+        // A run ends with the current anomaly, which takes less than one more cycle.
+        let cycle = step.every.expect("the step repeats");
         assert!(cell.scenario.duration < std::time::Duration::from_secs(121) + cycle + lasts);
     }
 }
@@ -66,10 +66,10 @@ fn every_report_has_a_figure_in_every_column() {
 #[test]
 fn a_title_names_the_sizes_that_ran() {
     let title = |name: &str, scale: Scale| {
-        let experiment = Experiment::named(name).expect("it exists");
+        let experiment = Experiment::named(name).expect("the experiment exists");
         let cells = experiment.cells(scale, 1, 1);
         let crash = Scenario::quiet(2, muster_swim::Config::lan());
-        let outcome = Run::new(&crash, 1, RunOptions::default()).expect("it can be run");
+        let outcome = Run::new(&crash, 1, RunOptions::default()).expect("a valid scenario");
         let outcome = outcome.finish();
         let results = cells.iter().map(|cell| Result {
             cell,
@@ -83,7 +83,7 @@ fn a_title_names_the_sizes_that_ran() {
         assert!(full.contains(experiment.about), "{full}");
     }
     for (name, expected) in [
-        ("e1", "e1: false deaths while C of 128 members stall"),
+        ("e1", "e1: false positives while C of 128 members stall"),
         ("e4", "in protocol periods, 16 members (SWIM"),
         ("e6", "e6: 10 of 60 members crash at once"),
         (
@@ -96,9 +96,9 @@ fn a_title_names_the_sizes_that_ran() {
     }
 }
 
-/// The cells of an experiment that fit, each run so often.
+/// Runs the matching cells of an experiment's row, with `times` repetitions.
 fn some(name: &str, row: &str, times: u32, fits: impl Fn(&Cell) -> bool) -> Vec<Outcome> {
-    let experiment = Experiment::named(name).expect("it exists");
+    let experiment = Experiment::named(name).expect("the experiment exists");
     let cells = experiment.cells(Scale::Full, times, 1);
     let chosen = cells.iter().filter(|cell| cell.row == row && fits(cell));
     let outcomes: Vec<Outcome> = chosen.map(outcome).collect();
@@ -106,7 +106,7 @@ fn some(name: &str, row: &str, times: u32, fits: impl Fn(&Cell) -> bool) -> Vec<
     outcomes
 }
 
-/// Members that are slow at once, and for how long.
+/// Which members stall, and for how long.
 fn stall(cell: &Cell) -> (Whom, Duration) {
     let step = &cell.scenario.steps[0];
     (step.whom.clone(), step.lasts.expect("a stall ends"))
@@ -118,14 +118,14 @@ fn swim_and_lifeguard_are_as_quick_as_published() {
         let (whom, lasts) = stall(cell);
         whom == Whom::Some(12) && lasts >= Duration::from_secs(16)
     };
-    // Medians of Lifeguard's table of latencies: first detection, and everywhere.
+    // The medians from Lifeguard's latency table: first detection, and full dissemination.
     let published = [
         ("SWIM here", 12.44, 12.90),
         ("Lifeguard here", 12.45, 12.91),
         ("Lifeguard tuned here", 6.61, 7.11),
     ];
     for (row, first, everywhere) in published {
-        // Medians of a dozen alone are too far apart.
+        // Repeat the runs, because the median of a dozen samples varies too much.
         let outcomes = some("e2", row, 3, long);
         let fates = || outcomes.iter().flat_map(|outcome| &outcome.fates);
         for (published, spread) in [
@@ -135,11 +135,14 @@ fn swim_and_lifeguard_are_as_quick_as_published() {
                 Spread::of(fates().filter_map(|fate| fate.everywhere)),
             ),
         ] {
-            let median = spread.median().expect("it was detected").as_secs_f64();
+            let median = spread
+                .median()
+                .expect("the stall was detected")
+                .as_secs_f64();
             let ratio = median / published;
             assert!(
                 (0.9..1.1).contains(&ratio),
-                "{row}: {median} s for {published} s"
+                "{row}: {median} s, published: {published} s"
             );
         }
     }
@@ -149,7 +152,7 @@ fn swim_and_lifeguard_are_as_quick_as_published() {
 fn the_five_protocols_stand_in_the_published_order() {
     let worst = |cell: &Cell| {
         let (whom, lasts) = stall(cell);
-        let between = cell.scenario.steps[0].every.expect("it comes again") - lasts;
+        let between = cell.scenario.steps[0].every.expect("the step repeats") - lasts;
         whom == Whom::Some(20)
             && lasts == Duration::from_millis(16_384)
             && between <= Duration::from_millis(64)
@@ -168,7 +171,7 @@ fn the_five_protocols_stand_in_the_published_order() {
     let deaths = rows.map(deaths);
     let [swim, buddy, probe, suspicion, lifeguard] = deaths;
     assert!(swim > buddy && buddy > probe, "{rows:?}: {deaths:?}");
-    // Of the last two so few runs show next to none: what is between them the whole grid shows.
+    // In so few runs, the last two have almost no false positives, so they cannot be ranked.
     assert!(
         probe > 100 * suspicion.max(lifeguard),
         "{rows:?}: {deaths:?}"

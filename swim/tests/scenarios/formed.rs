@@ -1,4 +1,5 @@
-//! Clusters that begin formed, as large simulations do, behave as those that came together.
+//! A cluster that starts already formed, as in large simulations, behaves like one whose members
+//! joined.
 
 use muster_swim::sim::scenario::{BuiltIn, Outcome, Run, RunOptions};
 use muster_swim::sim::{Cluster, Faults, Launch, Options};
@@ -15,10 +16,10 @@ fn outcome(mut run: Run) -> Outcome {
 #[test]
 fn a_formed_cluster_costs_and_notices_as_much_as_one_that_came_together() {
     for name in ["quiet", "crash"] {
-        let built_in = BuiltIn::named(name).expect("there is one");
+        let built_in = BuiltIn::named(name).expect("it exists");
         let scenario = built_in.scenario(200, &Config::lan(), &Faults::default());
         let [joined, formed] = [Run::new, Run::formed].map(|start| {
-            outcome(start(&scenario, 1, RunOptions::default()).expect("it can be run"))
+            outcome(start(&scenario, 1, RunOptions::default()).expect("a valid scenario"))
         });
         assert_eq!(formed.violations, []);
         let ratio = formed.traffic.packets_sent / joined.traffic.packets_sent;
@@ -39,12 +40,15 @@ fn members_of_a_formed_cluster_die_come_back_and_take_in_others() {
     let seeded = |at| Launch::numbered(at).seed(Launch::numbered(50).addr);
     let pids: Vec<_> = (0..200).map(|at| cluster.launch(seeded(at))).collect();
     cluster.form();
-    assert!(cluster.agrees(), "all know all at once");
+    assert!(
+        cluster.agrees(),
+        "all members know each other from the start"
+    );
     cluster.run_for(secs(15));
     assert_eq!(voting(&cluster, &pids).len(), 5);
     let dead = [pids[0], pids[77]];
     dead.iter().for_each(|pid| cluster.crash_host(*pid));
-    must(&mut cluster, secs(5), "they are removed", |cluster| {
+    must(&mut cluster, secs(5), "both are removed", |cluster| {
         all_hold(cluster, &all_but(&pids, &dead), &dead, State::Dead)
     });
     for at in [0, 77, 200] {

@@ -1,5 +1,5 @@
-//! Clusters form as people set them up, from one list of seeds for all hosts, and stay one: seats
-//! of voters wait for whoever stopped or died.
+//! Hosts with the same seed list form exactly one cluster, and voter slots stay reserved for voters
+//! that stop or die.
 
 use muster_swim::sim::{Cluster, Condition, Launch, Pid};
 use muster_swim::{Awaited, EventKind, Lineage, Name, Quorum};
@@ -8,7 +8,7 @@ use crate::decided::{all_but, voting};
 use crate::support::*;
 use crate::verdicts::{agreed, quorum};
 
-/// Of three that have the same names as seeds one is switched off, and another one knows it not.
+/// Three hosts have the same seed names. One is powered off, and another cannot resolve its name.
 #[test]
 fn a_name_that_one_host_cannot_look_up_keeps_the_others_from_nothing() {
     for seed in seeds(0..20) {
@@ -25,9 +25,12 @@ fn a_name_that_one_host_cannot_look_up_keeps_the_others_from_nothing() {
         let off = seed as usize % 3;
         let here = [(off + 1) % 3, (off + 2) % 3].map(|at| cluster.launch(launch(at)));
         cluster.hide_name(here[seed as usize / 3 % 2], names[off]);
-        must(&mut cluster, secs(40), "two of three decide", |cluster| {
-            all_decide(cluster, &here)
-        });
+        must(
+            &mut cluster,
+            secs(40),
+            "two of three have a quorum",
+            |cluster| all_decide(cluster, &here),
+        );
         let last = cluster.launch(launch(off));
         must(&mut cluster, secs(20), "the third one joins", |cluster| {
             all_decide(cluster, &[here[0], here[1], last])
@@ -36,7 +39,7 @@ fn a_name_that_one_host_cannot_look_up_keeps_the_others_from_nothing() {
     }
 }
 
-/// Starts member number `at` of `count` that have all of them as seeds.
+/// Starts member `at` of `count` members, with all of them as seeds.
 fn start(cluster: &mut Cluster, at: usize, count: usize) -> Pid {
     let all = (0..count).map(|of| Launch::numbered(of).addr);
     let launch = all.fold(Launch::numbered(at), Launch::seed);
@@ -56,7 +59,7 @@ fn all_decide(cluster: &Cluster, pids: &[Pid]) -> bool {
     pids.all(|pid| quorum(cluster, *pid) == Quorum::Held)
 }
 
-/// Three voters that were stopped, all or one after another, with the names they had.
+/// A cluster of three voters.
 fn three(seed: u64) -> (Cluster, Vec<Pid>) {
     let (cluster, pids) = agreed(seed, 3);
     assert_eq!(voters(&cluster, pids[0]).len(), 3);
@@ -73,11 +76,11 @@ fn hosts_with_one_list_of_seeds_form_one_cluster() {
             pids.push(start(&mut cluster, at, count));
             cluster.run_for(ms(seed * 37 % 500));
         }
-        must(&mut cluster, secs(15), "it forms", |cluster| {
+        must(&mut cluster, secs(15), "the cluster forms", |cluster| {
             cluster.is_unanimous() && all_decide(cluster, &pids)
         });
         if count >= 3 {
-            // At once: one of them may die the moment after.
+            // The voters must be added immediately, because a member could die right after forming.
             cluster.run_for(ms(200));
             assert!(voters(&cluster, pids[0]).len() >= 3, "seed {seed}");
         }
@@ -85,7 +88,7 @@ fn hosts_with_one_list_of_seeds_form_one_cluster() {
     }
 }
 
-/// It was said on some hosts how many to expect, and forgotten on others.
+/// `expect` is set on some hosts and missing on others.
 #[test]
 fn hosts_of_one_list_form_a_cluster_also_when_some_expect_a_number() {
     for seed in seeds(0..24) {
@@ -99,7 +102,7 @@ fn hosts_of_one_list_form_a_cluster_also_when_some_expect_a_number() {
             cluster.launch(launch)
         };
         let pids: Vec<Pid> = (0..3).map(launch).collect();
-        must(&mut cluster, secs(25), "it forms", |cluster| {
+        must(&mut cluster, secs(25), "the cluster forms", |cluster| {
             cluster.is_unanimous() && all_decide(cluster, &pids)
         });
         cluster.check();
@@ -113,10 +116,13 @@ fn most_hosts_of_a_list_form_a_cluster_and_the_others_join_it() {
         let mut pids: Vec<Pid> = [0, 2].map(|at| start(&mut cluster, at, 3)).into();
         cluster.run_for(secs(5));
         let formed = lineage(&cluster, pids[0]);
-        assert_eq!(formed, None, "first it looks for a cluster that runs");
-        must(&mut cluster, secs(15), "two of three form it", |cluster| {
-            all_decide(cluster, &pids)
-        });
+        assert_eq!(formed, None, "the members first look for a running cluster");
+        must(
+            &mut cluster,
+            secs(15),
+            "two of three form the cluster",
+            |cluster| all_decide(cluster, &pids),
+        );
         pids.push(start(&mut cluster, 1, 3));
         must(&mut cluster, secs(15), "the third one joins", |cluster| {
             cluster.is_unanimous() && all_decide(cluster, &pids)
@@ -144,7 +150,7 @@ fn half_of_a_list_forms_nothing_and_says_for_whom_it_waits() {
     }
 }
 
-/// The first was given all three, the others only the first.
+/// The first member has all three as seeds, and the others have only the first.
 #[test]
 fn members_with_different_lists_say_that_they_need_the_same() {
     for seed in seeds(0..5) {
@@ -177,7 +183,8 @@ fn members_whose_seed_stands_for_several_say_that_they_need_a_number() {
     }
 }
 
-/// Those that were given only each other as seeds find no cluster that runs, and form one.
+/// The two restarted members have only each other as seeds, so they find no running cluster and
+/// form their own.
 #[test]
 fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
     for seed in seeds(0..10) {
@@ -188,7 +195,7 @@ fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
                 cluster.launch(anchors.into_iter().fold(Launch::numbered(at), Launch::seed))
             })
             .collect();
-        must(&mut cluster, secs(30), "it forms", |cluster| {
+        must(&mut cluster, secs(30), "the cluster forms", |cluster| {
             cluster.is_unanimous() && all_decide(cluster, &pids)
         });
         cluster.run_for(secs(5));
@@ -196,20 +203,22 @@ fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
         for at in [0, 1] {
             cluster.crash(pids[at]);
             cluster.wipe_disk(pids[at]);
-            must(&mut cluster, secs(20), "the others replace it", |cluster| {
+            must(&mut cluster, secs(20), "the voter is replaced", |cluster| {
                 !voters(cluster, pids[6]).contains(&cluster.launched(pids[at]).name)
             });
         }
         let again = [0, 1].map(|at| cluster.restart(pids[at]));
-        must(&mut cluster, secs(120), "they are one again", |cluster| {
-            cluster.is_unanimous() && again.iter().all(|pid| lineage(cluster, *pid) == formed)
-        });
+        must(
+            &mut cluster,
+            secs(120),
+            "the clusters have merged",
+            |cluster| {
+                cluster.is_unanimous() && again.iter().all(|pid| lineage(cluster, *pid) == formed)
+            },
+        );
         for pid in cluster.up() {
             let agreement = cluster.node(pid).agreement(cluster.clock(pid));
-            assert_eq!(
-                agreement.conflict, None,
-                "nobody is told of a second cluster"
-            );
+            assert_eq!(agreement.conflict, None, "no member reports a conflict");
         }
     }
 }
@@ -231,7 +240,7 @@ fn when_all_three_are_stopped_at_once_any_two_go_on() {
         let others = pids.iter().enumerate().filter(|(at, _)| *at != stays_away);
         let others: Vec<Pid> = others.map(|(_, pid)| *pid).collect();
         let again: Vec<Pid> = others.into_iter().map(|pid| cluster.restart(pid)).collect();
-        must(&mut cluster, secs(20), "two go on", |cluster| {
+        must(&mut cluster, secs(20), "two regain the quorum", |cluster| {
             all_decide(cluster, &again)
         });
         assert!(
@@ -262,9 +271,12 @@ fn when_they_are_stopped_one_by_one_the_last_one_is_waited_for() {
             assert_eq!(awaited, Some(Awaited::Voters(vec![last.clone()])));
         }
         let all = [again[0], again[1], cluster.restart(pids[2])];
-        must(&mut cluster, secs(5), "with it they go on", |cluster| {
-            all_decide(cluster, &all)
-        });
+        must(
+            &mut cluster,
+            secs(5),
+            "the last voter restores the quorum",
+            |cluster| all_decide(cluster, &all),
+        );
         cluster.check();
     }
 }
@@ -276,13 +288,16 @@ fn of_three_the_one_that_was_away_for_long_takes_the_place_of_the_next_that_dies
         let (away, dies) = (pids[seed as usize % 3], pids[(seed as usize + 1) % 3]);
         cluster.crash(away);
         cluster.run_for(secs(150));
-        assert_eq!(voters(&cluster, dies).len(), 3, "its seat waits for it");
+        assert_eq!(voters(&cluster, dies).len(), 3, "its slot stays reserved");
         cluster.crash(dies);
         let back = cluster.restart(away);
         let stays = pids[(seed as usize + 2) % 3];
-        must(&mut cluster, secs(20), "two of three decide", |cluster| {
-            all_decide(cluster, &[back, stays])
-        });
+        must(
+            &mut cluster,
+            secs(20),
+            "two of three have a quorum",
+            |cluster| all_decide(cluster, &[back, stays]),
+        );
         cluster.check();
     }
 }
@@ -306,7 +321,7 @@ fn a_slot_goes_to_a_spare_when_its_owner_dies_and_not_when_it_restarts_quickly()
             assert!(is_voter(&cluster, last, others[0]), "seed {seed}");
         }
         cluster.crash(last);
-        must(&mut cluster, secs(10), "another one votes", |cluster| {
+        must(&mut cluster, secs(10), "the voter is replaced", |cluster| {
             !is_voter(cluster, last, others[0]) && voters(cluster, others[0]).len() == 3
         });
         cluster.check();
@@ -319,10 +334,15 @@ fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
         let (mut cluster, pids) = three(seed);
         let bad = pids[seed as usize % 3];
         cluster.hang_disk(bad, true);
-        must(&mut cluster, secs(20), "it votes no more", |cluster| {
-            let agreement = cluster.node(bad).agreement(cluster.clock(bad));
-            agreement.memory_failed
-        });
+        must(
+            &mut cluster,
+            secs(20),
+            "the disk failure is detected",
+            |cluster| {
+                let agreement = cluster.node(bad).agreement(cluster.clock(bad));
+                agreement.memory_failed
+            },
+        );
         let others = all_but(&pids, &[bad]);
         let seats = |cluster: &Cluster| voters(cluster, others[0]).len();
         let keeps = |cluster: &mut Cluster, when: &str| {
@@ -330,27 +350,30 @@ fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
             assert_eq!(seats(cluster), 3, "seed {seed}: {when}");
             assert!(all_decide(cluster, &others), "seed {seed}: {when}");
         };
-        keeps(&mut cluster, "with a silent disk");
+        keeps(&mut cluster, "while its disk hangs");
         match seed % 3 {
             0 => cluster.crash(bad),
             1 => cluster.leave(bad),
             _ => cluster.pause(bad),
         }
-        keeps(&mut cluster, "when it has ended");
+        keeps(&mut cluster, "after it has stopped");
         cluster.hang_disk(bad, false);
         if seed % 3 == 2 {
             cluster.crash(bad);
         }
         let back = cluster.restart(bad);
         let all = [back, others[0], others[1]];
-        must(&mut cluster, secs(20), "it votes again", |cluster| {
+        must(&mut cluster, secs(20), "the voter votes again", |cluster| {
             all_decide(cluster, &all) && voting(cluster, &all).len() == 3
         });
         // Any two of the three are a majority again.
         cluster.crash(others[0]);
-        must(&mut cluster, secs(20), "two of three decide", |cluster| {
-            all_decide(cluster, &[back, others[1]])
-        });
+        must(
+            &mut cluster,
+            secs(20),
+            "two of three have a quorum",
+            |cluster| all_decide(cluster, &[back, others[1]]),
+        );
         cluster.check();
     }
 }
@@ -361,7 +384,7 @@ fn who_leaves_for_good_leaves_its_seat() {
         let (mut cluster, pids) = three(seed);
         for left in [2, 1] {
             cluster.retire(pids[left]);
-            must(&mut cluster, secs(5), "it has gone", |cluster| {
+            must(&mut cluster, secs(5), "the member has left", |cluster| {
                 *cluster.condition(pids[left]) != Condition::Running
             });
             assert_eq!(voters(&cluster, pids[0]).len(), 1, "seed {seed}");
@@ -378,21 +401,26 @@ fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
         let decides =
             |cluster: &Cluster, pid: &Pid| cluster.node(*pid).decides(cluster.clock(*pid));
         let is_it = |pid: &&Pid| decides(&cluster, pid);
-        let old = *pids.iter().find(is_it).expect("one decides");
+        let old = *pids.iter().find(is_it).expect("there is a coordinator");
         let (epoch, since) = (
             cluster.node(old).agreement(cluster.clock(old)).epoch,
             cluster.now(),
         );
         cluster.leave(old);
         let others: Vec<Pid> = pids.into_iter().filter(|pid| *pid != old).collect();
-        let took = must(&mut cluster, secs(2), "the next one decides", |cluster| {
-            for pid in cluster.up() {
-                let (node, now) = (cluster.node(pid), cluster.clock(pid));
-                let names_one = node.agreement(now).coordinator.is_some();
-                assert_ne!(names_one, node.handover_left(now).is_some(), "seed {seed}");
-            }
-            others.iter().any(|pid| decides(cluster, pid))
-        });
+        let took = must(
+            &mut cluster,
+            secs(2),
+            "the successor takes over",
+            |cluster| {
+                for pid in cluster.up() {
+                    let (node, now) = (cluster.node(pid), cluster.clock(pid));
+                    let names_one = node.agreement(now).coordinator.is_some();
+                    assert_ne!(names_one, node.handover_left(now).is_some(), "seed {seed}");
+                }
+                others.iter().any(|pid| decides(cluster, pid))
+            },
+        );
         assert!(took < ms(250), "seed {seed}: {took:?}");
         cluster.run_for(secs(2));
         let changes = |pid: &Pid| {
@@ -412,10 +440,13 @@ fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
         let (told, next, heir) = changes(&old)
             .first()
             .cloned()
-            .expect("its clients are told");
+            .expect("the old coordinator reports the change");
         assert_eq!(next, epoch.next());
         for pid in &others {
-            let (at, epoch, name) = changes(pid).first().cloned().expect("they are told");
+            let (at, epoch, name) = changes(pid)
+                .first()
+                .cloned()
+                .expect("the other members report the change");
             assert!(at >= told + ms(20), "seed {seed}: {told:?}, then {at:?}");
             assert_eq!((epoch, &name), (next, &heir));
         }

@@ -1,4 +1,4 @@
-//! Spreading of news: to all, soon, and repaired when it got lost.
+//! Updates reach all members quickly, and lost updates are repaired.
 
 use muster_swim::Config;
 use muster_swim::sim::{Cluster, Launch, Pid};
@@ -22,8 +22,10 @@ fn a_tag_reaches_all() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 40);
         let since = cluster.now();
-        cluster.set_tag(pids[3], "role", "web").expect("it fits");
-        let took = must(&mut cluster, secs(1), "all see it", |cluster| {
+        cluster
+            .set_tag(pids[3], "role", "web")
+            .expect("within the limits");
+        let took = must(&mut cluster, secs(1), "all see the tag", |cluster| {
             all_see(cluster, pids[3], "role", Some("web"))
         });
         println!("seed {seed}: 40 members see the tag after {took:?}");
@@ -34,9 +36,12 @@ fn a_tag_reaches_all() {
             );
         }
         assert!(cluster.remove_tag(pids[3], "role"));
-        must(&mut cluster, secs(1), "all see it gone", |cluster| {
-            all_see(cluster, pids[3], "role", None)
-        });
+        must(
+            &mut cluster,
+            secs(1),
+            "all see that the tag was removed",
+            |cluster| all_see(cluster, pids[3], "role", None),
+        );
         cluster.run_for(secs(10));
         assert!(cluster.agrees());
         cluster.check();
@@ -48,17 +53,22 @@ fn a_kibibyte_of_tags_reaches_all() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 40);
         let value = "x".repeat(1024 - 3);
-        cluster.set_tag(pids[3], "big", &value).expect("it fits");
-        let took = must(&mut cluster, secs(8), "all see it", |cluster| {
+        cluster
+            .set_tag(pids[3], "big", &value)
+            .expect("within the limits");
+        let took = must(&mut cluster, secs(8), "all see the tag", |cluster| {
             all_see(cluster, pids[3], "big", Some(&value))
         });
         println!("seed {seed}: 40 members see a kibibyte of tags after {took:?}");
-        // And it comes to one that joins.
+        // A member that joins later gets the tags too.
         cluster.launch(hinting(40).seed(Launch::numbered(0).addr));
-        must(&mut cluster, secs(8), "the new one sees it", |cluster| {
-            all_see(cluster, pids[3], "big", Some(&value))
-        });
-        must(&mut cluster, secs(8), "all are one", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(8),
+            "the new member sees the tag",
+            |cluster| all_see(cluster, pids[3], "big", Some(&value)),
+        );
+        must(&mut cluster, secs(8), "all agree", Cluster::agrees);
     }
 }
 
@@ -69,13 +79,15 @@ fn all_publish_a_kibibyte_of_tags_at_once() {
         let since = cluster.now();
         let value = "y".repeat(1000);
         for pid in &pids {
-            cluster.set_tag(*pid, "big", &value).expect("it fits");
+            cluster
+                .set_tag(*pid, "big", &value)
+                .expect("within the limits");
         }
-        must(&mut cluster, secs(30), "all see all", |cluster| {
+        must(&mut cluster, secs(30), "all see all tags", |cluster| {
             pids.iter()
                 .all(|of| all_see(cluster, *of, "big", Some(&value)))
         });
-        must(&mut cluster, secs(8), "all are one", Cluster::agrees);
+        must(&mut cluster, secs(8), "all agree", Cluster::agrees);
         assert_eq!(all_told(&cluster, "member-suspect", since), []);
     }
 }
@@ -91,10 +103,10 @@ fn the_last_of_many_quick_changes_stays() {
         for count in 0..50 {
             cluster
                 .set_tag(pids[9], "count", &count.to_string())
-                .expect("it fits");
+                .expect("within the limits");
             cluster.run_for(ms(7));
         }
-        must(&mut cluster, secs(8), "all see the last", |cluster| {
+        must(&mut cluster, secs(8), "all see the last value", |cluster| {
             all_see(cluster, pids[9], "count", Some("49"))
         });
         cluster.check();
@@ -103,8 +115,9 @@ fn the_last_of_many_quick_changes_stays() {
 
 #[test]
 fn lost_gossip_is_repaired_by_the_digest_within_two_periods() {
-    // Updates are passed on so few times, and deafness is suffered so long, that nothing but the
-    // digest is left when it ends; and nobody is accused meanwhile, which would make more news.
+    // With so few retransmissions, gossip has ended before the deaf members can receive again, so
+    // only the digest can repair them. The long probe timeout prevents suspicions, which would
+    // cause more gossip.
     let config = || Config {
         gossip_multiplier: 1,
         gossip_fanout: 0,
@@ -120,21 +133,23 @@ fn lost_gossip_is_repaired_by_the_digest_within_two_periods() {
             let host = cluster.host(*pid);
             cluster.network().deafen(host);
         }
-        cluster.set_tag(pids[0], "role", "web").expect("it fits");
+        cluster
+            .set_tag(pids[0], "role", "web")
+            .expect("within the limits");
         cluster.run_for(secs(9));
         for pid in &deaf {
             assert!(
                 !sees(&cluster, *pid, pids[0], "role", Some("web")),
-                "it got lost"
+                "the update was lost"
             );
         }
         cluster.network().heal();
         let limit = 2 * config().period;
-        let took = must(&mut cluster, limit, "all see it", |cluster| {
+        let took = must(&mut cluster, limit, "all see the tag", |cluster| {
             all_see(cluster, pids[0], "role", Some("web"))
         });
         println!("seed {seed}: repaired after {took:?}");
-        must(&mut cluster, secs(20), "all are one", Cluster::agrees);
+        must(&mut cluster, secs(20), "all agree", Cluster::agrees);
         cluster.check();
     }
 }
@@ -148,11 +163,11 @@ fn changes_of_all_at_once_through_half_the_network_reach_all() {
         for (at, pid) in pids.iter().enumerate() {
             cluster
                 .set_tag(*pid, "at", &at.to_string())
-                .expect("it fits");
+                .expect("within the limits");
         }
         cluster.run_for(secs(2));
         cluster.network().faults().loss = 0.0;
-        must(&mut cluster, secs(15), "all are one", Cluster::agrees);
+        must(&mut cluster, secs(15), "all agree", Cluster::agrees);
         cluster.check();
     }
 }

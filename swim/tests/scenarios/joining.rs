@@ -1,4 +1,4 @@
-//! Joining: in any order, through any seed, at any time.
+//! Members join in any order, through any seed, at any time.
 
 use std::net::SocketAddr;
 
@@ -15,7 +15,7 @@ fn members_that_start_in_any_order_through_any_seed_find_each_other() {
         let mut order: Vec<usize> = (0..count).collect();
         order = cluster.dice().sample(&order, count);
         for at in order {
-            // The seed of a member is any smaller one, started or not: all hang together.
+            // Any lower-numbered member is a seed, even if it has not started. All are connected.
             let mut launch = hinting(at);
             if at > 0 {
                 let seed = cluster.dice().number(0..at);
@@ -40,10 +40,15 @@ fn fifty_join_through_one_seed_at_one_instant() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         cluster.grow(51, hinting);
-        let took = must(&mut cluster, secs(5), "all know all", Cluster::agrees);
+        let took = must(
+            &mut cluster,
+            secs(5),
+            "all members know each other",
+            Cluster::agrees,
+        );
         println!("seed {seed}: 51 members know each other after {took:?}");
         let alarms = all_told(&cluster, "member-suspect", muster_swim::Time::ZERO);
-        assert_eq!(alarms, [], "joining accuses nobody");
+        assert_eq!(alarms, [], "joining causes no suspicions");
         cluster.check();
     }
 }
@@ -55,7 +60,7 @@ fn two_clusters_merge_when_one_member_names_a_seed_in_the_other() {
         let left = cluster.grow(7, hinting);
         let right = cluster.grow(5, |at| hinting(at + 100));
         cluster.run_for(secs(10));
-        assert!(!cluster.agrees(), "nobody knows of the other side yet");
+        assert!(!cluster.agrees(), "the clusters do not know each other yet");
         let to_right = cluster.launched(right[0]).addr.to_string();
         let to_left = cluster.launched(left[3]).addr.to_string();
         cluster.join(left[1], &[to_right]);
@@ -63,7 +68,7 @@ fn two_clusters_merge_when_one_member_names_a_seed_in_the_other() {
         must(
             &mut cluster,
             secs(5),
-            "two clusters are one",
+            "the clusters have merged",
             Cluster::agrees,
         );
     }
@@ -77,7 +82,7 @@ fn a_seed_name_is_resolved_again_at_every_try() {
         let joiner = cluster.launch(hinting(1).seed(name));
         cluster.run_for(secs(10));
         assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Unresolved));
-        // Now it has an address, but an old one where nobody is.
+        // The name now resolves, but to a stale address.
         cluster.set_name(name, &[Launch::numbered(99).addr]);
         cluster.run_for(secs(60));
         assert_eq!(cluster.node(joiner).lifecycle(), Lifecycle::Joining);
@@ -107,7 +112,7 @@ fn a_name_that_lists_the_whole_cluster_and_oneself_is_a_good_seed() {
         must(
             &mut cluster,
             secs(30),
-            "eight equal members find each other",
+            "all eight members find each other",
             Cluster::agrees,
         );
     }
@@ -119,9 +124,12 @@ fn a_member_whose_only_seed_is_itself_starts_alone() {
     let launch = hinting(0);
     let own = launch.addr;
     let pid = cluster.launch(launch.seed(own));
-    must(&mut cluster, secs(1), "it waits for nobody", |cluster| {
-        cluster.node(pid).lifecycle() == Lifecycle::Member
-    });
+    must(
+        &mut cluster,
+        secs(1),
+        "the member starts without waiting",
+        |cluster| cluster.node(pid).lifecycle() == Lifecycle::Member,
+    );
     let traffic = cluster.traffic(pid);
     assert_eq!((traffic.streams_opened, traffic.datagrams_sent), (0, 0));
 }
@@ -131,12 +139,12 @@ fn joining_is_retried_for_ever_with_growing_pauses() {
     let mut cluster = Cluster::new(1, options());
     let first = Launch::numbered(0).addr;
     let joiner = cluster.launch(hinting(1).seed(first));
-    // The seed's host is there, and refuses.
+    // The seed's host is up, and refuses connections.
     cluster.run_for(secs(60));
     let at_first = cluster.traffic(joiner).streams_opened;
     assert!(
         (4..=12).contains(&at_first),
-        "{at_first} tries in the first minute"
+        "{at_first} attempts in the first minute"
     );
     cluster.run_for(48 * HOUR);
     let before = cluster.traffic(joiner).streams_opened;
@@ -144,14 +152,14 @@ fn joining_is_retried_for_ever_with_growing_pauses() {
     let hourly = cluster.traffic(joiner).streams_opened - before;
     assert!(
         (100..=150).contains(&hourly),
-        "{hourly} tries in an hour two days later"
+        "{hourly} attempts an hour after two days"
     );
     assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Refused));
     cluster.launch(hinting(0));
     must(
         &mut cluster,
         secs(40),
-        "the seed appears at last",
+        "the member joins once the seed starts",
         Cluster::agrees,
     );
 }
@@ -166,14 +174,19 @@ fn a_seed_behind_a_dead_path_is_tried_again_without_any_answer() {
     cluster.run_for(HOUR);
     assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Unanswered));
     cluster.network().heal();
-    must(&mut cluster, secs(60), "the path is back", Cluster::agrees);
+    must(
+        &mut cluster,
+        secs(60),
+        "the member joins once the path works",
+        Cluster::agrees,
+    );
 }
 
 #[test]
 fn the_traffic_of_another_cluster_is_refused() {
     let (mut cluster, pids) = settled(1, 3);
     let mut stranger = hinting(50).seed(Launch::numbered(0).addr);
-    stranger.cluster = Name::new("another").expect("a name");
+    stranger.cluster = Name::new("another").expect("a valid name");
     let stranger = cluster.launch(stranger);
     cluster.run_for(secs(30));
     assert_eq!(
@@ -183,26 +196,26 @@ fn the_traffic_of_another_cluster_is_refused() {
     assert_eq!(cluster.node(stranger).lifecycle(), Lifecycle::Joining);
     assert!(
         cluster.node(pids[0]).stats().dropped.cluster > 0,
-        "it is counted"
+        "the dropped traffic is counted"
     );
-    // A stranger that inherited the address of a member hears that member's pings.
+    // A member of another cluster takes over a member's address, and receives its pings.
     cluster.crash(pids[2]);
     let mut heir = hinting(2);
-    heir.cluster = Name::new("another").expect("a name");
+    heir.cluster = Name::new("another").expect("a valid name");
     let heir = cluster.launch(heir);
-    must(&mut cluster, secs(30), "the member is gone", |cluster| {
+    must(&mut cluster, secs(30), "the crash is detected", |cluster| {
         all_hold(cluster, &pids[..2], &pids[2..], State::Unreachable)
     });
     for pid in [stranger, heir] {
         assert_eq!(
             cluster.node(pid).members().count(),
             1,
-            "strangers learn nothing"
+            "the other cluster learns nothing"
         );
     }
     assert!(
         cluster.node(heir).stats().dropped.cluster > 0,
-        "it is counted"
+        "the dropped traffic is counted"
     );
 }
 
@@ -215,7 +228,12 @@ fn joining_works_through_a_bad_network() {
         options.faults.reorder = 0.1;
         let mut cluster = Cluster::new(seed, options);
         cluster.grow(20, hinting);
-        must(&mut cluster, secs(60), "all know all", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(60),
+            "all members know each other",
+            Cluster::agrees,
+        );
         cluster.check();
     }
 }
@@ -226,18 +244,31 @@ fn a_table_of_many_frames_is_handed_to_a_joiner_whole() {
     let value = "z".repeat(1000);
     let laden = |at| {
         let mut launch = hinting(at);
-        launch.tags = Tags::new([("big", &value)]).expect("it fits");
+        launch.tags = Tags::new([("big", &value)]).expect("within the limits");
         launch
     };
     let pids = cluster.grow(150, laden);
-    must(&mut cluster, secs(30), "all know all", Cluster::agrees);
+    must(
+        &mut cluster,
+        secs(30),
+        "all members know each other",
+        Cluster::agrees,
+    );
     cluster.run_for(secs(30));
     let joiner = cluster.launch(laden(150).seed(Launch::numbered(70).addr));
-    let took = must(&mut cluster, secs(1), "it got the whole table", |cluster| {
-        all_hold(cluster, &[joiner], &pids, State::Alive)
-    });
-    println!("150 KiB of table reach a joiner after {took:?}");
-    must(&mut cluster, secs(10), "and all got it", Cluster::agrees);
+    let took = must(
+        &mut cluster,
+        secs(1),
+        "the new member has the whole table",
+        |cluster| all_hold(cluster, &[joiner], &pids, State::Alive),
+    );
+    println!("a table of 150 KiB reached the new member after {took:?}");
+    must(
+        &mut cluster,
+        secs(10),
+        "all know the new member",
+        Cluster::agrees,
+    );
     cluster.check();
 }
 

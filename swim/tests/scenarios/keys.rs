@@ -1,5 +1,5 @@
-//! Sealed clusters: only those with a key are in, keys change while all go on, and encryption is
-//! turned on in a cluster that runs.
+//! Encrypted clusters: only members with a key can join, and keys can be rotated and encryption
+//! enabled without downtime.
 
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{
@@ -14,7 +14,7 @@ fn key(number: u8) -> Key {
 
 fn ring(keys: &[u8]) -> Keyring {
     let keys = keys.iter().map(|number| (key(*number), None)).collect();
-    Keyring::new(1, keys).expect("a ring")
+    Keyring::new(1, keys).expect("a valid keyring")
 }
 
 fn sealed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
@@ -31,7 +31,7 @@ fn report(cluster: &mut Cluster, at: Pid, ticket: Ticket) -> KeyReport {
         let mut answers = cluster.answers(at).iter();
         answers.any(|(of, _)| *of == ticket)
     };
-    must(cluster, secs(10), "the keys are told", answered);
+    must(cluster, secs(10), "the key request is answered", answered);
     let mut answers = cluster.answers(at).iter();
     match answers.find(|(of, _)| *of == ticket) {
         Some((_, Answer::Keys(report))) => report.clone(),
@@ -57,7 +57,7 @@ fn a_sealed_cluster_finds_the_dead_and_drops_nothing_of_its_own() {
         let (since, victim) = (cluster.now(), pids[7]);
         cluster.crash(victim);
         let up = cluster.up();
-        must(&mut cluster, secs(5), "all know", |cluster| {
+        must(&mut cluster, secs(5), "all detect the crash", |cluster| {
             up.iter()
                 .all(|at| !told(cluster, *at, victim, "member-dead", since).is_empty())
         });
@@ -110,7 +110,7 @@ fn another_cluster_with_the_same_key_stays_outside() {
     let (mut cluster, pids) = sealed(1, 5);
     let first = cluster.launched(pids[0]).addr;
     let mut launch = Launch::numbered(10).keys(ring(&[1]), Plaintext::Refuse);
-    launch.cluster = muster_swim::Name::new("other").expect("a name");
+    launch.cluster = muster_swim::Name::new("other").expect("a valid name");
     let stranger = cluster.launch(launch.seed(first));
     cluster.run_for(secs(20));
     assert_eq!(cluster.state(pids[0], stranger), None);
@@ -123,11 +123,16 @@ fn keys_rotate_while_all_go_on_and_who_was_away_comes_in_with_the_old_one() {
         let (mut cluster, pids) = sealed(seed, 12);
         let (old, new) = (key(1).id(), key(2).id());
         let (at, away) = (pids[3], pids[9]);
-        // Whether it votes or not: it comes back as one that never has.
+        // The test must pass whether or not this member is a voter.
         cluster.crash(away);
         let gone = |cluster: &Cluster| cluster.state(at, away) == Some(State::Dead);
-        must(&mut cluster, secs(10), "it is gone", gone);
-        must(&mut cluster, secs(10), "all know", Cluster::is_unanimous);
+        must(&mut cluster, secs(10), "the member is removed", gone);
+        must(
+            &mut cluster,
+            secs(10),
+            "all detect the crash",
+            Cluster::is_unanimous,
+        );
         cluster.run_for(secs(2));
         let since = cluster.now();
 
@@ -170,10 +175,15 @@ fn keys_rotate_while_all_go_on_and_who_was_away_comes_in_with_the_old_one() {
         cluster.run_for(secs(20));
         nobody_is_doubted(&cluster, since);
 
-        // It has the old ring on its disk.
+        // Its disk still has the old keyring.
         let back = cluster.restart(away);
-        must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
-        let ring = cluster.node(back).keyring().expect("it has keys");
+        must(
+            &mut cluster,
+            secs(30),
+            "the member is back",
+            Cluster::is_unanimous,
+        );
+        let ring = cluster.node(back).keyring().expect("the node has keys");
         assert_eq!(ring.primary(), new);
 
         cluster.run_for(HOUR + secs(60));
@@ -185,7 +195,11 @@ fn keys_rotate_while_all_go_on_and_who_was_away_comes_in_with_the_old_one() {
         let late = Launch::numbered(30).keys(ring_of_old(), Plaintext::Refuse);
         let late = cluster.launch(late.seed(cluster.launched(at).addr));
         cluster.run_for(secs(20));
-        assert_eq!(cluster.state(at, late), None, "the old key opens no more");
+        assert_eq!(
+            cluster.state(at, late),
+            None,
+            "the old key is no longer accepted"
+        );
         cluster.check();
     }
 }
@@ -201,8 +215,13 @@ fn files_that_are_changed_by_hand_rotate_a_key_too() {
         let away = pids[5];
         cluster.crash(away);
         let gone = |cluster: &Cluster| cluster.state(pids[0], away) == Some(State::Dead);
-        must(&mut cluster, secs(10), "it is gone", gone);
-        must(&mut cluster, secs(10), "all know", Cluster::is_unanimous);
+        must(&mut cluster, secs(10), "the member is removed", gone);
+        must(
+            &mut cluster,
+            secs(10),
+            "all detect the crash",
+            Cluster::is_unanimous,
+        );
         cluster.run_for(secs(2));
         let since = cluster.now();
         for step in [&[1, 2][..], &[2, 1]] {
@@ -213,20 +232,30 @@ fn files_that_are_changed_by_hand_rotate_a_key_too() {
         }
         nobody_is_doubted(&cluster, since);
         for pid in cluster.up() {
-            let held = cluster.node(pid).keyring().expect("it has keys");
-            assert_eq!(held.primary(), key(2).id(), "nobody is set back");
+            let held = cluster.node(pid).keyring().expect("the node has keys");
+            assert_eq!(
+                held.primary(),
+                key(2).id(),
+                "no member reverts to the old key"
+            );
         }
         let back = cluster.restart(away);
-        must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
-        let held = cluster.node(back).keyring().expect("it has keys");
+        must(
+            &mut cluster,
+            secs(30),
+            "the member is back",
+            Cluster::is_unanimous,
+        );
+        let held = cluster.node(back).keyring().expect("the node has keys");
         assert_eq!(held.primary(), key(2).id());
 
-        // An old file on one host: it is told better, and takes nothing from the others.
+        // One host gets an outdated key file. It receives the new keyring, and the others keep
+        // theirs.
         let since = cluster.now();
         cluster.set_keys(pids[2], Some(ring(&[1])), Plaintext::Refuse);
         cluster.run_for(secs(60));
         for pid in cluster.up() {
-            let held = cluster.node(pid).keyring().expect("it has keys");
+            let held = cluster.node(pid).keyring().expect("the node has keys");
             assert_eq!(held.primary(), key(2).id());
         }
         assert_eq!(all_told(&cluster, "member-dead", since), []);
@@ -243,7 +272,7 @@ fn files_that_are_changed_by_hand_rotate_a_key_too() {
 fn a_key_that_somebody_lacks_or_needs_is_not_used_or_removed() {
     let (mut cluster, pids) = sealed(3, 5);
     let (old, new) = (key(1).id(), key(2).id());
-    // One that does not answer may lack it.
+    // A member that does not answer might lack the key.
     assert_eq!(
         change(&mut cluster, pids[0], KeyChange::Add(key(2))).refused,
         None
@@ -297,11 +326,11 @@ fn encryption_is_turned_on_in_a_cluster_that_runs() {
         assert_eq!(
             cluster.state(pids[0], plain),
             None,
-            "nothing plain is heard now"
+            "plaintext is now rejected"
         );
         let sealed = Launch::numbered(21).keys(ring(&[1]), Plaintext::Refuse);
         let sealed = cluster.launch(sealed.seed(cluster.launched(pids[0]).addr));
-        must(&mut cluster, secs(20), "it joins", |cluster| {
+        must(&mut cluster, secs(20), "the member joins", |cluster| {
             cluster.state(pids[0], sealed) == Some(State::Alive)
         });
     }
@@ -311,7 +340,7 @@ fn encryption_is_turned_on_in_a_cluster_that_runs() {
 fn a_ring_of_absurdly_many_changes_is_not_taken() {
     let (mut cluster, pids) = sealed(4, 4);
     let keys = vec![(key(1), None), (key(2), None)];
-    let absurd = Keyring::new(1 << 40, keys).expect("a ring");
+    let absurd = Keyring::new(1 << 40, keys).expect("a valid keyring");
     cluster.set_keys(pids[3], Some(absurd), Plaintext::Refuse);
     let looked = change(&mut cluster, pids[3], KeyChange::Look);
     assert!(
@@ -319,13 +348,13 @@ fn a_ring_of_absurdly_many_changes_is_not_taken() {
         "{looked:?}"
     );
     for pid in &pids[..3] {
-        let held = cluster.node(*pid).keyring().expect("it has keys");
+        let held = cluster.node(*pid).keyring().expect("the node has keys");
         assert_eq!(held.infos().count(), 1);
         assert_eq!(cluster.node(*pid).stats().dropped.malformed, 1);
     }
 }
 
-/// Rotates from key 1 to key 2; the old one opens for another hour.
+/// Rotates from key 1 to key 2. The old key is accepted for another hour.
 fn rotate(cluster: &mut Cluster, at: Pid) {
     let (old, new) = (key(1).id(), key(2).id());
     let retire = KeyChange::Remove {
@@ -338,12 +367,17 @@ fn rotate(cluster: &mut Cluster, at: Pid) {
     }
 }
 
-/// A member crashes, and all know.
+/// Crashes a member, and waits until all have removed it.
 fn goes_away(cluster: &mut Cluster, at: Pid, away: Pid) {
     cluster.crash(away);
     let gone = |cluster: &Cluster| cluster.state(at, away) == Some(State::Dead);
-    must(cluster, secs(10), "it is gone", gone);
-    must(cluster, secs(10), "all know", Cluster::is_unanimous);
+    must(cluster, secs(10), "the member is removed", gone);
+    must(
+        cluster,
+        secs(10),
+        "all detect the crash",
+        Cluster::is_unanimous,
+    );
     cluster.run_for(secs(2));
 }
 
@@ -354,16 +388,21 @@ fn who_comes_back_gets_in_within_the_grace_and_is_given_the_ring() {
         let (at, away) = (pids[0], pids[4]);
         goes_away(&mut cluster, at, away);
         rotate(&mut cluster, at);
-        // The last minute of the grace.
+        // The last minute of the grace period.
         cluster.run_for(HOUR - secs(60));
         let back = cluster.restart(away);
-        must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
-        let held = cluster.node(back).keyring().expect("it has keys");
+        must(
+            &mut cluster,
+            secs(30),
+            "the member is back",
+            Cluster::is_unanimous,
+        );
+        let held = cluster.node(back).keyring().expect("the node has keys");
         assert_eq!(held.primary(), key(2).id());
-        // It forgets the old key when the others do.
+        // It drops the old key at the same time as the others.
         cluster.run_for(secs(61));
         for pid in cluster.up() {
-            let held = cluster.node(pid).keyring().expect("it has keys");
+            let held = cluster.node(pid).keyring().expect("the node has keys");
             assert_eq!(held.infos().count(), 1);
         }
         cluster.check();
@@ -391,12 +430,7 @@ fn who_was_alone_while_its_key_was_changed_gets_in_and_brings_the_key() {
             up.all(|pid| seals(cluster, pid) == Some(key(2).id()))
         };
         must(&mut cluster, secs(30), "all have the key", has_new);
-        must(
-            &mut cluster,
-            secs(30),
-            "all are together",
-            Cluster::is_unanimous,
-        );
+        must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
         nobody_is_doubted(&cluster, since);
         cluster.check();
     }
@@ -417,7 +451,7 @@ fn who_comes_back_after_the_grace_is_refused_and_both_sides_can_tell() {
         assert_ne!(cluster.state(at, late), Some(State::Alive));
         let error = cluster.node(late).seeds()[0].last_error.clone();
         assert_eq!(error, Some(SeedError::OtherKey));
-        let text = error.expect("there is one").to_string();
+        let text = error.expect("the seed has an error").to_string();
         assert!(text.contains("missed a key rotation"), "{text}");
         assert!(cluster.node(at).stats().dropped.key > before);
         cluster.check();
@@ -434,7 +468,7 @@ fn of_two_changes_at_once_the_one_that_is_said_again_counts() {
         let reports = reports.map(|(at, ticket)| report(&mut cluster, at, ticket));
         let has_all = |report: &KeyReport, number| {
             let ids = report.holders.iter().map(|one| one.ids());
-            let mut ids = ids.map(|ids| ids.expect("it answers"));
+            let mut ids = ids.map(|ids| ids.expect("the member answers"));
             ids.all(|ids| ids.contains(&key(number).id()))
         };
         if !has_all(&reports[0], 2) {
@@ -442,7 +476,7 @@ fn of_two_changes_at_once_the_one_that_is_said_again_counts() {
             assert_eq!(again.refused, None);
             assert!(has_all(&again, 2), "{again:?}");
         }
-        // Whoever says it once more changes nothing.
+        // Repeating the change has no effect.
         let before = cluster.node(pids[0]).keyring().expect("keys").generation();
         change(&mut cluster, pids[0], KeyChange::Add(key(2)));
         let after = cluster.node(pids[0]).keyring().expect("keys").generation();
@@ -467,10 +501,10 @@ fn of_two_uses_at_once_the_one_that_is_said_again_counts() {
         }
         let again = change(&mut cluster, pids[0], KeyChange::Use(key(2).id()));
         for holder in &again.holders {
-            let ids = holder.ids().expect("it answers");
+            let ids = holder.ids().expect("the member answers");
             assert_eq!(ids[0], key(2).id(), "{again:?}");
         }
-        // It brings nobody a key that is not here.
+        // Spreading a key that this member does not have is refused.
         let unknown = change(&mut cluster, pids[0], KeyChange::Spread(key(9).id()));
         let error = muster_swim::KeyError::Unknown(key(9).id());
         assert_eq!(unknown.refused, Some(KeyRefusal::Key(error)));
@@ -487,7 +521,7 @@ fn of_two_keys_added_at_once_the_one_that_is_spread_is_had_by_all() {
         for (at, ticket) in [(pids[0], ticket), (pids[3], other)] {
             report(&mut cluster, at, ticket);
         }
-        // Whose ring lost at once has not its own key any more.
+        // The member whose keyring lost the conflict no longer has the key that it added.
         let ids = |cluster: &Cluster, at| {
             let ring = cluster.node(at).keyring().expect("keys");
             ring.infos().map(|info| info.id).collect::<Vec<_>>()
@@ -502,7 +536,7 @@ fn of_two_keys_added_at_once_the_one_that_is_spread_is_had_by_all() {
         let before = cluster.node(pids[0]).keyring().expect("keys").generation();
         change(&mut cluster, pids[0], KeyChange::Spread(mine));
         let after = cluster.node(pids[0]).keyring().expect("keys").generation();
-        assert_eq!(before, after, "nobody lacks it");
+        assert_eq!(before, after, "all members already have the key");
         cluster.check();
     }
 }
@@ -527,7 +561,7 @@ fn while_encryption_is_turned_on_it_is_seen_who_is_how_far() {
     cluster.set_keys(pids[4], Some(ring(&[1])), Plaintext::Send);
     cluster.set_keys(pids[2], Some(ring(&[1])), Plaintext::Accept);
     assert_eq!(how_far(&mut cluster), [send, send, accept, send, send]);
-    // What is secret is told under a seal, also to those who do not seal yet.
+    // A new key is sent encrypted, even to members that still send plaintext.
     let added = change(&mut cluster, pids[0], KeyChange::Add(key(2)));
     assert!(
         added
@@ -544,7 +578,7 @@ fn a_member_that_is_unreachable_and_not_removed_counts() {
         change(&mut cluster, pids[0], KeyChange::Add(key(2))).refused,
         None
     );
-    // A partition, as this side sees it: nobody decides that they are gone.
+    // To this member it looks like a partition: without a quorum, nobody is removed.
     for pid in &pids[1..] {
         cluster.crash(*pid);
     }
@@ -552,7 +586,7 @@ fn a_member_that_is_unreachable_and_not_removed_counts() {
         let mut gone = pids[1..].iter();
         gone.all(|pid| cluster.state(pids[0], *pid) == Some(State::Unreachable))
     };
-    must(&mut cluster, secs(60), "the hints come", hinted);
+    must(&mut cluster, secs(60), "the others are unreachable", hinted);
     let used = change(&mut cluster, pids[0], KeyChange::Use(key(2).id()));
     assert!(
         matches!(&used.refused, Some(KeyRefusal::Lacking(names)) if names.len() == 4),
@@ -560,8 +594,8 @@ fn a_member_that_is_unreachable_and_not_removed_counts() {
     );
 }
 
-/// A change was interrupted: some seal with a key that others lack, and more have it and do not use
-/// it yet, so that those who pull from them hear of nothing.
+/// A key change was interrupted. Some members encrypt with a key that others lack. More members
+/// have the key but do not use it yet, so a member that pulls from them notices nothing.
 #[test]
 fn whom_a_change_of_keys_did_not_reach_asks_for_it() {
     for seed in seeds(0..5) {
@@ -574,7 +608,7 @@ fn whom_a_change_of_keys_did_not_reach_asks_for_it() {
             (4, [1, 2]),
         ] {
             let keys = keys.map(|number| (key(number), None)).to_vec();
-            let changed = Keyring::new(3, keys).expect("a ring");
+            let changed = Keyring::new(3, keys).expect("a valid keyring");
             cluster.set_keys(pids[at], Some(changed), Plaintext::Refuse);
         }
         must(&mut cluster, secs(30), "all have both keys", |cluster| {
@@ -591,7 +625,7 @@ fn whom_a_change_of_keys_did_not_reach_asks_for_it() {
         assert_eq!(
             streams(&cluster),
             before,
-            "and they need no streams any more"
+            "the members stop opening streams"
         );
         cluster.check();
     }

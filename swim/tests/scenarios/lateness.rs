@@ -1,4 +1,4 @@
-//! Pauses and slow timers: who is late accuses nobody, and comes back by itself.
+//! Pauses and late timers: a member that runs late accuses nobody, and recovers by itself.
 
 use muster_swim::State;
 use muster_swim::sim::{Cluster, Pid};
@@ -21,7 +21,7 @@ fn a_pause_of_a_second_harms_nobody() {
         cluster.run_for(secs(20));
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
         assert_eq!(accusations_by(&cluster, paused, since), [""; 0]);
-        must(&mut cluster, secs(5), "all is as before", Cluster::agrees);
+        must(&mut cluster, secs(5), "all agree again", Cluster::agrees);
     }
 }
 
@@ -33,32 +33,37 @@ fn after_a_pause_of_a_minute_a_member_comes_back_with_one_clean_pair_of_events()
         let paused = *cluster.dice().pick(&pids);
         let others = others(&pids, paused);
         cluster.pause(paused);
-        must(&mut cluster, secs(20), "all miss it", |cluster| {
+        must(&mut cluster, secs(20), "all detect the pause", |cluster| {
             all_hold(cluster, &others, &[paused], State::Unreachable)
         });
         let left = (since + secs(60)) - cluster.now();
         cluster.run_for(left);
         let resumed = cluster.now();
         cluster.resume(paused);
-        let took = must(&mut cluster, secs(60), "it is back", Cluster::agrees);
-        println!("seed {seed}: reachable again everywhere {took:?} after it went on");
+        let took = must(
+            &mut cluster,
+            secs(60),
+            "the member is back",
+            Cluster::agrees,
+        );
+        println!("seed {seed}: reachable everywhere {took:?} after it was resumed");
         cluster.run_for(secs(30));
         for at in &others {
             let [_] = told(&cluster, *at, paused, "member-unreachable", since)[..] else {
-                panic!("{at:?} told it lost once");
+                panic!("{at:?} must report it as unreachable exactly once");
             };
             let [back] = told(&cluster, *at, paused, "member-reachable", since)[..] else {
-                panic!("{at:?} told it back once");
+                panic!("{at:?} must report it as reachable exactly once");
             };
             assert!(back >= resumed);
         }
         assert_eq!(
             accusations_by(&cluster, paused, resumed),
             [""; 0],
-            "it accuses nobody"
+            "the resumed member accuses nobody"
         );
         let lost = all_told(&cluster, "member-unreachable", resumed);
-        assert_eq!(lost, [], "nobody is lost to it");
+        assert_eq!(lost, [], "the resumed member considers nobody unreachable");
     }
 }
 
@@ -74,9 +79,12 @@ fn a_member_whose_every_timer_is_two_seconds_late_accuses_nobody() {
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
         assert!(
             cluster.node(slow).stats().late > 0,
-            "it knows that it is late"
+            "the member notices that it is late"
         );
-        assert!(cluster.node(slow).health() > 0, "and trusts itself less");
+        assert!(
+            cluster.node(slow).health() > 0,
+            "its local health score is worse"
+        );
     }
 }
 
@@ -92,7 +100,7 @@ fn a_member_with_slow_timers_accuses_nobody_when_others_really_die() {
         must(
             &mut cluster,
             secs(20),
-            "all know, the slow one too",
+            "all detect the crash, including the slow member",
             |cluster| all_hold(cluster, &others, &pids[7..8], State::Unreachable),
         );
         let by_slow = accusations_by(&cluster, pids[0], since);
@@ -122,7 +130,7 @@ fn everybody_a_little_late_harms_nobody() {
 
 #[test]
 fn half_of_the_members_paused_for_two_minutes_come_back() {
-    // A host that suspends its machines suspends many at once.
+    // A hypervisor often suspends many virtual machines at once.
     for seed in seeds(0..8) {
         let (mut cluster, pids) = settled(seed, 16);
         let half = cluster.dice().sample(&pids, 8);
@@ -130,7 +138,7 @@ fn half_of_the_members_paused_for_two_minutes_come_back() {
         cluster.run_for(secs(120));
         half.iter().for_each(|pid| cluster.resume(*pid));
         let took = must(&mut cluster, secs(120), "all are back", Cluster::agrees);
-        println!("seed {seed}: half of 16 is back {took:?} after it went on");
+        println!("seed {seed}: 8 of 16 were back {took:?} after they were resumed");
         cluster.check();
     }
 }
@@ -144,9 +152,9 @@ fn loss_of_a_quarter_for_a_minute_loses_nobody() {
         cluster.run_for(secs(60));
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
         let suspected = all_told(&cluster, "member-suspect", since).len();
-        println!("seed {seed}: {suspected} suspicions told");
+        println!("seed {seed}: {suspected} suspicions");
         cluster.network().faults().loss = 0.0;
-        must(&mut cluster, secs(20), "all is calm", Cluster::agrees);
+        must(&mut cluster, secs(20), "all agree again", Cluster::agrees);
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
     }
 }

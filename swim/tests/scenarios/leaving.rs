@@ -1,4 +1,4 @@
-//! Leaving: said first to the buddies, known to all, never an alarm.
+//! A member that leaves notifies its buddies first. All members learn of it, and none suspects it.
 
 use std::time::Duration;
 
@@ -10,11 +10,14 @@ use crate::support::*;
 fn leave_takes(cluster: &mut Cluster, pid: Pid) -> Duration {
     let since = cluster.now();
     cluster.leave(pid);
-    must(cluster, secs(6), "the leaver is through", |cluster| {
+    must(cluster, secs(6), "the leaving member exits", |cluster| {
         *cluster.condition(pid) != Condition::Running
     });
     let Condition::Stopped(Stop::Left, at) = cluster.condition(pid) else {
-        panic!("{pid:?} left and is {:?}", cluster.condition(pid));
+        panic!(
+            "{pid:?} should have left, but is {:?}",
+            cluster.condition(pid)
+        );
     };
     *at - since
 }
@@ -29,7 +32,7 @@ fn a_leaver_is_through_within_a_round_trip_and_known_to_all_without_an_alarm() {
             let took = leave_takes(&mut cluster, leaver);
             assert!(
                 took <= ms(2),
-                "its buddies acked within a round trip, not {took:?}"
+                "its buddies should ack within a round trip, but it took {took:?}"
             );
             must(&mut cluster, secs(1), "all know that it left", |cluster| {
                 all_hold(cluster, &pids, &[leaver], State::Left)
@@ -37,7 +40,8 @@ fn a_leaver_is_through_within_a_round_trip_and_known_to_all_without_an_alarm() {
             cluster.run_for(secs(30));
             assert!(cluster.agrees());
             assert_eq!(all_told(&cluster, "member-suspect", since), []);
-            // Without a quorum there is no verdict `left`; the hint says that it was a goodbye.
+            // Without a quorum there is no `left` verdict, but the hint gives the leave as its
+            // cause.
             let told = all_told(&cluster, "member-unreachable", since);
             assert_eq!(told.len(), pids.len());
             let goodbye = |(_, event): &(Pid, String)| event.contains("cause: Goodbye");
@@ -87,12 +91,15 @@ fn all_but_one_leave_at_once() {
         pids[1..].iter().for_each(|pid| cluster.leave(*pid));
         cluster.run_for(secs(6));
         assert_eq!(cluster.up(), [pids[0]]);
-        must(&mut cluster, secs(30), "the last one knows", |cluster| {
-            all_hold(cluster, &pids[..1], &pids[1..], State::Left)
-        });
+        must(
+            &mut cluster,
+            secs(30),
+            "the last member sees all others leave",
+            |cluster| all_hold(cluster, &pids[..1], &pids[1..], State::Left),
+        );
         let lost = all_told(&cluster, "member-unreachable", since);
         println!(
-            "seed {seed}: {} were missed before their goodbye was heard",
+            "seed {seed}: {} were unreachable before their leave message arrived",
             lost.len()
         );
     }
@@ -111,7 +118,7 @@ fn a_member_that_left_may_come_back() {
         must(
             &mut cluster,
             secs(10),
-            "it is back as a new life",
+            "the member rejoins as a new instance",
             Cluster::agrees,
         );
         cluster.check();

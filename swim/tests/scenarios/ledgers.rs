@@ -1,4 +1,4 @@
-//! Ledgers of simulated members: what was written is read whole after the death of its writer.
+//! Ledgers: what a member wrote can be read intact after its death.
 
 use muster_swim::sim::{Cluster, Pid};
 use muster_swim::{
@@ -16,7 +16,7 @@ mod waiting;
 type Answer = Result<LedgerAnswer, LedgerError>;
 
 fn web() -> Name {
-    Name::new("web").expect("a name")
+    Name::new("web").expect("a valid name")
 }
 
 fn new(body: &[u8], copies: usize) -> NewLedger {
@@ -57,7 +57,7 @@ fn read(cluster: &mut Cluster, at: Pid, of: &LedgerPick) -> Result<Vec<u8>, Ledg
     let ticket = cluster.read_ledger(at, of.clone());
     let answer = answer(cluster, at, ticket)?;
     let LedgerAnswer::Read { body, .. } = answer else {
-        panic!("{answer:?} is no ledger");
+        panic!("expected a ledger: {answer:?}");
     };
     Ok(body)
 }
@@ -66,7 +66,7 @@ fn left(cluster: &mut Cluster, at: Pid) -> Vec<LedgerInfo> {
     let ticket = cluster.list_ledgers(at);
     match answer(cluster, at, ticket) {
         Ok(LedgerAnswer::Found { ledgers, silent }) if silent.is_empty() => ledgers,
-        other => panic!("{other:?} is no list"),
+        other => panic!("expected a complete list: {other:?}"),
     }
 }
 
@@ -75,7 +75,7 @@ fn drop_it(cluster: &mut Cluster, at: Pid, of: &LedgerPick) -> Answer {
     answer(cluster, at, ticket)
 }
 
-/// The other members that hold the only ledger there is.
+/// The members other than `of` that hold a copy. The test must have written only one ledger.
 fn holders(cluster: &mut Cluster, pids: &[Pid], of: Pid) -> Vec<Pid> {
     let held = pids.iter().copied().filter(|pid| *pid != of);
     held.filter(|pid| cluster.holds_ledger(*pid)).collect()
@@ -86,14 +86,14 @@ fn what_a_dead_member_had_in_hand_is_read_whole() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 12);
         for body in [&b""[..], b"jobs 1 2", &[7; 64 * 1024]] {
-            let written = write(&mut cluster, pids[2], new(body, 2)).expect("all are there");
+            let written = write(&mut cluster, pids[2], new(body, 2)).expect("all members are up");
             assert!(
                 matches!(written, LedgerAnswer::Written { copies: 2, .. }),
                 "{written:?}"
             );
         }
         let of = of(&cluster, pids[2]);
-        assert_eq!(left(&mut cluster, pids[0]), [], "its writer lives");
+        assert_eq!(left(&mut cluster, pids[0]), [], "the writer is still alive");
         let long = Ok(vec![7; 64 * 1024]);
         assert!(read(&mut cluster, pids[0], &of) == long, "seed {seed}");
         let holders = holders(&mut cluster, &pids, pids[2]);
@@ -103,7 +103,7 @@ fn what_a_dead_member_had_in_hand_is_read_whole() {
         let reader = pids
             .iter()
             .find(|pid| **pid != pids[2] && !holders.contains(pid));
-        let reader = *reader.expect("twelve are more than three");
+        let reader = *reader.expect("some member is neither writer nor holder");
         let found = read(&mut cluster, reader, &of);
         assert!(
             found == long,
@@ -133,7 +133,7 @@ fn what_a_dead_member_had_in_hand_is_read_whole() {
 #[test]
 fn what_nobody_holds_any_more_is_lost_and_not_unheard_of() {
     let (mut cluster, pids) = agreed(3, 12);
-    write(&mut cluster, pids[1], new(b"1", 1)).expect("all are there");
+    write(&mut cluster, pids[1], new(b"1", 1)).expect("all members are up");
     let holders = holders(&mut cluster, &pids, pids[1]);
     let of_other = of(&cluster, pids[0]);
     let of = of(&cluster, pids[1]);
@@ -144,7 +144,7 @@ fn what_nobody_holds_any_more_is_lost_and_not_unheard_of() {
     let lost = read(&mut cluster, reader, &of);
     assert!(matches!(lost, Err(LedgerError::Lost { .. })), "{lost:?}");
     assert_eq!(left(&mut cluster, reader)[0].copies, 0);
-    // Somebody took note of it.
+    // A lost ledger can be deleted too.
     assert_eq!(
         drop_it(&mut cluster, reader, &of),
         Ok(LedgerAnswer::Dropped)
@@ -156,12 +156,12 @@ fn what_nobody_holds_any_more_is_lost_and_not_unheard_of() {
     }
 }
 
-/// All holders stop in order, at the same moment or one after the other, when the writer is dead.
+/// After the writer has died, all holders stop gracefully, together or one after another.
 #[test]
 fn who_leaves_hands_on_what_it_holds() {
     for (copies, pause) in [(1, 0), (2, 0), (2, 20), (2, 1000)] {
         let (mut cluster, pids) = agreed(4, 12);
-        write(&mut cluster, pids[1], new(b"1 2 3", copies)).expect("all are there");
+        write(&mut cluster, pids[1], new(b"1 2 3", copies)).expect("all members are up");
         let of = of(&cluster, pids[1]);
         let holders = holders(&mut cluster, &pids, pids[1]);
         cluster.crash(pids[1]);
@@ -176,7 +176,7 @@ fn who_leaves_hands_on_what_it_holds() {
     }
 }
 
-/// So much is passed on at once that it must not lie in memory twice, nor keep the member for long.
+/// The handover must not keep a second copy of everything in RAM, or delay the leave for long.
 #[test]
 fn who_leaves_hands_on_a_thousand_ledgers() {
     let (mut cluster, pids) = agreed(11, 8);
@@ -185,10 +185,10 @@ fn who_leaves_hands_on_a_thousand_ledgers() {
     for life in 0..63 {
         for number in 0..16 {
             let ledger = NewLedger {
-                name: Name::new(&format!("{life}-{number}")).expect("a name"),
+                name: Name::new(&format!("{life}-{number}")).expect("a valid name"),
                 ..new(&[life; 64 * 1024], 2)
             };
-            write(&mut cluster, writer, ledger).expect("there is room");
+            write(&mut cluster, writer, ledger).expect("the limits are not reached");
         }
         cluster.crash(writer);
         writer = cluster.restart(writer);
@@ -198,7 +198,7 @@ fn who_leaves_hands_on_a_thousand_ledgers() {
     let leaver = holders(&mut cluster, &pids, writer)[0];
     cluster.leave(leaver);
     let stays = |cluster: &Cluster| !cluster.up().contains(&leaver);
-    let took = must(&mut cluster, secs(10), "it leaves", stays);
+    let took = must(&mut cluster, secs(10), "the member exits", stays);
     assert!(took < secs(6), "{took:?}");
     cluster.run_for(secs(10));
     let reader = cluster.up()[0];
@@ -209,7 +209,7 @@ fn who_leaves_hands_on_a_thousand_ledgers() {
     for life in [0, 40, 62] {
         let pick = LedgerPick {
             member: name.clone(),
-            name: Name::new(&format!("{life}-7")).expect("a name"),
+            name: Name::new(&format!("{life}-7")).expect("a valid name"),
             instance: None,
             attachment: None,
         };
@@ -221,27 +221,27 @@ fn who_leaves_hands_on_a_thousand_ledgers() {
 #[test]
 fn an_app_that_ends_leaves_its_ledger_behind() {
     let (mut cluster, pids) = agreed(5, 4);
-    let attachment = cluster.attach(pids[1], "web").expect("it is free");
-    let written = write(&mut cluster, pids[1], new(b"first", 2)).expect("all are there");
+    let attachment = cluster.attach(pids[1], "web").expect("the name is free");
+    let written = write(&mut cluster, pids[1], new(b"first", 2)).expect("all members are up");
     let LedgerAnswer::Written { id, .. } = written else {
         panic!("{written:?}");
     };
     assert_eq!(id.attachment, attachment);
     let ended = cluster.end_app(pids[1], "web", Ending::Lost);
-    ended.expect("it runs");
+    ended.expect("the app is attached");
     let found = left(&mut cluster, pids[0]);
     let ids: Vec<&LedgerId> = found.iter().map(|ledger| &ledger.id).collect();
     assert_eq!(ids, [&id]);
-    // The next attachment has its own.
-    cluster.attach(pids[1], "web").expect("it is free");
+    // The next attachment gets its own ledger.
+    cluster.attach(pids[1], "web").expect("the name is free");
     let old = NewLedger {
         attachment: Some(attachment),
         ..new(b"late", 2)
     };
     assert_eq!(write(&mut cluster, pids[1], old), Err(LedgerError::Closed));
-    write(&mut cluster, pids[1], new(b"second", 2)).expect("all are there");
+    write(&mut cluster, pids[1], new(b"second", 2)).expect("all members are up");
     let of = of(&cluster, pids[1]);
-    // What was left behind comes first, and is what `done` means.
+    // A read or a delete picks the ledger that was left behind before the current one.
     assert_eq!(read(&mut cluster, pids[0], &of), Ok(b"first".to_vec()));
     let now = LedgerPick {
         instance: Some(id.instance),
@@ -263,14 +263,14 @@ fn an_app_that_ends_leaves_its_ledger_behind() {
     assert_eq!(left(&mut cluster, pids[0]).len(), 1);
 }
 
-/// The worker that was started again writes under the same name while others take over.
+/// A restarted worker writes under the same name, while others take over its old ledgers.
 #[test]
 fn who_is_done_with_the_old_one_leaves_the_new_one() {
     let (mut cluster, pids) = agreed(12, 8);
     let of = of(&cluster, pids[1]);
     let mut writer = pids[1];
     for body in [b"1", b"2", b"3"] {
-        write(&mut cluster, writer, new(body, 2)).expect("all are there");
+        write(&mut cluster, writer, new(body, 2)).expect("all members are up");
         if body != b"3" {
             cluster.crash(writer);
             writer = cluster.restart(writer);
@@ -296,14 +296,18 @@ fn who_is_done_with_the_old_one_leaves_the_new_one() {
     assert_eq!(read(&mut cluster, pids[0], &of), Ok(b"3".to_vec()));
     cluster.crash(writer);
     assert_eq!(read(&mut cluster, pids[0], &of), Ok(b"3".to_vec()));
-    assert_eq!(left(&mut cluster, pids[0]).len(), 1, "done is done");
+    assert_eq!(
+        left(&mut cluster, pids[0]).len(),
+        1,
+        "deleted ledgers stay deleted"
+    );
 }
 
-/// What its living writer is done with does not come back as lost when others die.
+/// A ledger that was deleted while its writer was alive does not reappear when the writer dies.
 #[test]
 fn what_is_done_stays_done() {
     let (mut cluster, pids) = agreed(13, 12);
-    write(&mut cluster, pids[1], new(b"1", 2)).expect("all are there");
+    write(&mut cluster, pids[1], new(b"1", 2)).expect("all members are up");
     let mut of = of(&cluster, pids[1]);
     of.instance = Some(cluster.node(pids[1]).me().instance);
     assert_eq!(
@@ -319,7 +323,7 @@ fn what_is_done_stays_done() {
 fn who_is_cut_off_writes_nothing() {
     for with_holders in [false, true] {
         let (mut cluster, pids) = agreed(6, 12);
-        write(&mut cluster, pids[1], new(b"old", 2)).expect("all are there");
+        write(&mut cluster, pids[1], new(b"old", 2)).expect("all members are up");
         let of = of(&cluster, pids[1]);
         let mut apart = vec![pids[1]];
         if with_holders {
@@ -342,7 +346,7 @@ fn who_is_cut_off_writes_nothing() {
             waiting.retain(|(ticket, body)| {
                 let answer = cluster.take_ledger(pids[1], *ticket);
                 if let Some(Ok(_)) = answer {
-                    assert_eq!(told, None, "what is written now is passed over");
+                    assert_eq!(told, None, "a write was acknowledged after the read");
                     last.clone_from(body);
                 }
                 answer.is_none()
@@ -353,7 +357,7 @@ fn who_is_cut_off_writes_nothing() {
                 told = told.or_else(|| cluster.take_ledger(others[0], ticket));
             }
         }
-        match told.expect("it was read") {
+        match told.expect("the read was answered") {
             Ok(LedgerAnswer::Read { body, .. }) => assert_eq!(body, last),
             Err(LedgerError::Lost { .. } | LedgerError::None { .. }) => assert!(with_holders),
             other => panic!("{other:?}"),
@@ -365,14 +369,14 @@ fn who_is_cut_off_writes_nothing() {
     }
 }
 
-/// The only holder still reaches a writer that nobody else does, and that was removed for it.
+/// The writer is removed because only its holder can still reach it.
 #[test]
 fn what_is_read_is_closed() {
     let mut counts = (0, 0);
     for seed in seeds(0..40) {
         let (mut cluster, pids) = agreed(seed, 12);
         let writer = pids[5];
-        write(&mut cluster, writer, new(&[0; 4], 1)).expect("all are there");
+        write(&mut cluster, writer, new(&[0; 4], 1)).expect("all members are up");
         let of = of(&cluster, writer);
         let holder = holders(&mut cluster, &pids, writer)[0];
         let others = pids.iter().copied();
@@ -404,7 +408,7 @@ fn what_is_read_is_closed() {
         }
         counts.0 += 1;
         if read.is_none() && asked.is_none() {
-            // It is a member still, for somebody reaches it.
+            // The writer was not removed, because the holder reaches it.
             continue;
         }
         let Some(Ok(LedgerAnswer::Read { body, .. })) = read else {
@@ -419,21 +423,21 @@ fn what_is_read_is_closed() {
     assert!(2 * counts.1 > counts.0, "{counts:?}");
 }
 
-/// One that holds an old version, was removed and comes back, is not asked for it.
+/// A holder is removed while it has an old version. After it rejoins, it must not serve that.
 #[test]
 fn who_was_away_gives_nothing_old() {
     let (mut cluster, pids) = agreed(10, 12);
     let writer = pids[5];
-    write(&mut cluster, writer, new(b"old", 1)).expect("all are there");
+    write(&mut cluster, writer, new(b"old", 1)).expect("all members are up");
     let holder = holders(&mut cluster, &pids, writer)[0];
     cluster.partition(&[holder]);
-    write(&mut cluster, writer, new(b"new", 1)).expect("another one holds it");
+    write(&mut cluster, writer, new(b"new", 1)).expect("another member becomes the holder");
     cluster.network().heal();
     cluster.run_for(secs(20));
-    assert!(cluster.is_unanimous(), "it is a member again");
+    assert!(cluster.is_unanimous(), "the member is readmitted");
     let of = of(&cluster, writer);
     let held = holders(&mut cluster, &pids, writer);
-    assert!(!held.contains(&holder), "it forgot it");
+    assert!(!held.contains(&holder), "the old holder discarded its copy");
     cluster.crash(writer);
     held.iter().for_each(|pid| cluster.crash(*pid));
     let reader = if pids[0] == held[0] { pids[1] } else { pids[0] };
@@ -453,7 +457,7 @@ fn what_does_not_fit_is_refused_and_says_why() {
     }
     for number in 0..17 {
         let ledger = NewLedger {
-            name: Name::new(&format!("w{number}")).expect("a name"),
+            name: Name::new(&format!("w{number}")).expect("a valid name"),
             ..new(b"", 2)
         };
         let answer = write(&mut cluster, pids[0], ledger);
@@ -462,7 +466,7 @@ fn what_does_not_fit_is_refused_and_says_why() {
     }
 }
 
-/// Each life leaves one behind that nobody takes over.
+/// Each instance leaves a ledger behind, which nobody deletes.
 #[test]
 fn sixteen_of_a_name_may_be_left_behind() {
     let (mut cluster, pids) = agreed(8, 4);
@@ -478,7 +482,7 @@ fn sixteen_of_a_name_may_be_left_behind() {
             must(
                 &mut cluster,
                 secs(30),
-                "it is a member again",
+                "the member is readmitted",
                 Cluster::is_unanimous,
             );
         }
@@ -495,17 +499,17 @@ fn sixteen_of_a_name_may_be_left_behind() {
     write(&mut cluster, writer, new(b"17", 2)).expect("there is room again");
 }
 
-/// Only the last version counts, and one copy of it is under way at a time.
+/// Only the latest version matters, and only one version is in flight at a time.
 #[test]
 fn many_writes_at_once_are_one() {
     let (mut cluster, pids) = agreed(9, 3);
-    write(&mut cluster, pids[0], new(b"", 2)).expect("all are there");
+    write(&mut cluster, pids[0], new(b"", 2)).expect("all members are up");
     let before = cluster.traffic(pids[0]).stream_bytes_sent;
     let tickets: Vec<LedgerTicket> = (0..500u32)
         .map(|count| {
             let body = [count as u8; 64 * 1024];
             let ticket = cluster.write_ledger(pids[0], new(&body, 2));
-            ticket.expect("there is room")
+            ticket.expect("the limits are not reached")
         })
         .collect();
     for ticket in tickets {

@@ -1,5 +1,5 @@
-//! Links between buddies: a process that dies is known at once, and a link that breaks costs
-//! nobody its life.
+//! Links between buddies: a killed process is detected immediately, and a broken link gets no
+//! member removed.
 
 use muster_swim::LinkState;
 use muster_swim::sim::{Cluster, Pid};
@@ -7,7 +7,7 @@ use muster_swim::sim::{Cluster, Pid};
 use crate::support::*;
 use crate::verdicts::{agreed, coordinator};
 
-/// Whether every link that is to stand does.
+/// Whether all outgoing links of all members are up.
 fn all_stand(cluster: &Cluster) -> bool {
     cluster.up().iter().all(|pid| {
         let links = cluster.node(*pid).links();
@@ -19,7 +19,7 @@ fn all_stand(cluster: &Cluster) -> bool {
 
 fn linked(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let (mut cluster, pids) = agreed(seed, count);
-    must(&mut cluster, secs(10), "all links stand", all_stand);
+    must(&mut cluster, secs(10), "all links are up", all_stand);
     (cluster, pids)
 }
 
@@ -30,9 +30,9 @@ fn killed_processes_are_removed_everywhere_within_a_tenth_of_a_second() {
         let mut times = Vec::new();
         for seed in seeds {
             let (mut cluster, mut pids) = linked(seed, count);
-            let decides = coordinator(&cluster).expect("somebody decides");
+            let decides = coordinator(&cluster).expect("there is a coordinator");
             pids.retain(|pid| *pid != decides);
-            // Most voters live: without a quorum there are hints only.
+            // Kill only one voter, because verdicts need a quorum.
             let votes = |pid: &Pid| cluster.node(*pid).me().voter;
             let (voters, others): (Vec<Pid>, Vec<Pid>) = pids.into_iter().partition(votes);
             let mut victims = cluster.dice().sample(&voters, 1);
@@ -42,7 +42,7 @@ fn killed_processes_are_removed_everywhere_within_a_tenth_of_a_second() {
                 cluster.crash(*victim);
             }
             let up = cluster.up();
-            must(&mut cluster, secs(5), "all know", |cluster| {
+            must(&mut cluster, secs(5), "all detect the crash", |cluster| {
                 let told =
                     |at: &Pid, of: &Pid| !told(cluster, *at, *of, "member-dead", since).is_empty();
                 up.iter().all(|at| victims.iter().all(|of| told(at, of)))
@@ -52,18 +52,20 @@ fn killed_processes_are_removed_everywhere_within_a_tenth_of_a_second() {
                 let all = of.flat_map(|of| told(&cluster, *at, *of, "member-dead", since));
                 all.collect::<Vec<_>>()
             });
-            times.push(last.max().expect("all told") - since);
+            times.push(last.max().expect("all reported the deaths") - since);
             cluster.check();
         }
         times.sort();
         let (median, worst) = (times[times.len() / 2], times[times.len() - 1]);
-        println!("3 of {count} killed: the last knows after {median:?} (median) {worst:?} (worst)");
+        println!(
+            "3 of {count} killed: known everywhere after {median:?} (median) {worst:?} (worst)"
+        );
         all.push(worst);
     }
     assert!(all.iter().all(|worst| *worst <= ms(250)), "{all:?}");
 }
 
-/// All at once: 190 links of 60 members, and more than a thousand of 350.
+/// All links are reset at once: about 190 with 60 members, and more than 1,000 with 350.
 #[test]
 fn a_reset_of_every_connection_costs_nobody_its_life() {
     let few = seeds(0..4).into_iter().map(|seed| (seed, 60, 180));
@@ -85,7 +87,7 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
             for event in ["member-suspect", "member-unreachable", "member-dead"] {
                 assert_eq!(all_told(&cluster, event, since), [], "{event}");
             }
-            must(&mut cluster, secs(30), "all links stand again", all_stand);
+            must(&mut cluster, secs(30), "all links are up again", all_stand);
         }
         cluster.check();
     }
@@ -113,7 +115,7 @@ fn links_follow_the_rings() {
             cluster.crash(*victim);
         }
         cluster.run_for(secs(5));
-        must(&mut cluster, secs(60), "all links stand", all_stand);
+        must(&mut cluster, secs(60), "all links are up", all_stand);
         for pid in cluster.up() {
             let node = cluster.node(pid);
             let successors = node.rings().into_iter().filter_map(|place| place.successor);
@@ -123,7 +125,7 @@ fn links_follow_the_rings() {
             let links = node.links();
             let to = |name| links.iter().any(|link| link.ours && link.name == name);
             assert!(wanted.into_iter().all(to), "{links:?}");
-            // And of those that are gone nothing is left.
+            // No links to dead members remain.
             let gone = |name| {
                 cluster
                     .up()
@@ -140,7 +142,7 @@ fn links_follow_the_rings() {
 fn a_process_that_is_back_within_a_tenth_of_a_second_is_a_new_life_and_hurts_nobody() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = linked(seed, 20);
-        let decides = coordinator(&cluster).expect("somebody decides");
+        let decides = coordinator(&cluster).expect("there is a coordinator");
         let victim = *pids.iter().rfind(|pid| **pid != decides).expect("others");
         let since = cluster.now();
         cluster.crash(victim);

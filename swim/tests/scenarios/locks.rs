@@ -1,4 +1,4 @@
-//! Locks of simulated members: one program has each, whatever happens to anybody.
+//! Locks: at most one program holds each lock, whatever fails.
 
 use muster_swim::sim::{ClockJump, Cluster, Keeping, Launch, Pid};
 use muster_swim::{
@@ -16,7 +16,7 @@ pub(crate) mod programs;
 mod resume;
 
 fn leads() -> Name {
-    Name::new("leads").expect("a name")
+    Name::new("leads").expect("a valid name")
 }
 
 fn new(timeout: Option<u64>) -> NewLock {
@@ -28,7 +28,7 @@ fn new(timeout: Option<u64>) -> NewLock {
     }
 }
 
-/// What a program that reads all at once hears of its lock next, but renewals.
+/// Waits for the next notification about a lock, as a program that reads promptly.
 fn hear(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<LockNews> {
     for _ in 0..limit_ms {
         for (.., news) in cluster.take_lock_news(pid) {
@@ -54,7 +54,7 @@ fn hear(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<
     None
 }
 
-/// Until it has the lock; gives the token.
+/// Waits until the lock is held, and returns its token.
 fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<Token> {
     let end = cluster.now() + ms(limit_ms);
     while cluster.now() < end {
@@ -65,7 +65,7 @@ fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> O
     None
 }
 
-/// Lets time pass while programs read what they are told; gives what they lost.
+/// Advances the time while all programs read their notifications. Returns the lost locks.
 fn read_for(cluster: &mut Cluster, pids: &[Pid], millis: u64) -> Vec<(Pid, LostCause)> {
     let mut lost = Vec::new();
     for _ in 0..millis / 10 {
@@ -92,7 +92,7 @@ fn ask(cluster: &mut Cluster, pid: Pid) -> LockInfo {
             None => cluster.run_for(ms(1)),
         }
     }
-    panic!("nobody tells who has the lock");
+    panic!("the lock query got no answer");
 }
 
 fn coordinator(cluster: &Cluster, pids: &[Pid]) -> Pid {
@@ -101,7 +101,7 @@ fn coordinator(cluster: &Cluster, pids: &[Pid]) -> Pid {
         let name = &cluster.launched(**pid).name;
         cluster.node(**pid).agreement(now).coordinator.as_ref() == Some(name)
     };
-    *pids.iter().find(leads).expect("one decides")
+    *pids.iter().find(leads).expect("there is a coordinator")
 }
 
 #[test]
@@ -111,24 +111,24 @@ fn the_next_one_has_a_lock_as_soon_as_its_holder_ends() {
         cluster.run_for(secs(5));
         let locks: Vec<LockId> = (2..6)
             .map(|at| {
-                let lock = cluster.lock(pids[at], new(None)).expect("it may want one");
+                let lock = cluster.lock(pids[at], new(None)).expect("a valid request");
                 cluster.run_for(ms(30));
                 lock
             })
             .collect();
-        let mut last = until_held(&mut cluster, pids[2], locks[0], 100).expect("it was first");
+        let mut last = until_held(&mut cluster, pids[2], locks[0], 100).expect("the lock is free");
         for at in 3..6 {
             let before = cluster.now();
             cluster.unlock(pids[at - 1], locks[at - 3]);
             let token = until_held(&mut cluster, pids[at], locks[at - 2], 100);
-            let token = token.expect("it is next");
+            let token = token.expect("the next waiter gets the lock");
             assert!(token > last, "seed {seed}");
             let took = cluster.now() - before;
             assert!(took < ms(20), "seed {seed}: {took:?}");
             last = token;
         }
         let info = ask(&mut cluster, pids[0]);
-        assert_eq!(info.holder.expect("one has it").token, last);
+        assert_eq!(info.holder.expect("the lock is held").token, last);
         assert_eq!(info.past.len(), 3);
         assert!(
             last.0 > 1_767_225_600_000_000,
@@ -141,9 +141,13 @@ fn the_next_one_has_a_lock_as_soon_as_its_holder_ends() {
 fn who_does_not_wait_is_told_who_has_it() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
-    let first = cluster.lock(pids[1], new(Some(0))).expect("it may");
+    let first = cluster
+        .lock(pids[1], new(Some(0)))
+        .expect("a valid request");
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());
-    let second = cluster.lock(pids[2], new(Some(0))).expect("it may");
+    let second = cluster
+        .lock(pids[2], new(Some(0)))
+        .expect("a valid request");
     let told = hear(&mut cluster, pids[2], second, 100);
     let holder = cluster.launched(pids[1]).name.clone();
     let error = LockError::Held {
@@ -152,23 +156,31 @@ fn who_does_not_wait_is_told_who_has_it() {
     };
     let lock = second;
     assert_eq!(told, Some(LockNews::Refused { lock, error }));
-    assert_eq!(ask(&mut cluster, pids[3]).waiting, 0, "it waits no more");
+    assert_eq!(
+        ask(&mut cluster, pids[3]).waiting,
+        0,
+        "the refused request is not queued"
+    );
 }
 
-/// What it heard before may be so no more.
+/// The waiter's last known position and holder may be out of date then.
 #[test]
 fn who_waits_hears_when_nobody_answers_any_more() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
-    let first = cluster.lock(pids[1], new(None)).expect("it may");
+    let first = cluster.lock(pids[1], new(None)).expect("a valid request");
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());
     let holder = Some(cluster.launched(pids[1]).name.clone());
-    let waits = [(pids[2], None), (pids[3], Some(12_000))]
-        .map(|(pid, timeout)| (pid, cluster.lock(pid, new(timeout)).expect("it may")));
+    let waits = [(pids[2], None), (pids[3], Some(12_000))].map(|(pid, timeout)| {
+        (
+            pid,
+            cluster.lock(pid, new(timeout)).expect("a valid request"),
+        )
+    });
     cluster.run_for(ms(200));
     let hear_of = |cluster: &mut Cluster, at: usize, limit_ms| {
         let (pid, lock) = waits[at];
-        hear(cluster, pid, lock, limit_ms).expect("it hears something")
+        hear(cluster, pid, lock, limit_ms).expect("a notification arrives")
     };
     for (at, (_, lock)) in waits.into_iter().enumerate() {
         let (ahead, holder) = (Some(at), holder.clone());
@@ -193,21 +205,21 @@ fn who_waits_hears_when_nobody_answers_any_more() {
         LockNews::Refused { lock, error }
     );
     cluster.network().heal();
-    // The holder's program has read nothing since.
+    // The holder's program has not read its notifications, so it loses the lock.
     let told = hear_of(&mut cluster, 0, 30_000);
     assert!(matches!(told, LockNews::Held { .. }), "{told:?}");
 }
 
-/// Its programs hear that first, and those that end at once give their locks on.
+/// Its programs are notified first, and a lock that they release promptly goes to the next waiter.
 #[test]
 fn a_member_that_leaves_keeps_no_lock() {
     for seed in seeds(0..12) {
         let (mut cluster, pids) = agreed(seed, 6);
         cluster.run_for(secs(5));
         let (leaver, heir) = (pids[seed as usize % 6], pids[(seed as usize + 1) % 6]);
-        let first = cluster.lock(leaver, new(None)).expect("it may");
-        let token = until_held(&mut cluster, leaver, first, 100).expect("it is free");
-        let next = cluster.lock(heir, new(None)).expect("it may");
+        let first = cluster.lock(leaver, new(None)).expect("a valid request");
+        let token = until_held(&mut cluster, leaver, first, 100).expect("the lock is free");
+        let next = cluster.lock(heir, new(None)).expect("a valid request");
         cluster.run_for(ms(100));
         cluster.leave(leaver);
         let before = cluster.now();
@@ -215,13 +227,14 @@ fn a_member_that_leaves_keeps_no_lock() {
         assert!(matches!(told, Some(LockNews::Lost { .. })), "{told:?}");
         cluster.run_for(ms(20));
         cluster.unlock(leaver, first);
-        let later = until_held(&mut cluster, heir, next, 5000).expect("it is next");
+        let later =
+            until_held(&mut cluster, heir, next, 5000).expect("the next waiter gets the lock");
         let took = cluster.now() - before;
         assert!(later > token && took < ms(1000), "seed {seed}: {took:?}");
     }
 }
 
-/// An earlier release could become the coordinator, and would know of no lock.
+/// The older voter could become the coordinator, and would not know about any locks.
 #[test]
 fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
     let mut cluster = Cluster::new(1, options());
@@ -238,7 +251,7 @@ fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
         let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
         agreement.voters.len() == 5
     });
-    let early = cluster.lock(pids[0], new(None)).expect("it may ask");
+    let early = cluster.lock(pids[0], new(None)).expect("a valid request");
     let error = LockError::TooOld(cluster.launched(pids[3]).name.clone());
     let lock = early;
     let mut told = hear(&mut cluster, pids[0], early, 5000);
@@ -251,20 +264,25 @@ fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
     launch.config.protocol = Config::lan().protocol;
     cluster.launch(launch);
     cluster.run_for(secs(2));
-    must(&mut cluster, secs(30), "it is back", Cluster::is_unanimous);
-    let lock = cluster.lock(pids[0], new(None)).expect("it may ask");
+    must(
+        &mut cluster,
+        secs(30),
+        "the member is back",
+        Cluster::is_unanimous,
+    );
+    let lock = cluster.lock(pids[0], new(None)).expect("a valid request");
     assert!(until_held(&mut cluster, pids[0], lock, 5000).is_some());
 }
 
-/// Locks are counted by clocks that nobody sets; one that was asleep has lost its lock before it
-/// hears anything else.
+/// Leases use monotonic clocks. A holder that was suspended learns that it has lost its lock before
+/// anything else.
 #[test]
 fn clocks_that_jump_change_nothing_and_who_slept_has_lost_its_lock() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
-    let first = cluster.lock(pids[1], new(None)).expect("it may");
-    let token = until_held(&mut cluster, pids[1], first, 100).expect("it was first");
-    let second = cluster.lock(pids[2], new(None)).expect("it may");
+    let first = cluster.lock(pids[1], new(None)).expect("a valid request");
+    let token = until_held(&mut cluster, pids[1], first, 100).expect("the lock is free");
+    let second = cluster.lock(pids[2], new(None)).expect("a valid request");
     for pid in &pids {
         cluster.jump_wall_clock(*pid, ClockJump::Back(secs(3600)));
         assert_eq!(read_for(&mut cluster, &pids, 2000), []);
@@ -272,38 +290,39 @@ fn clocks_that_jump_change_nothing_and_who_slept_has_lost_its_lock() {
         assert_eq!(read_for(&mut cluster, &pids, 2000), []);
     }
     cluster.pause(pids[1]);
-    let next = until_held(&mut cluster, pids[2], second, 10_000).expect("it is next");
+    let next =
+        until_held(&mut cluster, pids[2], second, 10_000).expect("the next waiter gets the lock");
     assert!(next > token);
     read_for(&mut cluster, &pids[2..], 60_000);
-    // Nobody else can tell it.
+    // Cut it off, so that it can only detect the loss by its own clock.
     cluster.partition(&pids[1..2]);
     cluster.resume(pids[1]);
     let told = hear(&mut cluster, pids[1], first, 100);
     assert!(matches!(told, Some(LockNews::Lost { .. })), "{told:?}");
 }
 
-/// Who waited beside a member that is gone takes no place from others.
+/// Waiters on a dead member must not use up the places in the queue.
 #[test]
 fn those_that_waited_beside_a_dead_member_are_forgotten() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
-    let first = cluster.lock(pids[1], new(None)).expect("it may");
+    let first = cluster.lock(pids[1], new(None)).expect("a valid request");
     assert!(until_held(&mut cluster, pids[1], first, 100).is_some());
     for _ in 0..muster_swim::limits::LOCK_WAITERS {
-        cluster.lock(pids[2], new(None)).expect("it may");
+        cluster.lock(pids[2], new(None)).expect("a valid request");
     }
     read_for(&mut cluster, &pids, 1000);
     assert_eq!(
         ask(&mut cluster, pids[3]).waiting,
         muster_swim::limits::LOCK_WAITERS
     );
-    let late = cluster.lock(pids[3], new(None)).expect("it may");
+    let late = cluster.lock(pids[3], new(None)).expect("a valid request");
     let told = hear(&mut cluster, pids[3], late, 100);
     assert!(matches!(told, Some(LockNews::Refused { .. })), "{told:?}");
     cluster.crash(pids[2]);
     read_for(&mut cluster, &pids, 16_000);
     assert_eq!(ask(&mut cluster, pids[3]).waiting, 0);
-    let next = cluster.lock(pids[3], new(None)).expect("it may");
+    let next = cluster.lock(pids[3], new(None)).expect("a valid request");
     let told = hear(&mut cluster, pids[3], next, 100);
     assert!(
         matches!(told, Some(LockNews::Waits { ahead: Some(0), .. })),
@@ -311,15 +330,16 @@ fn those_that_waited_beside_a_dead_member_are_forgotten() {
     );
 }
 
-/// A holder that is stopped reads nothing, and the next one has the lock once the lease is over:
-/// the longest that it was told. Leases become shorter while a cluster is young.
+/// A suspended holder reads nothing. The next waiter gets the lock only after the latest expiry
+/// that the holder was given. That is not always the last one, because leases get shorter in a new
+/// cluster.
 #[test]
 fn a_holder_that_does_not_read_loses_the_lock_before_another_one_has_it() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 7);
-        let first = cluster.lock(pids[3], new(None)).expect("it may");
+        let first = cluster.lock(pids[3], new(None)).expect("a valid request");
         cluster.run_for(ms(20));
-        let next = cluster.lock(pids[4], new(None)).expect("it may");
+        let next = cluster.lock(pids[4], new(None)).expect("a valid request");
         let mut longest = Time::ZERO;
         for _ in 0..10 + seed * 25 {
             cluster.run_for(ms(10));
@@ -331,7 +351,7 @@ fn a_holder_that_does_not_read_loses_the_lock_before_another_one_has_it() {
             }
         }
         let stops = cluster.now();
-        until_held(&mut cluster, pids[4], next, 6_000).expect("it is next");
+        until_held(&mut cluster, pids[4], next, 6_000).expect("the next waiter gets the lock");
         assert!(cluster.now() >= longest, "seed {seed}");
         let took = cluster.now() - stops;
         assert!(took < ms(4_800), "seed {seed}: {took:?}");
@@ -342,7 +362,7 @@ fn a_holder_that_does_not_read_loses_the_lock_before_another_one_has_it() {
     }
 }
 
-/// Without a disk each start founds a cluster: as a container does that restarts all the time.
+/// Without a disk, each start forms a new cluster, as in a container in a crash loop.
 #[test]
 fn who_forgets_all_and_begins_anew_within_a_second_gives_larger_tokens() {
     for seed in seeds(0..10) {
@@ -353,8 +373,8 @@ fn who_forgets_all_and_begins_anew_within_a_second_gives_larger_tokens() {
             launch.keeping = Keeping::Process;
             let pid = cluster.launch(launch);
             cluster.run_for(ms(30));
-            let lock = cluster.lock(pid, new(None)).expect("it may");
-            let token = until_held(&mut cluster, pid, lock, 2000).expect("nobody else has it");
+            let lock = cluster.lock(pid, new(None)).expect("a valid request");
+            let token = until_held(&mut cluster, pid, lock, 2000).expect("the lock is free");
             assert!(token > last, "seed {seed}: {token:?} after {last:?}");
             last = token;
             cluster.crash(pid);
@@ -362,7 +382,7 @@ fn who_forgets_all_and_begins_anew_within_a_second_gives_larger_tokens() {
     }
 }
 
-/// The coordinator is killed, switched off or stopped in order: whoever has a lock keeps it.
+/// The holder keeps its lock when the coordinator is killed, powered off or stopped gracefully.
 #[test]
 fn another_coordinator_is_no_loss() {
     for seed in seeds(0..30) {
@@ -371,10 +391,10 @@ fn another_coordinator_is_no_loss() {
         cluster.run_for(ms(calm));
         let leader = coordinator(&cluster, &pids);
         let others: Vec<Pid> = pids.iter().copied().filter(|pid| *pid != leader).collect();
-        let lock = cluster.lock(others[1], new(None)).expect("it may");
+        let lock = cluster.lock(others[1], new(None)).expect("a valid request");
         cluster.run_for(ms(20));
-        let waits = cluster.lock(others[2], new(None)).expect("it may");
-        let token = until_held(&mut cluster, others[1], lock, 2_000).expect("nobody else has it");
+        let waits = cluster.lock(others[2], new(None)).expect("a valid request");
+        let token = until_held(&mut cluster, others[1], lock, 2_000).expect("the lock is free");
         let pause = cluster.dice().number(0..600) as u64;
         assert_eq!(read_for(&mut cluster, &others, pause), []);
         match seed / 3 % 3 {
@@ -388,13 +408,14 @@ fn another_coordinator_is_no_loss() {
         let holder = info.holder.map(|holder| holder.token);
         assert_eq!((holder, info.waiting), (Some(token), 1), "seed {seed}");
         cluster.unlock(others[1], lock);
-        let next = until_held(&mut cluster, others[2], waits, 100).expect("it is next");
+        let next =
+            until_held(&mut cluster, others[2], waits, 100).expect("the next waiter gets the lock");
         assert!(next > token, "seed {seed}");
     }
 }
 
-/// The host of the coordinator is off, and of a holder beside it: that one believes what it was
-/// told last, and the next one has the lock as soon as that is over.
+/// The coordinator's host is powered off, together with a holder on it. The next waiter gets the
+/// lock as soon as that holder's lease has expired.
 #[test]
 fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
     let mut took = Vec::new();
@@ -403,8 +424,8 @@ fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
         cluster.run_for(secs(30));
         let leader = coordinator(&cluster, &pids);
         let others: Vec<Pid> = pids.iter().copied().filter(|pid| *pid != leader).collect();
-        let lock = cluster.lock(leader, new(None)).expect("it may");
-        until_held(&mut cluster, leader, lock, 500).expect("nobody else has it");
+        let lock = cluster.lock(leader, new(None)).expect("a valid request");
+        until_held(&mut cluster, leader, lock, 500).expect("the lock is free");
         let mut until = Time::ZERO;
         for _ in 0..100 + seed * 5 {
             cluster.run_for(ms(10));
@@ -415,10 +436,10 @@ fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
                 }
             }
         }
-        let next = cluster.lock(others[0], new(None)).expect("it may");
+        let next = cluster.lock(others[0], new(None)).expect("a valid request");
         let died = cluster.now();
         cluster.crash_host(leader);
-        until_held(&mut cluster, others[0], next, 8_000).expect("it ends some time");
+        until_held(&mut cluster, others[0], next, 8_000).expect("the lease expires");
         assert!(cluster.now() > until, "seed {seed}");
         took.push(cluster.now() - died);
     }
@@ -430,17 +451,17 @@ fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
 fn who_is_taken_a_lock_away_hears_so() {
     let (mut cluster, pids) = agreed(2, 5);
     cluster.run_for(secs(5));
-    let lock = cluster.lock(pids[1], new(None)).expect("it may");
-    let token = until_held(&mut cluster, pids[1], lock, 100).expect("nobody else has it");
+    let lock = cluster.lock(pids[1], new(None)).expect("a valid request");
+    let token = until_held(&mut cluster, pids[1], lock, 100).expect("the lock is free");
     let stale = cluster.take_lock(pids[2], leads(), Some(Token(token.0 - 1)));
     let value = cluster.publish_lock(pids[2], leads(), token, "10.0.0.1:80");
     cluster.run_for(ms(50));
     let stale = cluster.take_lock_answer(pids[2], stale);
     assert_eq!(stale, Some(Err(LockError::Stale(leads()))));
-    let value = cluster.take_lock_answer(pids[2], value.expect("it is short"));
+    let value = cluster.take_lock_answer(pids[2], value.expect("the value fits"));
     assert_eq!(value, Some(Ok(LockAnswer::Done)));
     assert_eq!(ask(&mut cluster, pids[3]).value, "10.0.0.1:80");
-    // The next coordinator knows it, too.
+    // The published value survives a change of coordinator.
     let leader = coordinator(&cluster, &pids);
     if leader != pids[1] {
         cluster.crash(leader);
@@ -454,7 +475,7 @@ fn who_is_taken_a_lock_away_hears_so() {
     assert_eq!(lost, [(pids[1], LostCause::Taken)]);
 }
 
-/// Who watches hears of each change once, and of none that was before.
+/// A watcher gets each change once, and none from before it started watching.
 #[test]
 fn who_watches_hears_who_has_it() {
     let (mut cluster, pids) = agreed(3, 6);
@@ -468,16 +489,16 @@ fn who_watches_hears_who_has_it() {
             }
         }
     };
-    let first = cluster.lock(pids[1], new(None)).expect("it may");
-    let token = until_held(&mut cluster, pids[1], first, 100).expect("nobody else has it");
+    let first = cluster.lock(pids[1], new(None)).expect("a valid request");
+    let token = until_held(&mut cluster, pids[1], first, 100).expect("the lock is free");
     cluster.watch_locks(watcher, true);
     cluster.run_for(ms(200));
     hear(&mut cluster, &mut heard);
-    assert_eq!(heard, [], "that was before");
+    assert_eq!(heard, [], "earlier changes are not reported");
     cluster.unlock(pids[1], first);
     cluster.run_for(ms(50));
-    let second = cluster.lock(pids[2], new(None)).expect("it may");
-    let next = until_held(&mut cluster, pids[2], second, 100).expect("it is free");
+    let second = cluster.lock(pids[2], new(None)).expect("a valid request");
+    let next = until_held(&mut cluster, pids[2], second, 100).expect("the lock is free");
     cluster.run_for(ms(50));
     hear(&mut cluster, &mut heard);
     assert_eq!(heard, [(token, false), (next, true)]);
@@ -496,7 +517,7 @@ fn who_watches_hears_who_has_it() {
     assert_eq!(heard[2..], [(next, false)]);
 }
 
-/// Those that wait get a lock in the order in which they came, also when somebody else decides.
+/// Waiters acquire a lock in arrival order, even across a change of coordinator.
 #[test]
 fn nobody_is_passed_over() {
     for seed in seeds(0..20) {
@@ -522,15 +543,15 @@ fn nobody_is_passed_over() {
     }
 }
 
-/// Nobody wants a lock: not one packet more, before somebody did and after.
+/// While no lock is requested, locks add no traffic, even if they were used earlier.
 #[test]
 fn locks_that_nobody_wants_cost_nothing() {
     let run = |uses: bool| {
         let (mut cluster, pids) = agreed(5, 6);
         cluster.run_for(secs(5));
         if uses {
-            let lock = cluster.lock(pids[1], new(None)).expect("it may");
-            until_held(&mut cluster, pids[1], lock, 100).expect("nobody else has it");
+            let lock = cluster.lock(pids[1], new(None)).expect("a valid request");
+            until_held(&mut cluster, pids[1], lock, 100).expect("the lock is free");
             cluster.unlock(pids[1], lock);
         }
         cluster.run_for(secs(60) - (cluster.now() - Time::ZERO));

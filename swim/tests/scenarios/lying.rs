@@ -1,4 +1,4 @@
-//! A member that has the key and lies, among others that do not.
+//! A malicious member with the cluster key sends false claims to honest members.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use muster_swim::{EventKind, Instance, Name, Time};
 
 use crate::support::secs;
 
-/// A cluster whose members agree and have talked for a while.
+/// A cluster whose members agree and have been running for a while.
 fn settled(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let mut cluster = Cluster::new(seed, Options::default());
     let pids = cluster.grow(count, Launch::numbered);
@@ -19,7 +19,7 @@ fn settled(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     (cluster, pids)
 }
 
-/// Verdicts that were told since then, and of whom.
+/// The verdicts that `pids` have reported since `since`.
 fn verdicts(cluster: &Cluster, pids: &[Pid], since: Time) -> Vec<String> {
     let mut found = Vec::new();
     for pid in pids {
@@ -61,7 +61,11 @@ fn one_that_lies_about_all_others_convicts_nobody() {
             Vec::<String>::new(),
             "seed {seed}"
         );
-        assert_eq!(lives(&cluster), before, "nobody had to begin a new life");
+        assert_eq!(
+            lives(&cluster),
+            before,
+            "no member had to rejoin as a new instance"
+        );
         assert!(cluster.agrees() && cluster.is_unanimous(), "seed {seed}");
         for pid in &others {
             let stats = cluster.node(*pid).stats();
@@ -72,7 +76,7 @@ fn one_that_lies_about_all_others_convicts_nobody() {
     }
 }
 
-/// It answers nobody under the names that it invents.
+/// The liar never answers under the invented names.
 #[test]
 fn one_that_invents_members_costs_no_member_its_place() {
     for seed in 0..3 {
@@ -101,14 +105,14 @@ fn one_that_invents_members_costs_no_member_its_place() {
     }
 }
 
-/// A goodbye is agreed as such, also where the coordinator cannot hear it from the leaver itself.
+/// The verdict is `left`, even if the leave message cannot reach the coordinator directly.
 #[test]
 fn a_leaver_is_agreed_to_have_left_however_the_coordinator_hears_of_it() {
     for seed in 0..6 {
         for cut in [false, true] {
             let (mut cluster, pids) = settled(seed, 9);
             let decides = |pid: &&Pid| cluster.node(**pid).decides(cluster.clock(**pid));
-            let coordinator = *pids.iter().find(decides).expect("one decides");
+            let coordinator = *pids.iter().find(decides).expect("there is a coordinator");
             let but = |one: Pid| -> Vec<Pid> {
                 let others = pids.iter().copied();
                 others.filter(|pid| *pid != one).collect()
@@ -133,7 +137,10 @@ fn a_leaver_is_agreed_to_have_left_however_the_coordinator_hears_of_it() {
             };
             let within = if cut { secs(20) } else { secs(1) };
             let took = cluster.run_until(within, told);
-            assert!(took.is_some(), "seed {seed}, cut {cut}: all are told");
+            assert!(
+                took.is_some(),
+                "seed {seed}, cut {cut}: all report that the member left"
+            );
         }
     }
 }

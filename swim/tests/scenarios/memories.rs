@@ -1,4 +1,4 @@
-//! What members remember over a restart, and what they must not do without it.
+//! The state that members keep across restarts, and what they must not do without it.
 
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Quorum, State};
@@ -16,7 +16,11 @@ fn those_that_never_voted_begin_no_other_history_without_the_voters() {
             launch.config.voters = 3;
             launch.seed("10.0.0.0:7946").seed("10.0.0.3:7946")
         });
-        let lineage = cluster.node(pids[0]).mark().expect("it knows").lineage;
+        let lineage = cluster
+            .node(pids[0])
+            .mark()
+            .expect("the member has a history")
+            .lineage;
         let voting = voting(&cluster, &pids);
         let others = all_but(&pids, &voting);
         assert_eq!((voting.len(), others.len()), (3, 5));
@@ -26,7 +30,10 @@ fn those_that_never_voted_begin_no_other_history_without_the_voters() {
         let again: Vec<Pid> = others.iter().map(|pid| cluster.restart(*pid)).collect();
         cluster.run_for(secs(30));
         for pid in &again {
-            let mark = cluster.node(*pid).mark().expect("it remembers");
+            let mark = cluster
+                .node(*pid)
+                .mark()
+                .expect("the member remembers its history");
             assert_eq!(mark.lineage, lineage);
             assert_eq!(quorum(&cluster, *pid), Quorum::Lost);
         }
@@ -60,7 +67,9 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
                 && quorum(cluster, survivor) == Quorum::Lost
         });
         let name = cluster.launched(survivor).name.clone();
-        cluster.recover(survivor, &[name]).expect("it is lost");
+        cluster
+            .recover(survivor, &[name])
+            .expect("the quorum is lost");
         must(
             &mut cluster,
             secs(10),
@@ -75,8 +84,8 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
     }
 }
 
-/// Nobody is left whose signature it knows, and it lacks more cuts than anybody keeps: also when it
-/// is started again in between, and finds the old roster in its data directory.
+/// The returning member knows none of the current voters' keys, and lacks more cuts than any member
+/// retains. In half of the runs it also restarts, and loads its old roster from disk.
 #[test]
 fn who_was_away_while_all_voters_were_replaced_comes_back() {
     for seed in seeds(0..4) {
@@ -84,15 +93,20 @@ fn who_was_away_while_all_voters_were_replaced_comes_back() {
         let away = all_but(&pids, &voting(&cluster, &pids))[0];
         cluster.partition(&[away]);
         let before = view(&cluster, away);
-        // Until it is known to be away it may be made a voter.
+        // Wait until it is removed, or it could be appointed as a voter.
         cluster.run_for(secs(20));
         for voter in voting(&cluster, &pids) {
             cluster.crash(voter);
-            must(&mut cluster, secs(120), "another one votes", |cluster| {
-                let some = all_but(&cluster.up(), &[away])[0];
-                let names = cluster.node(some).agreement(cluster.clock(some)).voters;
-                names.len() == 3 && !names.contains(&cluster.launched(voter).name)
-            });
+            must(
+                &mut cluster,
+                secs(120),
+                "the voter is replaced",
+                |cluster| {
+                    let some = all_but(&cluster.up(), &[away])[0];
+                    let names = cluster.node(some).agreement(cluster.clock(some)).voters;
+                    names.len() == 3 && !names.contains(&cluster.launched(voter).name)
+                },
+            );
         }
         let others = all_but(&cluster.up(), &[away]);
         let votes = voting(&cluster, &others);
@@ -101,9 +115,12 @@ fn who_was_away_while_all_voters_were_replaced_comes_back() {
         while view(&cluster, some).0 < before.0 + 300 {
             cluster.crash(busy);
             busy = cluster.restart(busy);
-            must(&mut cluster, secs(60), "it is a member", |cluster| {
-                quorum(cluster, busy) == Quorum::Held
-            });
+            must(
+                &mut cluster,
+                secs(60),
+                "the restarted member has rejoined",
+                |cluster| quorum(cluster, busy) == Quorum::Held,
+            );
         }
         if seed % 2 == 0 {
             cluster.crash(away);

@@ -1,4 +1,4 @@
-//! Names: a restart replaces the old life, and two lives of one name never stay.
+//! Names: a restart replaces the old instance, and two instances never keep the same name.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use muster_swim::{EventKind, RemovedCause, State, Stop};
 use crate::support::*;
 use crate::verdicts::agreed_with;
 
-/// Kills a member and starts it again after `pause`, changed by `change`.
+/// Kills a member, and restarts it after `pause` with its options modified by `change`.
 fn restart(seed: u64, pause: Duration, change: impl Fn(&mut Launch)) -> Duration {
     let (mut cluster, pids) = settled(seed, 8);
     let first = cluster.launched(pids[0]).addr;
@@ -22,15 +22,15 @@ fn restart(seed: u64, pause: Duration, change: impl Fn(&mut Launch)) -> Duration
     let took = must(
         &mut cluster,
         secs(5),
-        "the new life is known to all",
+        "all know the new instance",
         Cluster::agrees,
     );
     assert!(
         cluster.node(again).me().instance > old,
-        "a newer life has a larger instance"
+        "a later instance has a larger number"
     );
     cluster.run_for(secs(60));
-    assert!(cluster.agrees(), "and stays");
+    assert!(cluster.agrees(), "the cluster stays in agreement");
     assert_eq!(cluster.node(again).me().addr, cluster.launched(again).addr);
     cluster.check();
     took
@@ -60,11 +60,16 @@ fn a_restart_at_another_address_replaces_the_old_life_at_once() {
 
 #[test]
 fn a_restart_under_a_clock_that_was_set_back_goes_past_the_old_life() {
-    restarts("a day back", |launch| launch.clock_behind = 24 * HOUR);
-    restarts("a day back elsewhere", |launch| {
-        launch.clock_behind = 24 * HOUR;
-        launch.addr = Launch::numbered(77).addr;
+    restarts("with the clock a day behind", |launch| {
+        launch.clock_behind = 24 * HOUR
     });
+    restarts(
+        "with the clock a day behind, at another address",
+        |launch| {
+            launch.clock_behind = 24 * HOUR;
+            launch.addr = Launch::numbered(77).addr;
+        },
+    );
 }
 
 #[test]
@@ -76,13 +81,15 @@ fn a_member_at_the_address_of_a_dead_one_is_not_taken_for_it() {
         launch.addr = Launch::numbered(4).addr;
         let heir = cluster.launch(launch);
         let others = cluster.up();
+        must(&mut cluster, secs(20), "the crash is detected", |cluster| {
+            all_hold(cluster, &others, &pids[4..5], State::Unreachable)
+        });
         must(
             &mut cluster,
-            secs(20),
-            "the dead one is missed",
-            |cluster| all_hold(cluster, &others, &pids[4..5], State::Unreachable),
+            secs(10),
+            "the new member is known",
+            Cluster::agrees,
         );
-        must(&mut cluster, secs(10), "its heir is known", Cluster::agrees);
         assert!(all_hold(&cluster, &others, &[heir], State::Alive));
         cluster.run_for(secs(120));
         assert!(cluster.agrees());
@@ -103,7 +110,7 @@ fn two_members_that_swapped_addresses_are_told_apart() {
         must(
             &mut cluster,
             secs(10),
-            "both are known where they are",
+            "both are known at their new addresses",
             Cluster::agrees,
         );
         cluster.run_for(secs(60));
@@ -111,8 +118,8 @@ fn two_members_that_swapped_addresses_are_told_apart() {
     }
 }
 
-/// Of two processes with one name exactly one goes on with it; gives the one that stopped, or
-/// waits for the name from now on.
+/// Checks that exactly one of two processes with the same name keeps it. Returns the other one,
+/// which has stopped or is waiting for the name.
 fn one_stops(cluster: &mut Cluster, pids: [Pid; 2], limit: Duration) -> Pid {
     let stopped = |cluster: &Cluster| {
         let ends = |pid: &Pid| *cluster.condition(*pid) != Condition::Running;
@@ -125,17 +132,20 @@ fn one_stops(cluster: &mut Cluster, pids: [Pid; 2], limit: Duration) -> Pid {
     let gone = stopped(cluster).expect("one has stopped");
     let stays = if pids[0] == gone { pids[1] } else { pids[0] };
     let stayer = cluster.node(stays).me();
-    let last = cluster.events(gone).last().expect("it told something");
+    let last = cluster
+        .events(gone)
+        .last()
+        .expect("the process emitted events");
     let EventKind::SelfRemoved {
         cause: RemovedCause::NameTaken { addr, instance },
     } = last.kind
     else {
-        panic!("its last event tells that it was removed: {last:?}");
+        panic!("its last event must report its removal: {last:?}");
     };
     assert_eq!(
         (addr, instance),
         (stayer.addr, stayer.instance),
-        "it says to whom"
+        "the event identifies the holder of the name"
     );
     let condition = cluster.condition(gone);
     let taken = Stop::NameTaken { addr, instance };
@@ -156,7 +166,7 @@ fn of_two_live_members_with_one_name_the_first_stays() {
         must(
             &mut cluster,
             secs(10),
-            "all hold the first one",
+            "all agree on the first one",
             Cluster::agrees,
         );
         cluster.run_for(secs(60));
@@ -165,7 +175,7 @@ fn of_two_live_members_with_one_name_the_first_stays() {
     }
 }
 
-/// A member may be in the cluster without any seed of its own ever having answered.
+/// A member can be in the cluster although none of its own seeds ever answered.
 #[test]
 fn a_member_whose_own_seed_is_dead_keeps_its_name_all_the_same() {
     for seed in seeds(0..20) {
@@ -201,7 +211,7 @@ fn of_two_live_members_with_one_name_one_stays_also_when_the_clock_of_one_is_beh
         must(
             &mut cluster,
             secs(10),
-            "all hold the one that stays",
+            "all agree on the remaining one",
             Cluster::agrees,
         );
         cluster.run_for(secs(60));
@@ -225,7 +235,7 @@ fn two_that_go_past_the_same_former_life_do_not_become_the_same_one() {
         must(
             &mut cluster,
             secs(10),
-            "all hold the one that stays",
+            "all agree on the remaining one",
             Cluster::agrees,
         );
         cluster.check();
@@ -245,7 +255,7 @@ fn of_two_with_one_name_that_start_at_one_instant_one_stays() {
         must(
             &mut cluster,
             secs(10),
-            "all hold the one that stays",
+            "all agree on the remaining one",
             Cluster::agrees,
         );
         cluster.check();
@@ -266,7 +276,7 @@ fn two_members_with_one_name_that_meet_when_a_partition_heals_become_one() {
         assert_eq!(
             *cluster.condition(pids[2]),
             Condition::Running,
-            "they have not met"
+            "the two have not met yet"
         );
         cluster.network().heal();
         let gone = one_stops(&mut cluster, [pids[2], newer], secs(120));
@@ -274,18 +284,26 @@ fn two_members_with_one_name_that_meet_when_a_partition_heals_become_one() {
         must(
             &mut cluster,
             secs(120),
-            "all hold the newer one",
+            "all agree on the newer one",
             Cluster::agrees,
         );
         cluster.run_for(secs(60));
-        assert!(cluster.node(gone).lost_name(), "it waits for its name");
+        assert!(
+            cluster.node(gone).lost_name(),
+            "the older one waits for its name"
+        );
         cluster.crash(newer);
         let (name, addr) = (Launch::numbered(2).name, cluster.launched(gone).addr);
-        must(&mut cluster, secs(60), "it has it again", |cluster| {
-            let up = cluster.up().into_iter();
-            let mut up = up.map(|pid| cluster.launched(pid));
-            up.any(|launch| launch.name == name && launch.addr == addr) && cluster.agrees()
-        });
+        must(
+            &mut cluster,
+            secs(60),
+            "the older one has its name again",
+            |cluster| {
+                let up = cluster.up().into_iter();
+                let mut up = up.map(|pid| cluster.launched(pid));
+                up.any(|launch| launch.name == name && launch.addr == addr) && cluster.agrees()
+            },
+        );
         cluster.check();
     }
 }
@@ -303,15 +321,15 @@ fn two_clusters_that_merge_keep_one_member_of_each_name() {
         });
         cluster.run_for(secs(10));
         let seed = cluster.launched(right[0]).addr.to_string();
-        // The last one of the left has no namesake on the right.
+        // The name of the last member on the left does not exist on the right.
         cluster.join(left[5], &[seed]);
         must(&mut cluster, secs(60), "six are left", |cluster| {
             cluster.up().len() == 6
         });
-        must(&mut cluster, secs(60), "and agree", Cluster::agrees);
+        must(&mut cluster, secs(60), "all agree", Cluster::agrees);
         assert!(
             right.iter().all(|pid| cluster.up().contains(pid)),
-            "the newer ones"
+            "the newer instances keep the names"
         );
         cluster.check();
     }
@@ -331,7 +349,7 @@ fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
             .iter()
             .partition(|pid| agreement.voters.contains(&name(&cluster, pid)));
         let old = others[0];
-        // Nobody decides while two of the three voters are gone.
+        // There is no quorum while two of the three voters are down.
         for voter in &voting[1..] {
             cluster.crash_host(*voter);
         }
@@ -343,7 +361,7 @@ fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
         must(
             &mut cluster,
             secs(30),
-            "the newer life is known",
+            "the newer instance is known",
             |cluster| cluster.state(others[1], new) == Some(State::Alive),
         );
         cluster.crash_host(new);
@@ -360,12 +378,17 @@ fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
             let is_first = event.member.instance == cluster.first_life(old);
             is_first && event.member.name == first.name && event.kind == EventKind::Up
         });
-        assert_eq!(ups.count(), 1, "the life that was first");
+        assert_eq!(
+            ups.count(),
+            1,
+            "the first instance is reported as up only once"
+        );
         cluster.check();
     }
 }
 
-/// It hears of its own removal one view before it hears of its heir, and begins a new life.
+/// The old process learns of its removal one view before it learns of its successor, and so starts
+/// a new instance.
 #[test]
 fn who_was_replaced_by_a_process_of_nearly_its_age_does_not_take_the_name_back() {
     for seed in seeds(0..250) {
@@ -374,7 +397,7 @@ fn who_was_replaced_by_a_process_of_nearly_its_age_does_not_take_the_name_back()
         let (old, born) = (cluster.launch(launch.clone()), cluster.now());
         cluster.run_for(secs(3));
         cluster.partition(&[old]);
-        must(&mut cluster, secs(10), "it is removed", |cluster| {
+        must(&mut cluster, secs(10), "the member is removed", |cluster| {
             cluster.state(pids[0], old) == Some(State::Dead)
         });
         launch.addr = Launch::numbered(55).addr;

@@ -1,4 +1,4 @@
-//! What happens in a run, and whether the outcome says so.
+//! The outcome of a scenario run reflects what happened in it.
 
 mod alarms;
 
@@ -13,10 +13,13 @@ use muster_swim::sim::scenario::{
 use crate::support::secs;
 
 fn outcome(scenario: &Scenario, seed: u64) -> Outcome {
-    let mut run = Run::new(scenario, seed, RunOptions::default()).expect("it can be run");
+    let mut run = Run::new(scenario, seed, RunOptions::default()).expect("a valid scenario");
     let mut before = 0.0;
     while run.advance() {
-        assert!((before..=1.0).contains(&run.progress()), "progress goes on");
+        assert!(
+            (before..=1.0).contains(&run.progress()),
+            "progress never decreases"
+        );
         before = run.progress();
     }
     run.finish()
@@ -48,7 +51,7 @@ fn nothing_happens_in_a_quiet_cluster() {
     assert_eq!(outcome.sizes_at_end, [20; 3]);
     assert_eq!(outcome.changes, (0, 0));
     assert_eq!(outcome.violations, []);
-    // A ping a second and its ack, and 30 packets of all voters together (design: Watching).
+    // One ping and one ack a second, plus a share of the voters' 30 packets (design: Watching).
     let packets = outcome.traffic.packets_sent;
     assert!(
         (1.8..2.2 + 30.0 / 20.0).contains(&packets),
@@ -75,9 +78,9 @@ fn a_crash_is_told_by_all() {
     assert!(outcome.agreed_after.is_some());
 }
 
-/// Voters among them are exchanged as soon as they are gone, and meanwhile nobody decides: that
-/// must not have all others heard from the beginning. The last to be found is one that lost all
-/// that watched it.
+/// Faulty voters are replaced as soon as they are removed, and nothing is decided meanwhile. That
+/// must not restart the other open cases. The last member to be detected is one whose buddies have
+/// all failed too.
 #[test]
 fn many_that_stall_or_are_cut_off_are_gone_in_time_with_voters_among_them() {
     let (incoming, outgoing) = (1.0, 1.0);
@@ -94,14 +97,17 @@ fn many_that_stall_or_are_cut_off_are_gone_in_time_with_voters_among_them() {
             scenario.duration = secs(30);
             let outcome = outcome(&scenario, seed);
             assert_eq!(outcome.fates.len(), 14);
-            // With three of five voters among them nobody decides until they are back.
+            // If three of the five voters are faulty, nothing is decided until they return.
             if outcome.fates.iter().all(|fate| fate.everywhere.is_none()) {
                 undecided += 1;
-                assert!(undecided <= 6, "it is one run in five");
+                assert!(
+                    undecided <= 6,
+                    "this should happen in about one run in five"
+                );
                 continue;
             }
             for fate in &outcome.fates {
-                let everywhere = fate.everywhere.expect("all know of it");
+                let everywhere = fate.everywhere.expect("all members detect the fault");
                 assert!(everywhere < longest, "seed {seed}: {fate:?}");
                 found.push(everywhere);
             }
@@ -123,7 +129,7 @@ fn a_blocked_member_blames_others_and_is_blamed() {
     scenario.duration = secs(100);
     let outcome = outcome(&scenario, 3);
     let [fate] = &outcome.fates[..] else {
-        panic!("one was hurt: {:?}", outcome.fates);
+        panic!("expected one fate: {:?}", outcome.fates);
     };
     assert_eq!((fate.name.as_str(), fate.fault), ("n4", "block"));
     assert!(
@@ -132,11 +138,14 @@ fn a_blocked_member_blames_others_and_is_blamed() {
     );
     assert_eq!(
         outcome.deaths_of_hurt, 19,
-        "each of the others told it once"
+        "each of the others reported it once"
     );
-    assert!(outcome.false_deaths > 10, "it held most others for dead");
+    assert!(
+        outcome.false_deaths > 10,
+        "the blocked member declared most others dead"
+    );
     assert_eq!(outcome.false_deaths_at_healthy, 0);
-    assert_eq!(outcome.sizes_at_end, [20; 3], "it is back");
+    assert_eq!(outcome.sizes_at_end, [20; 3], "the blocked member is back");
 }
 
 #[test]
@@ -162,12 +171,12 @@ fn those_whom_a_partition_keeps_apart_are_not_false_deaths() {
     assert_eq!(outcome.false_deaths, 0);
     assert!(
         outcome.sizes.contains_key(&5),
-        "each half held five: {:?}",
+        "each half saw five members: {:?}",
         outcome.sizes
     );
     assert_eq!(
         outcome.sizes_at_end, [10; 3],
-        "healed while it was measured"
+        "the partition healed during the measured phase"
     );
 }
 
@@ -200,13 +209,13 @@ fn members_come_and_go() {
     let join = Step::once(secs(40), Whom::Some(3), Fault::Join);
     let scenario = quiet(8).step(leave).step(restart).step(join);
     let outcome = outcome(&scenario, 6);
-    // Two left, and one that has left is not restarted.
+    // Two members left, and the restart does not apply to them.
     assert_eq!(outcome.sizes_at_end, [9; 3]);
-    assert_eq!(outcome.fates, [], "none of that is a death");
+    assert_eq!(outcome.fates, [], "none of these steps is a failure");
     assert_eq!(outcome.false_deaths, 0);
 }
 
-/// Who was away hears later of what happened meanwhile, to lives that ended long ago.
+/// A member that was down later reports the deaths of instances that ended long ago.
 #[test]
 fn a_former_life_that_is_told_dead_late_is_no_false_death() {
     let crash = |whom: Whom, at: u64, lasts: u64| {
@@ -257,7 +266,7 @@ fn members_that_do_not_agree_in_time_are_a_violation() {
 
 #[test]
 fn a_quiet_member_that_costs_too_much_is_a_violation() {
-    // Tables that are compared every second stand for any traffic that should not be.
+    // Periodic full syncs stand in for any unexpected traffic.
     let mut scenario = quiet(10);
     scenario.config.parts.push_pull = Some(secs(1));
     let outcome = outcome(&scenario, 7);
@@ -278,10 +287,10 @@ fn a_start_without_settling_is_measured_from_the_first_process() {
     };
     scenario.end_when_agreed = true;
     let outcome = outcome(&scenario, 8);
-    let settled = outcome.settled_after.expect("they find each other");
+    let settled = outcome.settled_after.expect("the members converge");
     assert!(
         settled < secs(5),
-        "from the start of the others: {settled:?}"
+        "measured from the start of the second member: {settled:?}"
     );
     assert!(outcome.measured >= secs(10) && outcome.measured < secs(20));
     assert_eq!(outcome.sizes_at_end, [10; 3]);
@@ -308,9 +317,9 @@ fn members_present_are_sampled_when_asked_for() {
         series: true,
         ..RunOptions::default()
     };
-    let mut run = Run::new(&scenario, 1, options).expect("it can be run");
+    let mut run = Run::new(&scenario, 1, options).expect("a valid scenario");
     while run.advance() {}
-    let series = run.finish().series.expect("it was asked for");
+    let series = run.finish().series.expect("the series was requested");
     assert_eq!(series.present.len(), 4);
     for (name, samples) in &series.present {
         assert_eq!(samples[0], Some(4), "{name}");
@@ -339,18 +348,21 @@ fn faults_of_one_member_begin_and_end_while_others_last() {
     let blocks = [of_n1(Fault::Block, 5, 30), of_n1(Fault::BlockProber, 10, 5)];
     let cuts = [of_n1(loss(1.0), 5, 10), of_n1(loss(1.0), 10, 40)];
     let stops = [of_n1(Fault::Block, 5, 2), of_n1(Fault::Pause, 6, 40)];
-    // Each pair is noticed as the longer of the two is alone.
+    // Each pair is detected as the longer fault alone would be.
     for (steps, fault) in [(blocks, "block"), (cuts, "loss"), (stops, "block")] {
         let mut scenario = quiet(10);
         scenario.steps.extend(steps.clone());
         scenario.duration = secs(90);
         let outcome = outcome(&scenario, 3);
         let [fate] = &outcome.fates[..] else {
-            panic!("one fate: {:?}", outcome.fates);
+            panic!("expected one fate: {:?}", outcome.fates);
         };
         assert_eq!(fate.fault, fault);
         assert!(fate.everywhere.is_some(), "{steps:?}");
-        assert_eq!(outcome.sizes_at_end, [10; 3], "all ended: {steps:?}");
+        assert_eq!(
+            outcome.sizes_at_end, [10; 3],
+            "all faults have ended: {steps:?}"
+        );
     }
 }
 
@@ -362,7 +374,7 @@ fn starvation_ends_also_while_the_member_is_stopped() {
     scenario.duration = secs(180);
     let outcome = outcome(&scenario, 3);
     assert_eq!(outcome.false_deaths, 0);
-    assert_eq!(outcome.health.1, 0, "nobody is late any more");
+    assert_eq!(outcome.health.1, 0, "no member is still late");
 }
 
 #[test]
@@ -401,7 +413,7 @@ fn cost_is_of_those_who_were_up() {
     let crash = Step::once(secs(1), Whom::Some(8), Fault::CrashHost);
     let mut scenario = quiet(10).step(crash);
     scenario.duration = secs(300);
-    // The one that votes is not hurt: who looks for a lost quorum pays for that.
+    // Keep the only voter alive, because looking for a lost quorum costs traffic.
     scenario.config.voters = 1;
     let packets = outcome(&scenario, 3).traffic.packets_sent;
     assert!((1.5..5.0).contains(&packets), "{packets} packets a second");
@@ -416,7 +428,7 @@ fn one_that_is_wrong_in_a_clean_network_is_a_violation() {
         watch: false,
         ..RunOptions::default()
     };
-    let mut run = Run::new(&scenario, 1, unwatched).expect("it can be run");
+    let mut run = Run::new(&scenario, 1, unwatched).expect("a valid scenario");
     while run.advance() {}
     let outcome = run.finish();
     assert!(outcome.false_deaths_at_healthy > 0);
@@ -450,7 +462,7 @@ fn of_a_cut_from_all_others_only_one_side_is_hurt() {
         .map(|fate| fate.name.as_str())
         .collect();
     assert_eq!(hurt, ["n3"]);
-    assert!(outcome.fates[0].everywhere.is_some(), "it is not heard");
+    assert!(outcome.fates[0].everywhere.is_some(), "the cut is detected");
 }
 
 #[test]
@@ -463,12 +475,12 @@ fn what_comes_after_a_second_death_is_counted() {
         let step =
             Step::once(secs(1), Whom::Named(vec!["n3".to_owned()]), deaf.clone()).lasting(secs(30));
         let mut scenario = quiet(10).step(step.repeated(secs(60), Some(times)));
-        // A verdict would keep it out: it is what each believes that flaps.
+        // A verdict would keep the member out, so use hints, which flap.
         scenario.config.parts.verdicts = false;
         scenario.duration = secs(60 * u64::from(times));
         outcome(&scenario, 1).changes_after_second_death
     };
-    // Nine others see it come back, go a third time and come back again.
+    // Nine others see it return, fail a third time and return again.
     assert_eq!([1, 2, 3].map(changes), [0, 9, 27]);
 }
 

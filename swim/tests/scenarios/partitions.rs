@@ -1,4 +1,4 @@
-//! Cuts and partitions: they heal by themselves, however long they lasted.
+//! Cuts and partitions heal by themselves, however long they lasted.
 
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ fn halves_that_were_apart_for_seconds_find_each_other() {
         cluster.run_for(pause);
         let healed = cluster.now();
         cluster.network().heal();
-        let took = must(&mut cluster, secs(90), "all are one again", Cluster::agrees);
-        println!("seed {seed}: apart for {pause:?}, together after {took:?}");
+        let took = must(&mut cluster, secs(90), "all agree again", Cluster::agrees);
+        println!("seed {seed}: partitioned for {pause:?}, healed after {took:?}");
         for at in &pids {
             for of in pids
                 .iter()
@@ -28,7 +28,7 @@ fn halves_that_were_apart_for_seconds_find_each_other() {
                 let lost = told(&cluster, *at, *of, "member-unreachable", healed);
                 assert!(
                     lost.is_empty(),
-                    "{at:?} lost {of:?} of its own side by the healing"
+                    "while healing, {at:?} reported {of:?} on its own side as unreachable"
                 );
             }
         }
@@ -36,7 +36,7 @@ fn halves_that_were_apart_for_seconds_find_each_other() {
     }
 }
 
-/// Settings with which a week passes quickly.
+/// Long intervals, so that a week can be simulated quickly.
 fn slow(at: usize) -> Launch {
     hinting(at).config(Config {
         period: secs(60),
@@ -62,7 +62,7 @@ fn halves_that_were_apart_for_a_week_find_each_other() {
         must(
             &mut cluster,
             secs(600),
-            "each side misses the other",
+            "each side considers the other unreachable",
             |cluster| {
                 all_hold(cluster, here, there, State::Unreachable)
                     && all_hold(cluster, there, here, State::Unreachable)
@@ -76,13 +76,13 @@ fn halves_that_were_apart_for_a_week_find_each_other() {
         let change = (last_hours / first_hours - 1.0).abs();
         assert!(change < 0.02, "{first_hours} packets/s became {last_hours}");
         cluster.network().heal();
-        let took = must(&mut cluster, HOUR, "all are one again", Cluster::agrees);
-        println!("seed {seed}: together {took:?} after a week apart");
+        let took = must(&mut cluster, HOUR, "all agree again", Cluster::agrees);
+        println!("seed {seed}: healed {took:?} after a partition of a week");
         cluster.check();
     }
 }
 
-/// Packets that each member sends in a second, datagrams and openings of streams.
+/// The datagrams and connection attempts per member and second, measured over `duration`.
 fn rate(cluster: &mut Cluster, pids: &[Pid], duration: Duration) -> f64 {
     let sent = |cluster: &Cluster| -> u64 {
         let traffic = pids.iter().map(|pid| cluster.traffic(*pid));
@@ -106,12 +106,7 @@ fn with_default_settings_the_rate_stays_the_same_over_hours_of_partition() {
     println!("{first:.3} packets/s each in the first hour, {last:.3} twelve hours later");
     assert!((last / first - 1.0).abs() < 0.02);
     cluster.network().heal();
-    must(
-        &mut cluster,
-        secs(120),
-        "all are one again",
-        Cluster::agrees,
-    );
+    must(&mut cluster, secs(120), "all agree again", Cluster::agrees);
 }
 
 #[test]
@@ -121,7 +116,12 @@ fn lost_members_are_contacted_at_one_rate_however_many_they_are() {
         let (mut cluster, pids) = settled(7, 50);
         let (survivors, victims) = pids.split_at(50 - lost);
         victims.iter().for_each(|pid| cluster.crash_host(*pid));
-        must(&mut cluster, secs(60), "all others know", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(60),
+            "all others detect the failure",
+            Cluster::agrees,
+        );
         cluster.run_for(secs(60));
         let sent = |cluster: &Cluster| victims.iter().map(|pid| cluster.sent_to(*pid)).sum::<u64>();
         let before = sent(&cluster);
@@ -157,31 +157,29 @@ fn one_way(cut: impl Fn(&mut Cluster, Pid)) {
         let since = cluster.now();
         let victim = pids.remove(4);
         cut(&mut cluster, victim);
-        must(&mut cluster, secs(15), "all others know", |cluster| {
-            all_hold(cluster, &pids, &[victim], State::Unreachable)
-        });
+        must(
+            &mut cluster,
+            secs(15),
+            "all others detect the failure",
+            |cluster| all_hold(cluster, &pids, &[victim], State::Unreachable),
+        );
         cluster.run_for(secs(60));
         assert!(
             all_hold(&cluster, &pids, &pids, State::Alive),
-            "the others lose nobody else"
+            "no other member is affected"
         );
         for at in &pids {
             for of in &pids {
                 let lost = told(&cluster, *at, *of, "member-unreachable", since);
                 assert!(
                     at == of || lost.is_empty(),
-                    "{at:?} lost {of:?} for a while"
+                    "{at:?} reported {of:?} as unreachable"
                 );
             }
         }
         cluster.network().heal();
-        let took = must(
-            &mut cluster,
-            secs(120),
-            "all are one again",
-            Cluster::agrees,
-        );
-        println!("seed {seed}: together after {took:?}");
+        let took = must(&mut cluster, secs(120), "all agree again", Cluster::agrees);
+        println!("seed {seed}: healed after {took:?}");
         cluster.check();
     }
 }
@@ -211,12 +209,7 @@ fn three_sides_become_one() {
         cluster.network().partition(&sides);
         cluster.run_for(secs(300));
         cluster.network().heal();
-        must(
-            &mut cluster,
-            secs(120),
-            "all are one again",
-            Cluster::agrees,
-        );
+        must(&mut cluster, secs(120), "all agree again", Cluster::agrees);
         cluster.check();
     }
 }
@@ -227,15 +220,20 @@ fn the_last_word_of_a_lost_member_reaches_the_other_side() {
         let (mut cluster, pids) = settled(seed, 10);
         cluster.partition(&pids[..3]);
         cluster.run_for(secs(30));
-        cluster.set_tag(pids[0], "role", "web").expect("it fits");
+        cluster
+            .set_tag(pids[0], "role", "web")
+            .expect("within the limits");
         cluster.run_for(secs(1));
         cluster.crash(pids[0]);
         cluster.run_for(secs(30));
         let healed = cluster.now();
         cluster.network().heal();
-        must(&mut cluster, secs(90), "all are one again", Cluster::agrees);
+        must(&mut cluster, secs(90), "all agree again", Cluster::agrees);
         for at in &pids[3..] {
-            let lost = cluster.node(*at).member("n0").expect("it is remembered");
+            let lost = cluster
+                .node(*at)
+                .member("n0")
+                .expect("the member is still known");
             assert_eq!(lost.state, State::Unreachable);
             assert_eq!(lost.tags.value("role"), Some("web"));
             assert_eq!(
@@ -256,7 +254,7 @@ fn sides_that_forgot_each_other_meet_through_seeds() {
             ..Config::default()
         };
         let launch = hinting(at).config(config);
-        // Everybody knows two seeds, one on either side.
+        // Every member has two seeds, one on each side.
         launch
             .seed(Launch::numbered(0).addr)
             .seed(Launch::numbered(1).addr)
@@ -281,17 +279,12 @@ fn sides_that_forgot_each_other_meet_through_seeds() {
             );
         }
         cluster.network().heal();
-        must(
-            &mut cluster,
-            secs(300),
-            "all are one again",
-            Cluster::agrees,
-        );
+        must(&mut cluster, secs(300), "all agree again", Cluster::agrees);
         cluster.check();
     }
 }
 
-/// After a power cut each host has another address, and the name server is the last to know.
+/// After a power failure every host has a new address, and DNS is updated last.
 #[test]
 fn voters_that_all_moved_find_each_other_once_their_name_leads_there() {
     let mut took = Vec::new();
@@ -326,18 +319,18 @@ fn voters_that_all_moved_find_each_other_once_their_name_leads_there() {
         took.push(must(
             &mut cluster,
             secs(60),
-            "somebody decides",
+            "there is a coordinator",
             |cluster| coordinator(cluster).is_some(),
         ));
         let limit = secs(40);
-        must(&mut cluster, limit, "all know it", Cluster::is_unanimous);
+        must(&mut cluster, limit, "all agree", Cluster::is_unanimous);
     }
     took.sort();
     println!("{took:?}");
     assert!(took[19] < secs(4), "{took:?}");
 }
 
-/// They have the disks of voters, and no seeds: they know each other, and nobody else.
+/// The voters restart with their data directories but without seeds, so they only know each other.
 #[test]
 fn who_does_not_vote_finds_the_voters_when_they_are_started_again() {
     let mut took = Vec::new();

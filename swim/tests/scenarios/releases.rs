@@ -5,7 +5,7 @@ use muster_swim::{Answer, Speaker, Ticket};
 
 use crate::support::*;
 
-/// Five voters, of which the second and the fourth speak the protocol of the first release.
+/// Five voters, of which the second and the fourth use the protocol of release 0.1.
 fn mixed(seed: u64) -> (Cluster, Vec<Pid>) {
     let mut cluster = Cluster::new(seed, options());
     let pids = cluster.grow(5, |at| {
@@ -28,7 +28,7 @@ fn protocols(cluster: &mut Cluster, at: Pid) -> Vec<Option<u8>> {
         let mut answers = cluster.answers(at).iter();
         answers.find(|(of, _)| *of == ticket).cloned()
     };
-    must(cluster, secs(5), "the voters are known", |cluster| {
+    must(cluster, secs(5), "the query is answered", |cluster| {
         told(cluster).is_some()
     });
     match told(cluster) {
@@ -50,14 +50,14 @@ fn it_is_known_which_voters_are_of_an_earlier_release() {
         let (mut cluster, pids) = mixed(seed);
         let mixed = [Some(2), Some(1), Some(2), Some(1), Some(2)];
         assert_eq!(protocols(&mut cluster, pids[0]), mixed);
-        // Who was upgraded says so in its new life, and who is gone says nothing.
+        // The upgraded member reports its new version, and the dead member reports none.
         let upgraded = {
             let mut launch = cluster.launched(pids[1]).clone();
             cluster.crash(pids[1]);
             launch.config.protocol = 2;
             cluster.launch(launch)
         };
-        must(&mut cluster, secs(30), "it is back", |cluster| {
+        must(&mut cluster, secs(30), "the member is back", |cluster| {
             cluster.node(upgraded).present() == 5 && cluster.is_unanimous()
         });
         cluster.crash(pids[4]);

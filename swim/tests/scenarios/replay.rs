@@ -1,4 +1,4 @@
-//! The simulator itself: a seed says everything.
+//! The simulator is deterministic: a seed determines the whole run.
 
 use std::time::Duration;
 
@@ -20,8 +20,11 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
             swarm.cluster.trace_hash()
         };
         let hash = run();
-        assert_eq!(hash, run(), "seed {seed} runs the same twice");
-        assert!(!hashes.contains(&hash), "another seed runs otherwise");
+        assert_eq!(hash, run(), "seed {seed} gives the same trace twice");
+        assert!(
+            !hashes.contains(&hash),
+            "another seed gives a different trace"
+        );
         hashes.push(hash);
     }
 }
@@ -35,7 +38,7 @@ fn faults_that_are_off_draw_nothing() {
     assert_eq!(plain, same);
 }
 
-/// Every fault of a link at once.
+/// All link faults at once.
 fn all_faults() -> Faults {
     Faults {
         latency: Latency::Quantiles(Quantiles {
@@ -63,7 +66,8 @@ fn all_faults() -> Faults {
     }
 }
 
-/// A run in which everything happens that can be done to a cluster. `pass` lets time pass.
+/// Runs a cluster through every kind of fault, and returns the trace hash. `pass` advances the
+/// time.
 fn everything(seed: u64, pass: &mut dyn FnMut(&mut Cluster, Duration)) -> u64 {
     let mut cluster = Cluster::new(
         seed,
@@ -102,7 +106,7 @@ fn everything(seed: u64, pass: &mut dyn FnMut(&mut Cluster, Duration)) -> u64 {
     cluster.leave(pids[8]);
     cluster
         .set_tag(pids[9], "big", &"x".repeat(900))
-        .expect("it fits");
+        .expect("within the limits");
     pass(&mut cluster, secs(20));
     cluster.network().heal();
     pass(&mut cluster, secs(20));
@@ -134,7 +138,7 @@ fn in_which_steps_time_passes_changes_nothing() {
             }
         });
         assert_eq!(hash, stepped, "seed {seed}");
-        // Nor does who looks on.
+        // Evaluating a condition does not change the run either.
         let watched = everything(seed, &mut |cluster, duration| {
             let never = cluster.run_until(duration, |cluster| cluster.up().is_empty());
             assert_eq!(never, None);

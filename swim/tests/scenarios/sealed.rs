@@ -1,5 +1,5 @@
-//! Sealed datagrams name their receiver: who has another name than was thought does not open them,
-//! and is found all the same.
+//! An encrypted datagram is bound to its recipient's name. A member with a different name at that
+//! address cannot decrypt it, but is still discovered.
 
 use muster_swim::sim::{Cluster, Condition, Launch, Pid};
 use muster_swim::{Key, Keyring, Plaintext, State, Stop};
@@ -7,7 +7,7 @@ use muster_swim::{Key, Keyring, Plaintext, State, Stop};
 use crate::support::*;
 
 fn sealed(launch: Launch) -> Launch {
-    let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)]).expect("a ring");
+    let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)]).expect("a valid keyring");
     launch.keys(ring, Plaintext::Refuse)
 }
 
@@ -20,14 +20,14 @@ fn forged(cluster: &Cluster) -> u64 {
     cluster.up().into_iter().map(dropped).sum()
 }
 
-/// A seed is an address, and nobody need know whose.
+/// A seed is only an address, so the joining member does not know its name.
 #[test]
 fn a_newcomer_joins_through_the_address_of_whomever() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled_with(seed, options(), 5, hinting_sealed);
         let late = hinting_sealed(9).seed(cluster.launched(pids[3]).addr);
         let late = cluster.launch(late);
-        must(&mut cluster, secs(5), "it joins", Cluster::agrees);
+        must(&mut cluster, secs(5), "the member joins", Cluster::agrees);
         assert_eq!(cluster.state(late, pids[0]), Some(State::Alive));
         assert_eq!(forged(&cluster), 0);
         cluster.check();
@@ -43,21 +43,26 @@ fn a_member_under_another_name_at_the_address_of_a_dead_one_is_told_from_it() {
         launch.addr = cluster.launched(pids[4]).addr;
         let heir = cluster.launch(launch);
         let others = cluster.up();
+        must(&mut cluster, secs(20), "the crash is detected", |cluster| {
+            all_hold(cluster, &others, &pids[4..5], State::Unreachable)
+        });
         must(
             &mut cluster,
-            secs(20),
-            "the dead one is missed",
-            |cluster| all_hold(cluster, &others, &pids[4..5], State::Unreachable),
+            secs(10),
+            "the new member is known",
+            Cluster::agrees,
         );
-        must(&mut cluster, secs(10), "its heir is known", Cluster::agrees);
         assert!(all_hold(&cluster, &others, &[heir], State::Alive));
-        assert!(forged(&cluster) > 0, "it was taken for the dead one");
+        assert!(
+            forged(&cluster) > 0,
+            "it received datagrams meant for the dead member"
+        );
         cluster.run_for(secs(120));
         assert!(cluster.agrees());
     }
 }
 
-/// Of the design (Healing). It knows nobody: the others look at their seeds.
+/// The new member knows nobody, but the others keep contacting their seeds (design: Healing).
 #[test]
 fn one_without_seeds_at_the_address_of_a_seed_is_found_by_those_that_have_it() {
     for seed in seeds(0..10) {
@@ -65,23 +70,23 @@ fn one_without_seeds_at_the_address_of_a_seed_is_found_by_those_that_have_it() {
         let gone = pids[0];
         cluster.crash(gone);
         let others = cluster.up();
-        must(
-            &mut cluster,
-            secs(20),
-            "the dead one is missed",
-            |cluster| all_hold(cluster, &others, &[gone], State::Unreachable),
-        );
+        must(&mut cluster, secs(20), "the crash is detected", |cluster| {
+            all_hold(cluster, &others, &[gone], State::Unreachable)
+        });
         let mut launch = hinting_sealed(20);
         launch.addr = cluster.launched(gone).addr;
         let heir = cluster.launch(launch);
-        must(&mut cluster, secs(120), "its heir is known", |cluster| {
-            cluster.agrees() && all_hold(cluster, &others, &[heir], State::Alive)
-        });
+        must(
+            &mut cluster,
+            secs(120),
+            "the new member is known",
+            |cluster| cluster.agrees() && all_hold(cluster, &others, &[heir], State::Alive),
+        );
         cluster.check();
     }
 }
 
-/// The ways between two are closed: relays ping for them, each under its own seal.
+/// The path between two members is cut. Relays ping for them, and encrypt those pings themselves.
 #[test]
 fn relays_reach_whom_their_asker_does_not() {
     for seed in seeds(0..5) {
@@ -97,8 +102,7 @@ fn relays_reach_whom_their_asker_does_not() {
     }
 }
 
-/// Also where most were started after the first one had fallen silent to them: then it lost its
-/// name.
+/// If most members have restarted since the older one was cut off, the older one loses the name.
 #[test]
 fn of_two_live_members_with_one_name_the_one_that_answers_for_it_stays() {
     for (seed, meets) in seeds(0..20)
@@ -115,7 +119,7 @@ fn of_two_live_members_with_one_name_the_one_that_answers_for_it_stays() {
         launch.addr = Launch::numbered(44).addr;
         let newer = cluster.launch(launch);
         if !meets {
-            // To those that begin now the older one has never spoken.
+            // These restarted members have never heard from the older one.
             for pid in [
                 pids[1], pids[2], pids[3], pids[5], pids[6], pids[7], pids[8],
             ] {
@@ -138,7 +142,7 @@ fn of_two_live_members_with_one_name_the_one_that_answers_for_it_stays() {
         must(
             &mut cluster,
             secs(60),
-            "all hold the one that stays",
+            "all agree on the remaining one",
             Cluster::agrees,
         );
         assert_eq!(*cluster.condition(stays), Condition::Running);

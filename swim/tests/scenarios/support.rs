@@ -1,4 +1,4 @@
-//! What the scenarios have in common.
+//! Helpers shared by the scenarios.
 
 use std::ops::Range;
 use std::str::FromStr;
@@ -17,7 +17,7 @@ pub(crate) const fn secs(count: u64) -> Duration {
 
 pub(crate) const HOUR: Duration = secs(3600);
 
-/// The seeds to run: these, or the ones that were asked for.
+/// The seeds to run: `range`, unless `MUSTER_SIM_SEED` overrides it.
 pub(crate) fn seeds(range: Range<u64>) -> Vec<u64> {
     let asked = setting::<String>("MUSTER_SIM_SEED").map(|asked| {
         let (first, end) = asked.split_once("..").unwrap_or((&asked, ""));
@@ -39,14 +39,13 @@ pub(crate) fn options() -> Options {
 
 #[allow(
     clippy::disallowed_methods,
-    reason = "a failing test is replayed from outside"
+    reason = "environment variables select the seed of a failing test"
 )]
 fn setting<T: FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
 }
 
-/// Member number `at` of a cluster in which nobody votes: what there is are hints, as without a
-/// quorum.
+/// Member number `at`, configured never to vote. A cluster of these has hints but no verdicts.
 pub(crate) fn hinting(at: usize) -> Launch {
     Launch {
         keeping: Keeping::Nothing,
@@ -54,7 +53,7 @@ pub(crate) fn hinting(at: usize) -> Launch {
     }
 }
 
-/// A cluster whose `count` members agree and have talked for a while. Nobody votes.
+/// A cluster of `count` non-voting members that agree and have been running for a while.
 pub(crate) fn settled(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     settled_with(seed, options(), count, hinting)
 }
@@ -74,12 +73,12 @@ pub(crate) fn settled_with(
         Cluster::agrees,
     );
     cluster.run_for(secs(12));
-    assert!(cluster.agrees(), "a calm cluster stays as it is");
+    assert!(cluster.agrees(), "an idle cluster stays in agreement");
     (cluster, pids)
 }
 
-/// Lets time pass until the condition holds, and gives how much did. Fails when that is more than
-/// `limit`.
+/// Advances the time until the condition holds, and returns the elapsed time. Panics if it does not
+/// hold within `limit`.
 pub(crate) fn must(
     cluster: &mut Cluster,
     limit: Duration,
@@ -87,10 +86,10 @@ pub(crate) fn must(
     condition: impl Fn(&Cluster) -> bool,
 ) -> Duration {
     let took = cluster.run_until(limit, condition);
-    took.unwrap_or_else(|| panic!("within {limit:?}: {what}"))
+    took.unwrap_or_else(|| panic!("expected within {limit:?}: {what}"))
 }
 
-/// The times at which `at` told an event of this kind about `of`, since `since`.
+/// The times since `since` at which `at` emitted an event of this kind about `of`.
 pub(crate) fn told(cluster: &Cluster, at: Pid, of: Pid, kind: &str, since: Time) -> Vec<Time> {
     let name = &cluster.launched(of).name;
     let events = cluster.events(at).iter();
@@ -101,7 +100,7 @@ pub(crate) fn told(cluster: &Cluster, at: Pid, of: Pid, kind: &str, since: Time)
         .collect()
 }
 
-/// Whether everybody in `observers` holds every one of `subjects` for `state`.
+/// Whether every observer has every subject in `state`.
 pub(crate) fn all_hold(
     cluster: &Cluster,
     observers: &[Pid],
@@ -114,7 +113,7 @@ pub(crate) fn all_hold(
     pairs.all(|(at, of)| at == of || cluster.state(at, of) == Some(state))
 }
 
-/// All events of a kind since `since`, with the process that told them.
+/// All events of a kind since `since`, each with the running process that emitted it.
 pub(crate) fn all_told(cluster: &Cluster, kind: &str, since: Time) -> Vec<(Pid, String)> {
     let up = cluster.up();
     let events = up
@@ -126,7 +125,7 @@ pub(crate) fn all_told(cluster: &Cluster, kind: &str, since: Time) -> Vec<(Pid, 
         .collect()
 }
 
-/// Those of the suspicions told since `since` that `by` began.
+/// The `member-suspect` events since `since` in which `by` is the accuser.
 pub(crate) fn accusations_by(cluster: &Cluster, by: Pid, since: Time) -> Vec<String> {
     let accuser = &cluster.launched(by).name;
     let up = cluster.up();

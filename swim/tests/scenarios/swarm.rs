@@ -1,8 +1,9 @@
-//! Anything may happen, drawn from a seed; then the faults end and all must agree.
+//! Randomized tests: a seed determines a cluster and its faults. After the faults end, all members
+//! must agree.
 //!
-//! Every topic draws from dice of its own ([`Dice::of_topic`]), in the order of the code, so that a
-//! topic that is added later changes nothing in what the others draw, and a seed goes on to mean
-//! what it meant. Within a topic: add draws after all others.
+//! Each topic has its own generator ([`Dice::of_topic`]), so adding a topic does not change what
+//! existing seeds do. For the same reason, add new draws within a topic after all others, and never
+//! rename a topic.
 
 mod blows;
 mod draws;
@@ -23,48 +24,47 @@ use crate::tolerance::has_all_voters;
 use blows::{Blow, draw_blows};
 use kept::KEPT;
 
-/// A cluster that is hurt at random.
+/// A cluster under random faults.
 pub(crate) struct Swarm {
     pub(crate) cluster: Cluster,
     seed: u64,
     size: usize,
     config: Config,
-    /// What will happen, in order of time.
+    /// The scheduled actions, in chronological order.
     blows: Vec<Blow>,
-    /// How long it is hurt.
+    /// The length of the safety phase.
     length: Duration,
-    /// By how many millionths the clocks of a process that is started are off.
+    /// Draws the clock rate error of each new process.
     drift: Dice,
-    /// Hosts that were not used yet, beyond one for each name.
+    /// The last host number that was handed out for a new address.
     next_host: usize,
-    /// What each member has to remember what a voter must.
+    /// Where each member stores its voter state.
     keeping: Vec<Keeping>,
-    /// Whether the first member is told of no seeds whenever it starts, or only at first.
+    /// Whether the first member always starts without seeds, or only the first time.
     seedless: bool,
-    /// Whether the first member was started.
+    /// Whether the first member has been started.
     begun: bool,
-    /// Whether some lose their data directory.
+    /// Whether any action erases a data directory.
     forgets: bool,
-    /// Whether a disk was ever silent.
+    /// Whether any disk has hung.
     hangs: bool,
-    /// Where those are that go on with the history of the cluster, besides the anchors.
+    /// Additional seeds: the addresses of members in the surviving history.
     known: Vec<SocketAddr>,
-    /// With what it is sealed, if it is.
+    /// The initial keyring, if the cluster is encrypted.
     keys: Option<Keyring>,
-    /// Which processes speak the protocol of the first release, if any do.
+    /// In a mixed cluster, draws which processes use the protocol of release 0.1.
     earlier: Option<Dice>,
-    /// Programs beside the members that take and release locks all the time, if there are any.
+    /// The programs that acquire and release locks, if this run has any.
     programs: Option<Programs>,
 }
 
-/// Of so many seeds one has the invariants of every node looked at each time that it was driven,
-/// the others now and then.
+/// One seed in this many checks every node's invariants at every step, instead of periodically.
 const EVERY_STEP: u64 = 10;
 
-/// How often programs that want locks read what they were told.
+/// How often the lock programs read their notifications.
 const STEP: Duration = Duration::from_millis(100);
 
-/// Names of members that are never down for good: the seeds of all.
+/// The number of members that are everyone's seeds. They are never down permanently.
 const ANCHORS: usize = 2;
 
 impl Swarm {
@@ -110,20 +110,20 @@ impl Swarm {
             swarm.cluster.run_for(spacing.duration(&(ms(0)..ms(200))));
         }
         if topic("forming").chance(0.75) {
-            // Most are hurt when they have something to lose.
+            // Usually let the cluster form first, so that it has state to lose.
             swarm.cluster.run_until(secs(30), Cluster::is_unanimous);
         }
         swarm
     }
 
-    /// What was drawn, in a line.
+    /// A one-line description of this run's random choices.
     fn drawn(&mut self) -> String {
         let words: Vec<&str> = self.blows.iter().map(Blow::word).collect();
         format!(
-            "seed {}: {} members{}{} keeping {:?}, hurt for {:?} by {words:?}, {:?}, {:?}",
+            "seed {}: {} members{}{} storage {:?}, faults for {:?}: {words:?}, {:?}, {:?}",
             self.seed,
             self.size,
-            self.keys.as_ref().map_or("", |_| ", sealed,"),
+            self.keys.as_ref().map_or("", |_| ", encrypted,"),
             self.earlier.as_ref().map_or("", |_| " of two releases,"),
             self.keeping,
             self.length,
@@ -150,7 +150,7 @@ impl Swarm {
         seeds.fold(launch, |launch, seed| launch.seed(seed))
     }
 
-    /// The safety phase: whatever happens, every step must pass the checks.
+    /// The safety phase: the per-step properties must hold under all faults.
     pub(crate) fn hurt(&mut self) {
         let began = self.cluster.now();
         for mut blow in std::mem::take(&mut self.blows) {
@@ -162,11 +162,15 @@ impl Swarm {
         self.cluster.check();
         if let Some(programs) = &mut self.programs {
             let histories = programs.end(&mut self.cluster);
-            assert_eq!(histories.faults(), [] as [String; 0], "one has each lock");
+            assert_eq!(
+                histories.faults(),
+                [] as [String; 0],
+                "each lock has at most one holder"
+            );
         }
     }
 
-    /// Time passes until then, and programs want locks.
+    /// Advances the time to `until`, while the lock programs run.
     fn pass(&mut self, until: Time) {
         if let Some(programs) = &mut self.programs {
             while self.cluster.now() + STEP < until {
@@ -178,7 +182,7 @@ impl Swarm {
         self.cluster.run_for(until - self.cluster.now());
     }
 
-    /// Starts a process, elsewhere when another one has its address by now.
+    /// Starts a process, at a new address if its own is in use.
     fn launch(&mut self, mut launch: Launch) {
         let runs = |pid: &Pid| {
             let condition = self.cluster.condition(*pid);
@@ -213,19 +217,20 @@ impl Swarm {
             .collect()
     }
 
-    /// The liveness phase: without faults all that are up agree, one of each name. Clocks stay as
-    /// wrong as they are.
+    /// The liveness phase: once the faults end, all running members must agree, with one member per
+    /// name. Clock errors remain.
     pub(crate) fn recover(&mut self) {
         self.end_faults();
         if let Some(mut programs) = self.programs.take() {
-            // Those whose members were stopped end now.
+            // End the programs whose agents were paused.
             drop(programs.end(&mut self.cluster));
         }
-        // Leavers are through soon; then the anchors are needed.
+        // Let leaving members exit before restarting the anchors.
         self.cluster.run_for(secs(6));
         self.start_those(|at| at < ANCHORS);
         if self.config.parts.verdicts {
-            // Who is started to regain a quorum may know yet another history.
+            // Repeat, because a member that is started to regain the quorum may bring another
+            // history.
             for _ in 0..2 {
                 self.end_conflicts();
                 self.regain_quorum();
@@ -238,10 +243,10 @@ impl Swarm {
             must(&mut self.cluster, secs(5), what, has_all_voters);
         }
         self.cluster.run_for(secs(120));
-        // Some forget the dead a little sooner than others.
-        self.converge(secs(60), "and go on to agree");
+        // Some members forget dead ones slightly earlier than others.
+        self.converge(secs(60), "all still agree");
         if self.config.parts.verdicts {
-            assert!(self.cluster.is_unanimous(), "and go on to be unanimous");
+            assert!(self.cluster.is_unanimous(), "all still have the same view");
         }
         self.check_quiet();
         strangers::rotate(self);
@@ -262,7 +267,7 @@ impl Swarm {
         digits.parse().expect("members are numbered")
     }
 
-    /// The history that the cluster goes on with: the last generation of the one that most know.
+    /// The surviving history: the latest generation of the one that most members know.
     fn lineage(&self) -> Option<Lineage> {
         let mut known: std::collections::BTreeMap<u64, (usize, Lineage)> = Default::default();
         let up = self.cluster.up();
@@ -279,8 +284,8 @@ impl Swarm {
         known.into_values().max().map(|(_, lineage)| lineage)
     }
 
-    /// The first member, told of no seeds, may have begun a history of its own after it lost its
-    /// memory, and others joined it there: that an operator must end.
+    /// Resolves conflicting histories, as an operator would. A first member without seeds may have
+    /// formed a new cluster after losing its storage, and others may have joined it there.
     fn end_conflicts(&mut self) {
         self.cluster.run_for(secs(60));
         let Some(lineage) = self.lineage() else {
@@ -290,20 +295,20 @@ impl Swarm {
             let other = self.cluster.node(pid).mark();
             let other = other.is_some_and(|mark| mark.lineage.family != lineage.family);
             if other {
-                // Namesakes run on hosts of their own, and remember nothing.
+                // Duplicates of a name run on their own hosts, without a disk.
                 let remembers = |pid| self.cluster.launched(pid).keeping == Keeping::Disk;
                 let kept = self.cluster.processes().all(remembers);
                 assert!(
                     self.seedless || self.forgets || !kept,
-                    "another history begins only where memories are lost"
+                    "a second history requires that storage was lost"
                 );
-                println!("seed {}: {pid:?} is of another history", self.seed);
+                println!("seed {}: {pid:?} belongs to another history", self.seed);
                 self.cluster.crash(pid);
                 self.cluster.wipe_disk(pid);
             }
         }
         self.seedless = false;
-        // Without a memory they must be told of those that have one, lest they begin anew.
+        // Anchors without storage need the survivors as seeds, or they would form a new cluster.
         let up = self.cluster.up();
         self.known = up
             .iter()
@@ -312,12 +317,13 @@ impl Swarm {
         self.start_those(|at| at < ANCHORS);
     }
 
-    /// Starts what remembers, and rebuilds by hand a quorum of which too little does.
+    /// Starts the voters that still have their state. If they are not a majority, recovers the
+    /// quorum manually.
     fn regain_quorum(&mut self) {
         let Some(mut lineage) = self.lineage() else {
             return self.begin_anew();
         };
-        // Who learned only now of a newer configuration may change who votes.
+        // Repeat, because a restarted voter may reveal a newer configuration.
         for _ in 0..3 {
             let (names, _) = self.cluster.voter_memories(lineage);
             self.start_those(|at| names.contains(&Launch::numbered(at).name));
@@ -329,12 +335,12 @@ impl Swarm {
             return;
         }
         println!(
-            "seed {}: {} of {voters} voters remember",
+            "seed {}: {} of {voters} voters still have their state",
             self.seed,
             names.len()
         );
         for _ in 0..200 {
-            // The last one that knows may yet be ended, by a namesake that knows nothing.
+            // The last member with a history may still lose its name to a duplicate that has none.
             let up = self.cluster.up().into_iter();
             if up.filter_map(|pid| self.cluster.node(pid).mark()).count() == 0 {
                 return self.begin_anew();
@@ -353,10 +359,10 @@ impl Swarm {
             );
             println!("    {:?}", self.cluster.recover(pid, &survivors));
         }
-        panic!("a quorum of which {names:?} of {voters} are left is not rebuilt by hand");
+        panic!("could not recover the quorum, with {names:?} left of {voters} voters");
     }
 
-    /// As an operator does who asks the one that knows most.
+    /// Recovers the quorum as an operator would, trying the member with the latest view first.
     fn rebuild(&mut self) -> bool {
         let up = self.with_condition(&Condition::Running);
         let survivors: Vec<Name> = up
@@ -374,7 +380,8 @@ impl Swarm {
         able.any(|(_, _, pid)| self.recover_with(pid, survivors.clone()))
     }
 
-    /// One that runs, but is of another history by now, is no survivor to this one.
+    /// Recovers at `pid`. Drops survivors that it rejects because they now belong to another
+    /// history.
     fn recover_with(&mut self, pid: Pid, mut survivors: Vec<Name>) -> bool {
         loop {
             let missing = match self.cluster.recover(pid, &survivors) {
@@ -386,7 +393,7 @@ impl Swarm {
         }
     }
 
-    /// Nobody knows any history: the first one is started as at first.
+    /// Forms a new cluster, because no member has a history any more.
     fn begin_anew(&mut self) {
         if self.config.expect > 1 {
             let keeping = self.keeping.clone();
@@ -403,7 +410,7 @@ impl Swarm {
         self.start_those(|at| at == 0);
     }
 
-    /// All come to hold the same view, however long some must wait until they are let back in.
+    /// Waits until all members have the same view, allowing for the longest readmission delay.
     fn decide(&mut self) {
         let wait = self.config.readmission * 61 + secs(120);
         if self
@@ -430,7 +437,7 @@ impl Swarm {
                 println!("    ABSENT {held:?} {:?}", node.member(held.name.as_str()));
             }
         }
-        panic!("within {wait:?}: all are unanimous when the faults end");
+        panic!("expected within {wait:?}: all have the same view after the faults end");
     }
 
     fn end_faults(&mut self) {
@@ -447,18 +454,18 @@ impl Swarm {
                 self.cluster.resume(pid);
             }
         }
-        // To go on may mean to end.
+        // A resumed process may have exited, so list the running ones again.
         for pid in self.with_condition(&Condition::Running) {
             self.cluster.starve(pid, ms(0)..ms(0));
         }
         if self.hangs {
-            // Who waited too long for its disk votes no more: that is noticed by now.
+            // Give the voters time to notice that a write has missed its deadline.
             self.cluster.run_for(secs(6));
         }
         for pid in self.with_condition(&Condition::Running) {
             let now = self.cluster.clock(pid);
             if self.cluster.node(pid).agreement(now).memory_failed {
-                // Whose disk was full votes again when it is started again.
+                // A voter whose disk failed only votes again after a restart.
                 self.cluster.crash(pid);
                 self.restart(pid);
             }
@@ -468,11 +475,11 @@ impl Swarm {
     fn converge(&mut self, limit: Duration, what: &str) {
         if self.cluster.run_until(limit, Cluster::agrees).is_none() {
             let pending = disagreements(&self.cluster, 5).join("\n  ");
-            panic!("within {limit:?}: {what}; pending:\n  {pending}");
+            panic!("expected within {limit:?}: {what}; pending:\n  {pending}");
         }
     }
 
-    /// What was suffered leaves nothing behind: the cost is that of a cluster without a past.
+    /// Checks that the faults have no lasting cost: the traffic is that of a fresh idle cluster.
     fn check_quiet(&mut self) {
         let up = self.cluster.up();
         let before: Vec<_> = up
@@ -482,12 +489,12 @@ impl Swarm {
         let since = self.cluster.now();
         let measured = secs(60);
         self.cluster.run_for(measured);
-        // Each ping has an ack; lost members are contacted now and then.
+        // Each ping has an ack, and lost members are contacted periodically.
         let pings = (self.config.rings as f64 + 1.0) / self.config.period.as_secs_f64();
         let contacts = 1.0 / self.config.reconnect_interval.as_secs_f64();
         let pulls = self.config.parts.push_pull;
-        // A lease is asked of each voter, and granted by it, three times while it lasts. In a calm
-        // network it is short.
+        // A lease is requested from each voter, and granted, three times per lease. Leases are
+        // short on a healthy network.
         let voters = self
             .cluster
             .node(up[0])
@@ -497,7 +504,7 @@ impl Swarm {
         let leases = 2.0 * voters.saturating_sub(1) as f64 * 3.0
             / self.config.lease.min(ms(800)).as_secs_f64();
         let leases = (leases * 1.05 + 2.0) / up.len() as f64;
-        // A seed at which no member is may be another part of the cluster: it is asked as often.
+        // A seed address without a member might lead to another partition, so it is contacted too.
         let is_member = |seed| {
             up.iter()
                 .any(|pid| self.cluster.launched(*pid).addr == seed)
@@ -519,12 +526,12 @@ impl Swarm {
                 println!("{pid:?} {:?}", self.cluster.traffic(*pid).since(before));
             }
         }
-        assert_eq!(dear, [], "quiet is cheap");
+        assert_eq!(dear, [], "the idle traffic is within the budget");
     }
 }
 
 impl Drop for Swarm {
-    /// A run that fails tells what was drawn.
+    /// Prints the random choices of a failing run.
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.blows = draw_blows(self.seed, self.length);
@@ -551,8 +558,8 @@ fn seeds_that_found_something_stay_green() {
     }
 }
 
-// In parts, so that they run side by side. `tests/swarm` runs as many more as asked: after a change
-// of what `swim` decides at least the first 2,000.
+// Split into parts that run in parallel. `tests/swarm` runs more seeds. After a change to the
+// protocol logic in `swim`, run at least the first 2,000.
 
 #[test]
 fn seeds_0_to_49() {

@@ -1,4 +1,4 @@
-//! For how long nobody decides when a coordinator is gone.
+//! How long the cluster is without a coordinator after one fails.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use muster_swim::sim::{Cluster, Launch, Pid};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator};
 
-/// How long nobody decides after the process of a coordinator was killed in a calm cluster.
+/// The failover time after the coordinator's process is killed in an idle cluster.
 fn gap(seed: u64, proxied: bool) -> Duration {
     let (mut cluster, pids) = agreed(seed, 7);
     if proxied {
@@ -16,18 +16,21 @@ fn gap(seed: u64, proxied: bool) -> Duration {
             let host = cluster.host(*pid);
             cluster.network().put_proxy_before(host);
         }
-        // Their links are older than the proxies.
+        // Reset the links, so that they are reopened through the proxies.
         pids.iter().for_each(|pid| cluster.reset_streams(*pid));
     }
     cluster.run_for(secs(60));
-    let old = coordinator(&cluster).expect("one decides");
+    let old = coordinator(&cluster).expect("there is a coordinator");
     cluster.crash(old);
-    must(&mut cluster, secs(15), "another one decides", |cluster| {
-        coordinator(cluster).is_some()
-    })
+    must(
+        &mut cluster,
+        secs(15),
+        "there is a new coordinator",
+        |cluster| coordinator(cluster).is_some(),
+    )
 }
 
-/// Its kernel ends its links and refuses new ones: nobody waits for its lease.
+/// Its kernel closes its links and refuses new ones, so nobody waits for its lease to expire.
 #[test]
 fn a_lease_ends_with_the_process_that_held_it() {
     let mut took: Vec<Duration> = seeds(0..20)
@@ -35,11 +38,11 @@ fn a_lease_ends_with_the_process_that_held_it() {
         .map(|seed| gap(seed, false))
         .collect();
     took.sort();
-    println!("nobody decided for {took:?}");
+    println!("failover took {took:?}");
     assert!(took[took.len() - 1] < ms(300));
 }
 
-/// A proxy ends links as the kernel of a dead process does.
+/// A proxy can close links just as a dead process's kernel does, so that proves nothing.
 #[test]
 fn behind_a_proxy_a_lease_runs_out_as_usual() {
     let mut took: Vec<Duration> = seeds(0..20)
@@ -47,17 +50,17 @@ fn behind_a_proxy_a_lease_runs_out_as_usual() {
         .map(|seed| gap(seed, true))
         .collect();
     took.sort();
-    println!("nobody decided for {took:?}");
+    println!("failover took {took:?}");
     assert!(took[0] > ms(300) && took[took.len() - 1] < ms(1300));
 }
 
-/// A service manager starts it again at once. It may not vote yet, and the others need not wait.
+/// A service manager restarts it immediately. It cannot vote yet, but the others need not wait.
 #[test]
 fn a_coordinator_that_is_back_at_once_does_not_hold_up_the_election() {
     for seed in seeds(0..24) {
         let (mut cluster, _) = agreed(seed, if seed % 2 == 0 { 3 } else { 10 });
         cluster.run_for(secs(60));
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         let pause = if seed < 12 {
             cluster.crash(old);
             ms(5 * seed)
@@ -68,12 +71,17 @@ fn a_coordinator_that_is_back_at_once_does_not_hold_up_the_election() {
         cluster.run_for(pause);
         cluster.restart(old);
         let decides = |cluster: &Cluster| coordinator(cluster).is_some();
-        must(&mut cluster, ms(1300) - pause, "another decides", decides);
+        must(
+            &mut cluster,
+            ms(1300) - pause,
+            "there is a new coordinator",
+            decides,
+        );
     }
 }
 
-/// Who stops in order hands its vote on, also when another voter has just died, and nobody may know
-/// that yet: the coordinator, the one that was to decide next, or the third.
+/// A voter that stops gracefully hands over its slot, even if another voter has just died
+/// undetected. The dead one may be the coordinator, its intended successor, or the third voter.
 #[test]
 fn who_stops_right_after_another_voter_died_leaves_a_quorum() {
     for (seed, off) in seeds(0..24)
@@ -94,15 +102,18 @@ fn who_stops_right_after_another_voter_died_leaves_a_quorum() {
         cluster.run_for(ms(50 * (seed / 6)));
         cluster.leave(voters[leaver]);
         let stays = |cluster: &Cluster| !cluster.up().contains(&voters[leaver]);
-        must(&mut cluster, secs(6), "it leaves", stays);
-        must(&mut cluster, secs(5), "another one decides", |cluster| {
-            coordinator(cluster).is_some()
-        });
+        must(&mut cluster, secs(6), "the voter exits", stays);
+        must(
+            &mut cluster,
+            secs(5),
+            "there is a new coordinator",
+            |cluster| coordinator(cluster).is_some(),
+        );
     }
 }
 
-/// It lived for a moment under a clock that was ahead, and the others remember that life only by
-/// its votes.
+/// The voter ran briefly with its clock ahead, and the others know that instance only from its
+/// votes.
 #[test]
 fn a_voter_that_comes_back_under_a_clock_that_was_set_back_votes_again() {
     for seed in seeds(0..40) {
@@ -122,8 +133,11 @@ fn a_voter_that_comes_back_under_a_clock_that_was_set_back_votes_again() {
         let mut late = cluster.launched(brief).clone();
         late.clock_behind = secs(180);
         cluster.launch(late);
-        must(&mut cluster, secs(20), "two decide", |cluster| {
-            coordinator(cluster).is_some()
-        });
+        must(
+            &mut cluster,
+            secs(20),
+            "two voters elect a coordinator",
+            |cluster| coordinator(cluster).is_some(),
+        );
     }
 }

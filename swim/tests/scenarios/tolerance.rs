@@ -17,7 +17,8 @@ fn running_voters(cluster: &Cluster, leader: Pid) -> Vec<Pid> {
     cluster.up().into_iter().filter(votes).collect()
 }
 
-/// Whether as many running members vote as the rule allows, and no slot waits beside a spare.
+/// Whether as many running members vote as the rule allows, with no slot reserved while there is a
+/// spare.
 pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
     let Some(leader) = coordinator(cluster) else {
         return false;
@@ -44,10 +45,10 @@ fn a_spare_votes_within_seconds_however_a_voter_goes() {
     for seed in seeds(0..12) {
         let (size, expected) = [(4, 1), (6, 2)][seed as usize % 2];
         let (mut cluster, _) = agreed(seed, size);
-        let leader = coordinator(&cluster).expect("one decides");
+        let leader = coordinator(&cluster).expect("there is a coordinator");
         let mut voters = running_voters(&cluster, leader).into_iter();
         let gone = voters.find(|pid| (*pid == leader) == (seed / 2 % 2 == 0));
-        let gone = gone.expect("there are several");
+        let gone = gone.expect("there are several members");
         ways[seed as usize / 4](&mut cluster, gone);
         must(&mut cluster, secs(3), "the spare votes", |cluster| {
             let is_whole = has_all_voters(cluster) && tolerance(cluster) == Some(expected);
@@ -65,7 +66,7 @@ fn a_shrinking_cluster_tolerates_as_many_failures_as_its_size_allows() {
         for (turn, expected) in steps.into_iter().enumerate() {
             cluster.leave(pids[(turn + seed as usize) % 5]);
             cluster.run_for(secs(3));
-            let leader = coordinator(&cluster).expect("one decides");
+            let leader = coordinator(&cluster).expect("there is a coordinator");
             let found = (voters(&cluster, leader), tolerance(&cluster).unwrap());
             assert_eq!(found, expected, "seed {seed}, step {turn}");
         }
@@ -88,7 +89,7 @@ fn five_members_survive_two_failures_at_once_and_then_a_third() {
 #[test]
 fn a_quick_restart_changes_no_voters() {
     let (mut cluster, _) = agreed(1, 4);
-    let leader = coordinator(&cluster).expect("one decides");
+    let leader = coordinator(&cluster).expect("there is a coordinator");
     let names = |cluster: &Cluster| cluster.node(leader).agreement(cluster.clock(leader)).voters;
     let before = names(&cluster);
     let voter = running_voters(&cluster, leader)
@@ -105,7 +106,7 @@ fn a_quick_restart_changes_no_voters() {
 #[test]
 fn a_stopping_coordinator_names_no_successor_that_was_not_agreed() {
     let (mut cluster, _) = agreed(1, 3);
-    let leader = coordinator(&cluster).expect("one decides");
+    let leader = coordinator(&cluster).expect("there is a coordinator");
     let since = cluster.now();
     cluster.partition(&[leader]);
     cluster.leave(leader);

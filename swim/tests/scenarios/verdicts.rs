@@ -1,4 +1,4 @@
-//! Verdicts: who decides, and what is decided when members come, go, and are cut off.
+//! Verdicts and coordinators when members join, leave, crash or are cut off.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use muster_swim::{Answer, AskError, Lineage, Quorum, State, Time, View};
 
 use crate::support::*;
 
-/// The process that decides now.
+/// The process that is acting as coordinator.
 pub(crate) fn coordinator(cluster: &Cluster) -> Option<Pid> {
     let mut up = cluster.up().into_iter();
     up.find(|pid| {
@@ -51,7 +51,7 @@ pub(crate) fn agreed_with(
     (cluster, pids)
 }
 
-/// Its first members, once all are in the view.
+/// Starts `count` members, and waits until all are in the view.
 pub(crate) fn agree(
     cluster: &mut Cluster,
     count: usize,
@@ -61,7 +61,7 @@ pub(crate) fn agree(
     let limit = secs(30);
     must(cluster, limit, "all are in the view", Cluster::is_unanimous);
     cluster.run_for(secs(12));
-    assert!(cluster.is_unanimous(), "a calm cluster stays as it is");
+    assert!(cluster.is_unanimous(), "an idle cluster stays in agreement");
     pids
 }
 
@@ -73,12 +73,21 @@ fn removed(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<Time> {
 fn a_member_without_seeds_is_a_cluster_of_one_that_decides() {
     let mut cluster = Cluster::new(1, options());
     let pid = cluster.launch(Launch::numbered(0));
-    let took = must(&mut cluster, secs(2), "it decides", Cluster::is_unanimous);
+    let took = must(
+        &mut cluster,
+        secs(2),
+        "the member becomes coordinator",
+        Cluster::is_unanimous,
+    );
     assert!(took < ms(200), "{took:?}");
     let agreement = cluster.node(pid).agreement(cluster.clock(pid));
     let began_s = cluster.first_life(pid).0 / 1_000_000;
     let (epoch, view) = (agreement.epoch.0, agreement.view);
-    assert_eq!((epoch, view), (began_s + 1, View(2)), "it counts from 1970");
+    assert_eq!(
+        (epoch, view),
+        (began_s + 1, View(2)),
+        "the first epoch is the Unix time"
+    );
     assert_eq!(agreement.quorum, Quorum::Held);
     let up = cluster.events(pid).iter().map(|event| event.kind.as_str());
     assert_eq!(up.collect::<Vec<_>>(), ["coordinator-changed", "member-up"]);
@@ -108,9 +117,12 @@ fn members_that_join_are_admitted_in_few_views_and_voters_are_added() {
                 Cluster::is_unanimous,
             );
             let limit = secs(10);
-            must(&mut cluster, limit, "as many vote as suit", |cluster| {
-                cluster.is_unanimous() && voters(cluster, pids[0]) == votes
-            });
+            must(
+                &mut cluster,
+                limit,
+                "the cluster has the expected number of voters",
+                |cluster| cluster.is_unanimous() && voters(cluster, pids[0]) == votes,
+            );
             println!("{count}: {took:?}, {:?}", view(&cluster, pids[0]));
             assert!(took < secs(3));
             assert!(view(&cluster, pids[0]) <= View(12));
@@ -132,14 +144,19 @@ fn a_killed_process_is_removed_in_one_view() {
         cluster.crash(pids[13]);
         let all = pids.iter().filter(|pid| **pid != pids[13]).copied();
         let all: Vec<Pid> = all.collect();
-        took.push(must(&mut cluster, secs(10), "it is removed", |cluster| {
-            let dead = |pid: &Pid| !removed(cluster, *pid, pids[13], since).is_empty();
-            all.iter().all(dead)
-        }));
+        took.push(must(
+            &mut cluster,
+            secs(10),
+            "the member is removed",
+            |cluster| {
+                let dead = |pid: &Pid| !removed(cluster, *pid, pids[13], since).is_empty();
+                all.iter().all(dead)
+            },
+        ));
         assert!(all_hold(&cluster, &all, &[pids[13]], State::Dead));
         cluster.run_for(secs(5));
         let after = view(&cluster, all[0]);
-        // One for the member, and one for its vote if it had one.
+        // One view for the removal, and one for replacing it if it was a voter.
         assert!(after.0 <= before.0 + 2, "{before} {after}");
     }
     took.sort();
@@ -152,16 +169,21 @@ fn a_killed_coordinator_has_a_successor_that_removes_it() {
     let mut took = Vec::new();
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 7);
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         let epoch = cluster.node(old).agreement(cluster.clock(old)).epoch;
         let since = cluster.now();
         cluster.crash(old);
-        took.push(must(&mut cluster, secs(15), "it is removed", |cluster| {
-            let others = pids.iter().filter(|pid| **pid != old);
-            let mut dead = others.map(|pid| !removed(cluster, *pid, old, since).is_empty());
-            dead.all(|dead| dead)
-        }));
-        let new = coordinator(&cluster).expect("another one decides");
+        took.push(must(
+            &mut cluster,
+            secs(15),
+            "the member is removed",
+            |cluster| {
+                let others = pids.iter().filter(|pid| **pid != old);
+                let mut dead = others.map(|pid| !removed(cluster, *pid, old, since).is_empty());
+                dead.all(|dead| dead)
+            },
+        ));
+        let new = coordinator(&cluster).expect("there is a new coordinator");
         assert!(cluster.node(new).agreement(cluster.clock(new)).epoch > epoch);
         must(&mut cluster, secs(5), "all agree", Cluster::is_unanimous);
     }
@@ -185,13 +207,19 @@ fn a_minority_decides_nothing_and_says_so_and_the_majority_goes_on() {
         let few = [pids[0], pids[1], pids[5], pids[6]];
         let before = view(&cluster, pids[0]);
         cluster.partition(&few);
-        must(&mut cluster, secs(30), "the few say so", |cluster| {
-            few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
-        });
+        must(
+            &mut cluster,
+            secs(30),
+            "the minority reports a lost quorum",
+            |cluster| few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost),
+        );
         let others = [pids[2], pids[3], pids[4], pids[7], pids[8], pids[9]];
-        must(&mut cluster, secs(60), "the many remove them", |cluster| {
-            all_hold(cluster, &others, &few, State::Dead)
-        });
+        must(
+            &mut cluster,
+            secs(60),
+            "the majority removes the minority",
+            |cluster| all_hold(cluster, &others, &few, State::Dead),
+        );
         cluster.run_for(secs(60));
         let frozen = few.map(|pid| view(&cluster, pid));
         assert!(
@@ -268,7 +296,7 @@ fn a_voter_that_lost_its_memory_is_replaced() {
         let voter = *pids
             .iter()
             .find(|pid| who.contains(&name(**pid)))
-            .expect("one votes");
+            .expect("there is a voter");
         cluster.crash(voter);
         cluster.wipe_disk(voter);
         cluster.run_for(ms(500));
@@ -291,12 +319,15 @@ fn a_coordinator_that_leaves_hands_over_first() {
     for seed in seeds(0..10) {
         for count in [2, 3, 7] {
             let (mut cluster, _) = agreed(seed, count);
-            let old = coordinator(&cluster).expect("one decides");
+            let old = coordinator(&cluster).expect("there is a coordinator");
             let since = cluster.now();
             cluster.leave(old);
-            took.push(must(&mut cluster, secs(15), "others agree", |cluster| {
-                !cluster.up().contains(&old) && cluster.is_unanimous()
-            }));
+            took.push(must(
+                &mut cluster,
+                secs(15),
+                "the others agree",
+                |cluster| !cluster.up().contains(&old) && cluster.is_unanimous(),
+            ));
             let others = cluster.up();
             for pid in others {
                 assert_eq!(told(&cluster, pid, old, "member-left", since).len(), 1);
@@ -306,7 +337,7 @@ fn a_coordinator_that_leaves_hands_over_first() {
         }
     }
     took.sort();
-    println!("others agree without it after {took:?}");
+    println!("the others agree without the old coordinator after {took:?}");
     assert!(took[took.len() / 2] < secs(3));
 }
 
@@ -318,14 +349,14 @@ fn a_lone_voter_that_leaves_unheard_for_a_while_stays_until_its_heirs_know() {
             launch.config.voters = 1;
             launch
         });
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         let host = cluster.host(old);
         cluster.network().mute(host);
         cluster.leave(old);
-        // Alone it decides at once who votes in its place, and nobody hears of it.
+        // As the only voter, it commits its replacement immediately, but nobody receives the cut.
         cluster.run_for(ms(1_500));
         cluster.network().heal();
-        must(&mut cluster, secs(30), "others agree", |cluster| {
+        must(&mut cluster, secs(30), "the others agree", |cluster| {
             !cluster.up().contains(&old) && cluster.is_unanimous()
         });
     }
@@ -362,7 +393,7 @@ fn two_clusters_of_one_become_one() {
         let second = cluster.launch(Launch::numbered(1));
         cluster.run_for(secs(5));
         cluster.join(second, &[Launch::numbered(0).addr.to_string()]);
-        must(&mut cluster, secs(20), "they agree", Cluster::is_unanimous);
+        must(&mut cluster, secs(20), "all agree", Cluster::is_unanimous);
         assert_eq!(cluster.up().len(), 2);
     }
 }
@@ -380,7 +411,7 @@ fn a_client_reads_what_was_committed_before_it_asked() {
             cluster.run_for(ms(100));
             let last = cluster.last_view();
             let ticket = cluster.confirm_view(far);
-            must(&mut cluster, secs(6), "it is answered", |cluster| {
+            must(&mut cluster, secs(6), "the read is answered", |cluster| {
                 cluster
                     .answers(far)
                     .iter()
@@ -407,14 +438,14 @@ fn a_member_that_was_cut_off_comes_back_by_itself_and_later_each_time() {
         let mut waits: Vec<Duration> = Vec::new();
         for _ in 0..3 {
             cluster.partition(&[victim]);
-            must(&mut cluster, secs(30), "it is removed", |cluster| {
+            must(&mut cluster, secs(30), "the member is removed", |cluster| {
                 cluster.state(pids[0], victim) == Some(State::Dead)
             });
             cluster.network().heal();
             waits.push(must(
                 &mut cluster,
                 secs(400),
-                "it is back",
+                "the member is back",
                 Cluster::is_unanimous,
             ));
         }
@@ -431,14 +462,14 @@ fn a_member_that_was_cut_off_comes_back_by_itself_and_later_each_time() {
 fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
-        let old = coordinator(&cluster).expect("one decides");
+        let old = coordinator(&cluster).expect("there is a coordinator");
         let victim = *pids
             .iter()
             .rfind(|pid| **pid != old)
-            .expect("there are more");
+            .expect("there are several members");
         let others: Vec<Pid> = pids.iter().copied().filter(|pid| *pid != victim).collect();
         cluster.partition(&[victim]);
-        must(&mut cluster, secs(60), "it is removed", |cluster| {
+        must(&mut cluster, secs(60), "the member is removed", |cluster| {
             all_hold(cluster, &others, &[victim], State::Dead)
         });
         cluster.network().heal();
@@ -446,13 +477,13 @@ fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
             let (one, other) = (cluster.host(victim), cluster.host(*pid));
             cluster.network().cut_both_ways(one, other);
         }
-        // It answers through the coordinator, and no witness reaches it.
+        // The coordinator can reach the victim, but no witness can.
         cluster.run_for(secs(90));
         cluster.network().heal();
         must(
             &mut cluster,
             secs(60),
-            "it is a member again",
+            "the member is readmitted",
             Cluster::is_unanimous,
         );
     }
@@ -474,12 +505,12 @@ fn a_lost_majority_is_rebuilt_by_hand() {
         let survivors: Vec<_> = left.iter().map(|pid| name(&cluster, *pid)).collect();
         assert!(
             cluster.recover(left[0], &survivors).is_err(),
-            "it is not lost yet"
+            "the quorum is not lost yet"
         );
         must(
             &mut cluster,
             secs(60),
-            "it is lost, and hints say who is gone",
+            "the quorum is lost, and the dead voters are unreachable",
             |cluster| {
                 all_hold(cluster, &left, &gone, State::Unreachable)
                     && left.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
@@ -487,9 +518,11 @@ fn a_lost_majority_is_rebuilt_by_hand() {
         );
         assert!(
             cluster.recover(left[0], &survivors[1..]).is_err(),
-            "one is not named"
+            "the list of survivors is incomplete"
         );
-        cluster.recover(left[0], &survivors).expect("it is lost");
+        cluster
+            .recover(left[0], &survivors)
+            .expect("the quorum is lost");
         must(
             &mut cluster,
             secs(60),
@@ -505,7 +538,8 @@ fn a_lost_majority_is_rebuilt_by_hand() {
     }
 }
 
-/// The parts of a cluster that is cut in two, each with what it knows; the first has no quorum.
+/// A partitioned cluster, with its minority and its majority. Both sides have detected the
+/// partition.
 fn cut_in_two(seed: u64) -> (Cluster, Vec<Pid>, Vec<Pid>) {
     let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
     let agreement = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
@@ -516,7 +550,7 @@ fn cut_in_two(seed: u64) -> (Cluster, Vec<Pid>, Vec<Pid>) {
     must(
         &mut cluster,
         secs(60),
-        "one part has lost the quorum, the other removed it",
+        "the minority has lost the quorum, and the majority has removed it",
         |cluster| {
             few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
                 && all_hold(cluster, &few, &most, State::Unreachable)
@@ -531,7 +565,9 @@ fn cut_in_two(seed: u64) -> (Cluster, Vec<Pid>, Vec<Pid>) {
 fn rebuild(cluster: &mut Cluster, part: &[Pid]) {
     let names = part.iter().map(|pid| cluster.launched(*pid).name.clone());
     let names: Vec<_> = names.collect();
-    cluster.recover(part[0], &names).expect("it is lost");
+    cluster
+        .recover(part[0], &names)
+        .expect("the quorum is lost");
 }
 
 fn lineage(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
@@ -547,15 +583,24 @@ fn a_quorum_that_is_rebuilt_without_need_takes_nothing_from_those_that_hold_one(
         cluster.run_for(secs(10));
         let since = cluster.now();
         cluster.network().heal();
-        must(&mut cluster, secs(60), "who held one is told", |cluster| {
-            most.iter().all(|pid| {
-                let agreement = cluster.node(*pid).agreement(cluster.clock(*pid));
-                agreement.conflict == lineage(cluster, few[0])
-            })
-        });
+        must(
+            &mut cluster,
+            secs(60),
+            "the majority reports a conflict",
+            |cluster| {
+                most.iter().all(|pid| {
+                    let agreement = cluster.node(*pid).agreement(cluster.clock(*pid));
+                    agreement.conflict == lineage(cluster, few[0])
+                })
+            },
+        );
         cluster.run_for(secs(60));
         for pid in &most {
-            assert_eq!(lineage(&cluster, *pid), kept, "its history goes on");
+            assert_eq!(
+                lineage(&cluster, *pid),
+                kept,
+                "the majority keeps its history"
+            );
             assert!(told(&cluster, *pid, *pid, "self-removed", since).is_empty());
         }
         cluster.check();
@@ -566,22 +611,32 @@ fn a_quorum_that_is_rebuilt_without_need_takes_nothing_from_those_that_hold_one(
 fn two_that_rebuild_apart_begin_two_histories_with_epochs_of_their_own() {
     for seed in seeds(0..5) {
         let (mut cluster, few, most) = cut_in_two(seed);
-        // Of those that hold the quorum too many end.
+        // The majority side loses its quorum too.
         cluster.crash(most[2]);
         cluster.crash(most[1]);
         for pid in &most[1..] {
             cluster.wipe_disk(*pid);
         }
-        must(&mut cluster, secs(60), "it is lost there too", |cluster| {
-            quorum(cluster, most[0]) == Quorum::Lost
-                && all_hold(cluster, &most[..1], &most[1..], State::Unreachable)
-        });
+        must(
+            &mut cluster,
+            secs(60),
+            "the majority side loses its quorum",
+            |cluster| {
+                quorum(cluster, most[0]) == Quorum::Lost
+                    && all_hold(cluster, &most[..1], &most[1..], State::Unreachable)
+            },
+        );
         rebuild(&mut cluster, &few);
         rebuild(&mut cluster, &most[..1]);
-        must(&mut cluster, secs(60), "both decide", |cluster| {
-            let decides = |pid: Pid| cluster.node(pid).decides(cluster.clock(pid));
-            decides(few[0]) && decides(most[0])
-        });
+        must(
+            &mut cluster,
+            secs(60),
+            "both sides have a coordinator",
+            |cluster| {
+                let decides = |pid: Pid| cluster.node(pid).decides(cluster.clock(pid));
+                decides(few[0]) && decides(most[0])
+            },
+        );
         let epoch = |pid: Pid| cluster.node(pid).mark().map(|mark| mark.epoch);
         assert_ne!(epoch(few[0]), epoch(most[0]));
         assert_ne!(lineage(&cluster, few[0]), lineage(&cluster, most[0]));
@@ -589,7 +644,7 @@ fn two_that_rebuild_apart_begin_two_histories_with_epochs_of_their_own() {
         must(
             &mut cluster,
             secs(60),
-            "the earlier one is told",
+            "one side reports a conflict",
             |cluster| {
                 [few[0], most[0]].iter().any(|pid| {
                     let agreement = cluster.node(*pid).agreement(cluster.clock(*pid));

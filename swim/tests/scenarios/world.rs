@@ -1,4 +1,4 @@
-//! What the simulated world does to processes, and what the core makes of it.
+//! The simulator's faults have their intended effects, and the protocol copes with them.
 
 use std::time::Duration;
 
@@ -13,30 +13,44 @@ fn a_starved_process_takes_what_arrives_late_and_in_one_turn() {
         let (mut cluster, pids) = settled(seed, 3);
         cluster.starve(pids[0], ms(300)..ms(400));
         cluster.run_for(secs(2));
-        cluster.set_tag(pids[1], "role", "web").expect("it fits");
+        cluster
+            .set_tag(pids[1], "role", "web")
+            .expect("within the limits");
         let sees = |cluster: &Cluster, at: Pid| {
-            let member = cluster.node(at).member("n1").expect("it is known");
+            let member = cluster.node(at).member("n1").expect("the member is known");
             member.tags.value("role") == Some("web")
         };
-        let in_time = must(&mut cluster, secs(1), "n2 sees it", |cluster| {
+        let in_time = must(&mut cluster, secs(1), "n2 sees the tag", |cluster| {
             sees(cluster, pids[2])
         });
         assert!(in_time <= ms(250), "{in_time:?}");
-        // A turn may be on its way already.
-        must(&mut cluster, ms(410), "n0 sees it", |cluster| {
+        // A turn may already be scheduled, so there is no lower bound.
+        must(&mut cluster, ms(410), "n0 sees the tag", |cluster| {
             sees(cluster, pids[0])
         });
-        // One that comes out of the blue is late by at least the shortest lag.
+        // A starved process is slow, but keeps receiving.
         cluster.run_for(secs(1));
         let before = cluster.traffic(pids[0]);
         cluster.run_for(secs(60));
         let after = cluster.traffic(pids[0]).since(&before);
-        assert!(after.datagrams_received > 60, "it goes on: {after:?}");
+        assert!(
+            after.datagrams_received > 60,
+            "the process keeps receiving: {after:?}"
+        );
         cluster.starve(pids[0], ms(0)..ms(0));
-        cluster.set_tag(pids[1], "role", "db").expect("it fits");
+        cluster
+            .set_tag(pids[1], "role", "db")
+            .expect("within the limits");
         cluster.run_for(ms(250));
-        let member = cluster.node(pids[0]).member("n1").expect("it is known");
-        assert_eq!(member.tags.value("role"), Some("db"), "it is fed again");
+        let member = cluster
+            .node(pids[0])
+            .member("n1")
+            .expect("the member is known");
+        assert_eq!(
+            member.tags.value("role"),
+            Some("db"),
+            "the starvation has ended"
+        );
     }
 }
 
@@ -63,11 +77,11 @@ fn a_starved_process_sees_to_its_timer_before_what_waits() {
         let (mut cluster, pids) = settled_with(seed, options, 2, hinting);
         let before = cluster.traffic(pids[0]);
         let lines = cluster.last_lines().count();
-        // Its next tick is due long before it comes to anything.
+        // Its timer is due long before its next turn.
         cluster.starve(pids[0], secs(3)..secs(4));
         cluster.run_for(secs(9));
         let after = cluster.traffic(pids[0]).since(&before);
-        assert!(after.datagrams_received > 0, "something waited");
+        assert!(after.datagrams_received > 0, "input was queued");
         let own = cluster.last_lines().skip(lines);
         let inputs = ["wake", "datagram"];
         let first = own
@@ -85,7 +99,10 @@ fn a_starved_member_accuses_nobody() {
         cluster.starve(pids[7], ms(0)..secs(2));
         cluster.run_for(secs(600));
         assert_eq!(accusations_by(&cluster, pids[7], since), [""; 0]);
-        assert!(cluster.node(pids[7]).stats().late > 0, "it knows");
+        assert!(
+            cluster.node(pids[7]).stats().late > 0,
+            "the member notices that it is late"
+        );
     }
 }
 
@@ -102,7 +119,8 @@ fn clocks_that_run_one_percent_apart_harm_nobody() {
         cluster.run_for(HOUR);
         assert_eq!(all_told(&cluster, "member-suspect", since), []);
         assert!(cluster.agrees());
-        // Fast clocks ping more often, slow ones less; beats go by the clock of who gets them.
+        // A fast clock causes more wakeups than a slow one. Expected pings follow the recipient's
+        // clock.
         let sent = |pid: Pid| cluster.traffic(pid).wakes as f64;
         let fast: f64 = pids.iter().step_by(3).map(|pid| sent(*pid)).sum();
         let slow: f64 = pids.iter().skip(1).step_by(3).map(|pid| sent(*pid)).sum();
@@ -124,7 +142,12 @@ fn events_of_a_process_with_a_fast_clock_bear_the_time_of_the_world() {
     cluster.run_for(secs(1000));
     let fast = cluster.launch(fast);
     let began = cluster.now();
-    must(&mut cluster, secs(10), "they meet", Cluster::agrees);
+    must(
+        &mut cluster,
+        secs(10),
+        "the members find each other",
+        Cluster::agrees,
+    );
     let told = told(&cluster, fast, first, "member-reachable", began);
     assert_eq!(told.len(), 1);
     assert!(told[0] <= cluster.now(), "{told:?}");
@@ -138,13 +161,18 @@ fn a_restart_after_the_wall_clock_was_set_back_takes_the_place_of_the_old_life()
             let old = cluster.node(pids[3]).me().instance;
             cluster.jump_wall_clock(pids[3], jump);
             cluster.run_for(secs(20));
-            assert!(cluster.agrees(), "a running node does not look at it");
+            assert!(cluster.agrees(), "a running node ignores the wall clock");
             assert_eq!(cluster.node(pids[3]).me().instance, old);
             cluster.crash(pids[3]);
             let again = cluster.restart(pids[3]);
             let new = cluster.node(again).me().instance;
             assert_eq!(new < old, jump == ClockJump::Back(24 * HOUR));
-            must(&mut cluster, secs(30), "it is a member", Cluster::agrees);
+            must(
+                &mut cluster,
+                secs(30),
+                "the member has rejoined",
+                Cluster::agrees,
+            );
             assert!(cluster.node(again).me().instance > old);
             cluster.check();
         }
@@ -156,12 +184,17 @@ fn a_reset_of_all_streams_harms_nobody() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let pids = cluster.grow(30, hinting);
-        // Joins are under way; n0 hands out the table.
+        // Reset while joins are in progress, and n0 is sending its table.
         for _ in 0..20 {
             cluster.run_for(ms(1));
             cluster.reset_streams(pids[0]);
         }
-        must(&mut cluster, secs(30), "all know all", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(30),
+            "all members know each other",
+            Cluster::agrees,
+        );
         cluster.check();
     }
 }
@@ -178,13 +211,18 @@ fn resets_are_heard_by_nodes() {
     cluster.reset_streams(first);
     let seed = cluster.node(second).seeds().remove(0);
     assert!(seed.last_error.is_some(), "{seed:?}");
-    must(&mut cluster, secs(30), "it tries again", Cluster::agrees);
+    must(
+        &mut cluster,
+        secs(30),
+        "the member retries",
+        Cluster::agrees,
+    );
     assert!(cluster.traffic(second).streams_opened > opened);
 }
 
 #[test]
 fn members_that_cannot_reach_each_other_but_others_live_on_together() {
-    // A-B and B-C are open, A-C is cut: relays tell A and C that the other lives.
+    // A-B and B-C are open, and A-C is cut. Indirect probes show A and C that the other is alive.
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled(seed, 12);
         let since = cluster.now();
@@ -207,7 +245,7 @@ fn where_only_streams_pass_members_stay() {
         cluster.run_for(secs(120));
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
         cluster.network().faults().datagram_loss = 0.0;
-        must(&mut cluster, secs(30), "all is calm", Cluster::agrees);
+        must(&mut cluster, secs(30), "all agree again", Cluster::agrees);
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
     }
 }
@@ -218,10 +256,15 @@ fn tables_become_equal_where_large_datagrams_vanish() {
         let (mut cluster, pids) = settled(seed, 10);
         cluster.network().faults().mtu = Some(400);
         let value = "v".repeat(600);
-        cluster.set_tag(pids[4], "big", &value).expect("it fits");
-        must(&mut cluster, secs(30), "all see it", Cluster::agrees);
+        cluster
+            .set_tag(pids[4], "big", &value)
+            .expect("within the limits");
+        must(&mut cluster, secs(30), "all see the tag", Cluster::agrees);
         let sees = |pid: &Pid| {
-            let member = cluster.node(*pid).member("n4").expect("it is known");
+            let member = cluster
+                .node(*pid)
+                .member("n4")
+                .expect("the member is known");
             member.tags.value("big") == Some(value.as_str())
         };
         assert!(pids.iter().all(sees));
@@ -244,11 +287,11 @@ fn blocked_and_paused_at_once_a_process_comes_back_in_either_order() {
             cluster.unblock(victim);
         } else {
             cluster.unblock(victim);
-            assert!(cluster.is_blocked(victim), "it cannot speak yet");
+            assert!(cluster.is_blocked(victim), "a paused process stays blocked");
             cluster.resume(victim);
         }
         assert!(!cluster.is_blocked(victim));
-        must(&mut cluster, secs(60), "all is as before", Cluster::agrees);
+        must(&mut cluster, secs(60), "all agree again", Cluster::agrees);
         assert_eq!(*cluster.condition(victim), Condition::Running);
         cluster.check();
     }
@@ -267,7 +310,7 @@ fn a_burst_of_loss_now_and_then_loses_nobody() {
         cluster.run_for(secs(300));
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
         cluster.network().faults().burst = None;
-        must(&mut cluster, secs(20), "all is calm", |cluster| {
+        must(&mut cluster, secs(20), "all agree again", |cluster| {
             all_hold(cluster, &pids, &pids, State::Alive)
         });
     }
@@ -282,25 +325,38 @@ fn a_narrow_uplink_delays_a_large_table_and_loses_nobody() {
     let laden = |at| {
         let mut launch = hinting(at);
         let value = "z".repeat(1000);
-        launch.tags = muster_swim::Tags::new([("big", &value)]).expect("it fits");
+        launch.tags = muster_swim::Tags::new([("big", &value)]).expect("within the limits");
         launch
     };
     let mut took = Vec::new();
     for bandwidth in [None, Some(narrow)] {
         let mut cluster = Cluster::new(3, options());
         let pids = cluster.grow(100, laden);
-        must(&mut cluster, secs(60), "all know all", Cluster::agrees);
+        must(
+            &mut cluster,
+            secs(60),
+            "all members know each other",
+            Cluster::agrees,
+        );
         cluster.run_for(secs(60));
         cluster.network().faults().bandwidth = bandwidth;
         let since = cluster.now();
         let joiner = cluster.launch(laden(100).seed(Launch::numbered(7).addr));
-        took.push(must(&mut cluster, secs(30), "it has it", |cluster| {
-            all_hold(cluster, &[joiner], &pids, State::Alive)
-        }));
-        must(&mut cluster, secs(30), "all have it", Cluster::agrees);
+        took.push(must(
+            &mut cluster,
+            secs(30),
+            "the new member has the table",
+            |cluster| all_hold(cluster, &[joiner], &pids, State::Alive),
+        ));
+        must(
+            &mut cluster,
+            secs(30),
+            "all know the new member",
+            Cluster::agrees,
+        );
         cluster.run_for(secs(30));
         assert_eq!(all_told(&cluster, "member-unreachable", since), []);
     }
-    println!("100 KiB of table take {took:?}");
+    println!("a table of 100 KiB took {took:?}");
     assert!(took[0] < ms(100) && took[1] >= Duration::from_secs(1));
 }

@@ -1,4 +1,4 @@
-//! What must hold of the agreed views, of all processes together, at every step.
+//! Safety properties of the agreed views, checked across all processes at every step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -14,32 +14,33 @@ use crate::node::{Answer, Mark, Node, Ticket};
 use crate::sim::process::Pid;
 use crate::time::Time;
 
-/// Everything that was ever committed, as far as anybody showed it.
+/// Everything that any process has ever shown to be committed.
 #[derive(Debug, Default)]
 pub(in crate::sim) struct Ledger {
     /// The hash of all cuts up to a view.
     chains: BTreeMap<(Lineage, View), u64>,
-    /// Who held which epoch.
+    /// The coordinator of each epoch.
     offices: BTreeMap<(Lineage, Epoch), (Name, Instance)>,
-    /// The last of each lineage.
+    /// The latest view and epoch of each lineage.
     last: BTreeMap<Lineage, (View, Epoch)>,
-    /// What each process showed last.
+    /// The last mark seen at each process.
     shown: BTreeMap<Pid, Mark>,
-    /// The first and the last view that was shown of each epoch, whatever the generation.
+    /// The first and last view seen in each epoch, across all generations of a history.
     terms: BTreeMap<(u64, Epoch), (View, View)>,
-    /// In which view a life was condemned.
+    /// The view that removed each instance.
     condemned: BTreeMap<(Lineage, Name, Instance), View>,
-    /// When whoever decides last had a way to a voter.
+    /// When a voter last had a route to each other voter.
     ways: HashMap<(Pid, Name), Time>,
-    /// What had been shown when a view was asked for.
+    /// The latest views that had been seen when each consistent read began.
     asked: BTreeMap<(Pid, Ticket), BTreeMap<Lineage, View>>,
-    /// Who decided when it was last looked at.
+    /// The processes that were acting as coordinator when they were last checked.
     deciding: BTreeSet<Pid>,
     logs: Logs,
 }
 
 impl Ledger {
-    /// A process was driven. `decides` tells whether another process decides at this instant.
+    /// Checks a process after a step. `decides` returns whether another process is acting as
+    /// coordinator now.
     pub(in crate::sim) fn on_step(
         &mut self,
         pid: Pid,
@@ -78,7 +79,7 @@ impl Ledger {
                 continue;
             }
             if decides(other) {
-                let text = format!("decides while {other:?} does");
+                let text = format!("acts as coordinator at the same time as {other:?}");
                 report(Property::OneDecider, text);
             } else {
                 self.deciding.remove(&other);
@@ -87,8 +88,8 @@ impl Ledger {
         self.deciding.insert(pid);
     }
 
-    /// Notes to which voters a voter has a way now: whoever asks for a lease asks at a step of
-    /// its own.
+    /// Records which other voters this voter can reach now. Doing so at its own steps is enough,
+    /// because it only requests a lease during one of them.
     fn note_ways(&mut self, pid: Pid, node: &Node, now: Time, open: impl Fn(SocketAddr) -> bool) {
         let Some(electorate) = node.electorate() else {
             return;
@@ -118,13 +119,16 @@ impl Ledger {
         };
         let last = self.last.get(&mark.lineage).map(|(view, _)| *view);
         if last > Some(mark.view) {
-            let text = format!("decides in view {}, others showed {last:?}", mark.view);
+            let text = format!(
+                "acts as coordinator in view {}, but others have seen {last:?}",
+                mark.view
+            );
             report(Property::NothingForgotten, text);
         }
         let Some(electorate) = node.electorate() else {
             return;
         };
-        // Of a clock that runs 1 % slow.
+        // Allow for a clock that runs 1% slow.
         let lease = node.config().lease * 102 / 100;
         let me = &node.identity().name;
         let near = electorate.voters.iter().filter(|voter| {
@@ -132,12 +136,13 @@ impl Ledger {
             voter.name == *me || way.is_some_and(|at| now.since(*at) <= lease)
         });
         if near.count() <= electorate.voters.len() / 2 {
-            let text = format!("decides without a way to a majority of {electorate:?}");
+            let text =
+                format!("acts as coordinator without a route to a majority of {electorate:?}");
             report(Property::NoBusyMinority, text);
         }
     }
 
-    /// A process told something in a history.
+    /// Checks an event that the member `at` emitted while in `lineage`.
     pub(in crate::sim) fn on_event(
         &mut self,
         lineage: Lineage,
@@ -159,7 +164,7 @@ impl Ledger {
                         property: Property::VerdictsAreFinal,
                         at: now,
                         process: at.to_string(),
-                        text: format!("up after it was condemned in {condemned:?}: {event:?}"),
+                        text: format!("reported an instance as up after its removal in {condemned:?}: {event:?}"),
                     });
                 }
             }
@@ -172,7 +177,9 @@ impl Ledger {
                         property: Property::OneDecider,
                         at: now,
                         process: at.to_string(),
-                        text: format!("names a second coordinator after {known:?}: {event:?}"),
+                        text: format!(
+                            "reported a second coordinator for the epoch of {known:?}: {event:?}"
+                        ),
                     });
                 }
             }
@@ -191,7 +198,7 @@ impl Ledger {
         }
     }
 
-    /// A process asks which view is the last.
+    /// Records the start of a consistent read.
     pub(in crate::sim) fn on_asked(&mut self, pid: Pid, ticket: Ticket) {
         let last = self
             .last
@@ -202,7 +209,7 @@ impl Ledger {
             .or_insert_with(|| last.collect());
     }
 
-    /// It has its answer.
+    /// Checks the result of a consistent read.
     pub(in crate::sim) fn on_answer(
         &mut self,
         pid: Pid,
@@ -224,7 +231,10 @@ impl Ledger {
                 property: Property::ReadsNeverGoBack,
                 at: now,
                 process: node.identity().name.to_string(),
-                text: format!("is told {view:?} at {mark:?}; {least:?} was shown before"),
+                text: format!(
+                    "a consistent read returned {view:?} at {mark:?}, but {least:?} had been seen \
+                     before"
+                ),
             });
         }
     }
@@ -249,14 +259,14 @@ impl Ledger {
         }
         let known = *self.chains.entry((lineage, view)).or_insert(chain);
         if known != chain {
-            let text = format!("holds {mark:?}, others held {known:016x} under that number");
+            let text = format!("has {mark:?}, but others had the hash {known:016x} for that view");
             report(Property::AgreedOrder, text);
         }
         if let Some(holder) = coordinator {
             let known = self.offices.entry((lineage, epoch));
             let known = known.or_insert_with(|| holder.clone());
             if known != holder {
-                let text = format!("epoch {epoch} is of {holder:?}, and of {known:?}");
+                let text = format!("epoch {epoch} has two coordinators: {holder:?} and {known:?}");
                 report(Property::OneDecider, text);
             }
         }
@@ -273,20 +283,22 @@ impl Ledger {
                 .next()
                 .is_some_and(|((of, _), (start, _))| *of == family && *start <= last);
         if overlaps {
-            let text = format!("epoch {epoch} is in views {first} to {last}, between others");
+            let text = format!(
+                "epoch {epoch} covers views {first} to {last}, which overlaps another epoch"
+            );
             report(Property::EpochsNeverRepeat, text);
         }
         let last = self.last.entry(lineage).or_default();
         *last = (last.0.max(view), last.1.max(epoch));
     }
 
-    /// The last view that anybody ever showed, of the lineage that has most.
+    /// The highest view that any process has shown, in any lineage.
     pub(in crate::sim) fn last_view(&self) -> View {
         let views = self.last.values().map(|(view, _)| *view);
         views.max().unwrap_or_default()
     }
 
-    /// A process has ended: it decides nothing.
+    /// Forgets a process that has exited.
     pub(in crate::sim) fn on_end(&mut self, pid: Pid) {
         self.deciding.remove(&pid);
         self.shown.remove(&pid);

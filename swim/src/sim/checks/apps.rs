@@ -1,4 +1,4 @@
-//! What one node told of apps, held against what it holds.
+//! Compares a node's app events with the apps in its member table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,11 +9,11 @@ use crate::event::{Event, EventKind, MemberInfo, State};
 use crate::members::{App, Instance, Name};
 use crate::node::{Lifecycle, Node};
 
-/// The apps that run, by the events alone.
+/// The running apps of each member, reconstructed from events alone.
 #[derive(Debug, Default)]
 pub(super) struct AppsTold(HashMap<Name, Running>);
 
-/// Those of one life of a member.
+/// The running apps of one instance of a member.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Running {
     instance: Option<Instance>,
@@ -21,7 +21,8 @@ struct Running {
 }
 
 impl AppsTold {
-    /// What is wrong with an event: each life of an app is told once up and once down.
+    /// Returns what is wrong with an event, if anything. Each attachment of an app must be reported
+    /// up once and down once.
     pub(super) fn on_event(&mut self, event: &Event) -> Option<&'static str> {
         let told = || (event.member.name.clone(), event.member.instance);
         match &event.kind {
@@ -34,9 +35,11 @@ impl AppsTold {
                 let of_another = running.instance != Some(instance);
                 let before = running.apps.insert(Arc::clone(app), as_was.clone());
                 if of_another {
-                    return Some("an app is up while those of another life are");
+                    return Some(
+                        "reported an app as up while apps of another instance are still up",
+                    );
                 }
-                before.map(|_| "an app that runs is up again")
+                before.map(|_| "reported a running app as up again")
             }
             EventKind::AppDown {
                 app, attachment, ..
@@ -49,19 +52,21 @@ impl AppsTold {
                     .filter(|ended| ended.attachment == *attachment);
                 ended
                     .is_none()
-                    .then_some("an app that does not run is down")
+                    .then_some("reported an app as down that was not up")
             }
             EventKind::AppHealth { app, is_now } => {
                 let (name, _) = told();
                 let running = self.0.get_mut(&name);
                 let held = running.and_then(|running| running.apps.get_mut(app));
                 match held.filter(|held| held.attachment == is_now.attachment) {
-                    Some(held) if held == is_now => Some("an app tells the same health again"),
+                    Some(held) if held == is_now => {
+                        Some("reported an app's unchanged health again")
+                    }
                     Some(held) => {
                         *held = is_now.clone();
                         None
                     }
-                    None => Some("an app that does not run tells its health"),
+                    None => Some("reported the health of an app that is not up"),
                 }
             }
             EventKind::Reachable
@@ -80,10 +85,11 @@ impl AppsTold {
         }
     }
 
-    /// Whether what was told of a member's apps is what the node holds.
+    /// Whether the events about a member's apps match the node's table.
     ///
-    /// Who leaves under a clock that was set back may learn that its life is over before it is
-    /// gone: it begins no other one, and tells its clients no more of itself.
+    /// A leaving node is exempt for its own apps. If its clock was set back, it may learn that its
+    /// instance was removed before it exits. It then starts no new instance, and emits no more
+    /// events about itself.
     pub(super) fn tells(&mut self, node: &Node, member: &MemberInfo) -> bool {
         if member.is_self && node.lifecycle() == Lifecycle::Leaving {
             return true;
@@ -107,7 +113,7 @@ impl AppsTold {
             }
         };
         if !same {
-            // Told once.
+            // Resynchronize, so that the mismatch is reported only once.
             let instance = Some(member.instance);
             let apps = if over {
                 BTreeMap::new()
@@ -120,7 +126,7 @@ impl AppsTold {
         same
     }
 
-    /// A member was forgotten, and its apps with it.
+    /// Drops the apps of members that the node has forgotten.
     pub(super) fn forget(&mut self, node: &Node) {
         self.0
             .retain(|name, _| node.member(name.as_str()).is_some());

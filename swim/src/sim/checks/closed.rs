@@ -1,4 +1,5 @@
-//! Who has no key of a cluster is outside: nobody there is told of it, and it is told of nobody.
+//! The `closed` property: a process without a cluster's key and the members of that cluster never
+//! learn of each other.
 
 use std::collections::BTreeMap;
 
@@ -12,45 +13,48 @@ use crate::sim::process::{Launch, Pid};
 use crate::time::Time;
 use crate::wire::encryption::{KeyId, Plaintext};
 
-/// A way in which two processes can understand each other: they are of one cluster and both ever
-/// were given this key, or both ever took plaintext.
+/// A credential that lets two processes communicate: a cluster name, together with a key or with
+/// permission to use plaintext.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Way {
     cluster: Name,
-    /// `None`: plaintext.
+    /// `None` means plaintext.
     key: Option<KeyId>,
 }
 
-/// Who can know of whom, by the keys that all processes were started with or given by hand. News go
-/// on from one to the next: a circle is all that are joined by ways of any of them. A ring that one
-/// process hands to another joins nobody, for who gets in without a key is given the ring as well.
+/// Groups of processes that may know of each other.
+///
+/// Gossip is transitive, so a group contains all processes that are connected through credentials
+/// that they have ever shared. Only keys given at startup or by an operator count. A keyring
+/// received from another process does not, because an intruder that got in without a key would
+/// receive it too.
 #[derive(Debug, Default)]
 pub(in crate::sim) struct Circles {
-    /// The circle of each way.
+    /// The group of each credential.
     ways: BTreeMap<Way, usize>,
-    /// A way of each process: all of one process are in one circle.
+    /// One credential of each process. All its credentials are in the same group.
     homes: BTreeMap<Pid, Way>,
-    /// Who ever lived a life: as a rule one process.
+    /// The processes that have run as each instance. Normally there is one.
     lives: HashMap<(Name, Instance), Vec<Pid>>,
-    /// Whether there is more than one circle, so that somebody is outside.
+    /// Whether there is more than one group.
     several: bool,
 }
 
 impl Circles {
-    /// A process starts.
+    /// Records the credentials of a new process.
     pub(in crate::sim) fn on_launch(&mut self, pid: Pid, launch: &Launch) {
         self.join(ways_of(launch).collect());
         self.homes
             .extend(ways_of(launch).next().map(|way| (pid, way)));
     }
 
-    /// A process is given other keys by hand.
+    /// Records keys that an operator gave to a running process.
     pub(in crate::sim) fn on_keys(&mut self, pid: Pid, launch: &Launch) {
         let home = self.homes.get(&pid).cloned();
         self.join(home.into_iter().chain(ways_of(launch)).collect());
     }
 
-    /// A process is to change the keys of all.
+    /// Records a cluster-wide key change that an operator requested at a process.
     pub(in crate::sim) fn on_change(&mut self, pid: Pid, change: &KeyChange) {
         let home = self.homes.get(&pid).cloned();
         match change {
@@ -68,7 +72,7 @@ impl Circles {
         }
     }
 
-    /// These ways are of one circle from now on.
+    /// Merges the groups of these credentials.
     fn join(&mut self, of_one: Vec<Way>) {
         let fresh = self.ways.len();
         let known = of_one.iter().filter_map(|way| self.ways.get(way).copied());
@@ -85,13 +89,13 @@ impl Circles {
         self.several = circles.any(|circle| Some(circle) != one);
     }
 
-    /// A process goes on as this life from now on.
+    /// Records that a process now runs as this instance.
     pub(in crate::sim) fn on_life(&mut self, pid: Pid, name: &Name, instance: Instance) {
         let lived = self.lives.entry((name.clone(), instance));
         lived.or_default().push(pid);
     }
 
-    /// A process told something.
+    /// Checks that an event is about a member of the process's own group.
     pub(in crate::sim) fn on_event(
         &self,
         (pid, launch): (Pid, &Launch),
@@ -100,7 +104,7 @@ impl Circles {
         found: &mut Findings,
     ) {
         let member = &event.member;
-        // What it is itself is noted at the end of a step.
+        // A node's own new instance is only recorded at the end of the step.
         if member.is_self || !self.is_looked_at(launch) {
             return;
         }
@@ -108,13 +112,13 @@ impl Circles {
             report(
                 launch,
                 now,
-                format!("tells of an outsider: {event:?}"),
+                format!("emitted an event about an outsider: {event:?}"),
                 found,
             );
         }
     }
 
-    /// Looks at all that a node holds.
+    /// Checks every member in a node's table and view.
     pub(in crate::sim) fn look(
         &self,
         (pid, launch): (Pid, &Launch),
@@ -128,7 +132,12 @@ impl Circles {
         let outside = |name: &Name, instance| !self.includes(pid, name, instance);
         let members = node.members();
         for member in members.filter(|member| outside(&member.name, member.instance)) {
-            report(launch, now, format!("holds an outsider: {member:?}"), found);
+            report(
+                launch,
+                now,
+                format!("has an outsider in its table: {member:?}"),
+                found,
+            );
         }
         let standings = node.standings();
         for held in standings.filter(|held| outside(&held.name, held.instance)) {
@@ -137,13 +146,13 @@ impl Circles {
         }
     }
 
-    /// Where nobody is outside only those with keys are worth a look: they must not be told of
-    /// lives that nobody lived.
+    /// With a single group, only processes that require encryption are checked: they must never
+    /// learn of an instance that did not exist.
     fn is_looked_at(&self, launch: &Launch) -> bool {
         self.several || launch.keys.is_some() && launch.plaintext == Plaintext::Refuse
     }
 
-    /// Whether a life is, or was, lived in the circle of a process.
+    /// Whether an instance has ever run in the same group as `pid`.
     fn includes(&self, pid: Pid, name: &Name, instance: Instance) -> bool {
         let circle = |pid| self.homes.get(pid).and_then(|home| self.ways.get(home));
         let lived = self.lives.get(&(name.clone(), instance));
@@ -151,7 +160,7 @@ impl Circles {
     }
 }
 
-/// The ways of a process with these keys: those that are over count as well.
+/// The credentials of a process, including expired keys.
 fn ways_of(launch: &Launch) -> impl Iterator<Item = Way> + '_ {
     let keys = launch.keys.iter().flat_map(|ring| ring.infos());
     let keys = keys.map(|info| Some(info.id));

@@ -1,6 +1,8 @@
-//! What must hold of the logs of the voters. What was committed rests on a majority of them, and
-//! what one of them has accepted of a leader stays until another one leads. A voter that lost some
-//! of it could help to agree on something else, long before that can be seen in views.
+//! Invariants of the voters' logs: a majority stores every committed entry, and a voter keeps what
+//! it has accepted until the leader changes.
+//!
+//! A voter that loses entries could help to commit conflicting ones. This check catches the loss
+//! long before it shows in the views.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +10,7 @@ use crate::agreement::{Lineage, VoterLog};
 use crate::members::Name;
 use crate::sim::process::Pid;
 
-/// The logs of each configuration, as they were last seen.
+/// The last seen state of the voters' logs, for each configuration.
 #[derive(Debug, Default)]
 pub(super) struct Logs(BTreeMap<(Lineage, u32), Log>);
 
@@ -19,7 +21,7 @@ struct Log {
 }
 
 impl Logs {
-    /// A voter was driven. What is wrong with its log, if anything is.
+    /// Checks a voter's log after a step, and returns what is wrong with it, if anything.
     pub(super) fn see(
         &mut self,
         (name, pid): (&Name, Pid),
@@ -32,8 +34,8 @@ impl Logs {
             return None;
         }
         log.voters.insert(name.clone(), (pid, now));
-        // What a process had not saved may be gone with it. Two that start at one instant have the
-        // same number of their lives.
+        // Unsaved entries may be lost in a restart, so only compare within one process. Use the
+        // pid, because two processes that start at the same time have the same instance number.
         let before = before.filter(|(of, _)| *of == pid);
         if let Some((_, before)) = before
             && (now.accepted, now.length) < (before.accepted, before.length)
@@ -46,7 +48,7 @@ impl Logs {
         let too_few = committed > 0 && keep.count() <= now.voters / 2;
         too_few.then(|| {
             format!(
-                "{committed} cuts were committed, and kept by {:?}",
+                "{committed} cuts were committed, but no majority stores them: {:?}",
                 log.voters
             )
         })
@@ -65,7 +67,7 @@ mod tests {
         committed: 0,
     };
 
-    /// What is said of these logs, seen one after the other.
+    /// For each log state in turn, whether it is a violation.
     fn said(seen: &[(&str, u32, VoterLog)]) -> Vec<bool> {
         let mut logs = Logs::default();
         let lineage = Lineage {
@@ -73,7 +75,7 @@ mod tests {
             generation: 0,
         };
         let see = |(name, life, log): &(&str, u32, VoterLog)| {
-            let name = Name::new(name).expect("it is a name");
+            let name = Name::new(name).expect("a valid name");
             logs.see((&name, Pid(*life)), lineage, *log).is_some()
         };
         seen.iter().map(see).collect()

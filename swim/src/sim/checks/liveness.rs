@@ -1,4 +1,4 @@
-//! What must hold while most voters are well: somebody decides.
+//! The `somebody-decides` property: there is a coordinator while most voters are healthy.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,23 +10,22 @@ use crate::sim::network::Network;
 use crate::sim::process::{Condition, Pid, Process};
 use crate::time::Time;
 
-/// How often it is looked at.
+/// The interval between checks.
 const EVERY: Duration = Duration::from_millis(250);
 
-/// How long the voters may take, and how many leases if that is more: one runs out, one is kept
-/// quiet for by those that started again, and the rest is for candidates that get in each other's
-/// way.
+/// An election may take `WITHIN` or `LEASES` leases, whichever is longer. One lease has to expire,
+/// restarted voters wait out another, and the rest allows for competing candidates.
 const WITHIN: Duration = Duration::from_secs(10);
 const LEASES: u32 = 4;
 
-/// The histories in which a quorum is well and nobody decides.
+/// Tracks the histories that have a healthy quorum but no coordinator.
 #[derive(Debug, Default)]
 pub(in crate::sim) struct Idle {
     next: Time,
     quorums: Vec<Quorum>,
 }
 
-/// More than half of the voters of a configuration, all well and all in reach of each other.
+/// A majority of one configuration's voters that are healthy and can all reach each other.
 #[derive(Debug)]
 struct Quorum {
     lineage: Lineage,
@@ -36,12 +35,11 @@ struct Quorum {
 }
 
 impl Idle {
-    /// Whether it is time for the next look.
     pub(in crate::sim) fn is_due(&self, now: Time) -> bool {
         self.next <= now
     }
 
-    /// `is_well` tells whether the disk of a process is.
+    /// Runs the check. The callback returns whether a process's disk is healthy.
     pub(in crate::sim) fn look(
         &mut self,
         processes: &[Process],
@@ -60,7 +58,7 @@ impl Idle {
         if lineages.is_subset(&decided) {
             return;
         }
-        // Only now, for it compares all with all.
+        // This takes quadratic time, so it only runs when a coordinator is missing.
         let well = processes
             .iter()
             .filter(|one| can_vote(one) && is_well(one) && can_be_found(one, processes))
@@ -95,7 +93,9 @@ impl Idle {
                     property: Property::SomebodyDecides,
                     at: now,
                     process: String::new(),
-                    text: format!("{quorum:?} of {electorate:?} are well, and nobody decides"),
+                    text: format!(
+                        "no coordinator, although a quorum is healthy: {quorum:?} of {electorate:?}"
+                    ),
                 });
                 quorum.since = now;
             }
@@ -121,7 +121,7 @@ impl Quorum {
     }
 }
 
-/// Whether it does at once what it should, and stays.
+/// Whether a process is responsive and is not leaving.
 fn can_vote(process: &Process) -> bool {
     let stays = match process.node.lifecycle() {
         Lifecycle::Joining | Lifecycle::Member => true,
@@ -134,8 +134,8 @@ fn can_vote(process: &Process) -> bool {
         && stays
 }
 
-/// Whether others can know where it listens. Of two that were started at new addresses at one time
-/// neither can find the other, unless a third one is there.
+/// Whether others can know a process's address. Two members that restart at new addresses at the
+/// same time can only find each other through a third.
 fn can_be_found(process: &Process, processes: &[Process]) -> bool {
     let (name, addr) = (&process.launch.name, process.launch.addr);
     let mut lives = processes.iter().filter(|one| one.launch.name == *name);
@@ -147,8 +147,8 @@ fn can_be_found(process: &Process, processes: &[Process]) -> bool {
     before.is_none_or(|before| before.launch.addr == addr) || processes.iter().any(knows)
 }
 
-/// Whether nobody knows of a newer life of its name. Under a clock that was set back it learns of
-/// that when it pings somebody, and then goes past it.
+/// Whether no member knows a newer instance with the process's name. That can happen after its
+/// clock was set back. It finds out when it pings another member, and then takes a higher number.
 fn is_heard(process: &Process, processes: &[Process]) -> bool {
     let life = process.node.me().instance;
     let knows_newer = |other: &Process| {
@@ -164,8 +164,9 @@ fn votes(process: &Process, electorate: &Voters) -> bool {
     voters.any(|voter| voter.name == process.launch.name && Some(voter.id) == memory)
 }
 
-/// Whether it knows who votes, or can hear it from a voter that it knows. Who was named as a voter
-/// while it was away, and knows none of those that are left, cannot tell that they speak the truth.
+/// Whether a process knows the current voters, or can learn them from a voter that it knows. A
+/// member that was appointed while it was away, and knows none of the remaining voters, cannot
+/// authenticate them.
 fn can_learn(process: &Process, electorate: &Voters, here: &[&Process]) -> bool {
     let knows = |one: &Process| {
         let known = one.node.electorate();
@@ -177,7 +178,8 @@ fn can_learn(process: &Process, electorate: &Voters, here: &[&Process]) -> bool 
     knows(process) || here.iter().any(|one| knows(one) && votes(one, known))
 }
 
-/// `last` is the one from which they can learn who votes.
+/// Whether `voters` and `last` can all reach each other. `last` has the latest view, so the others
+/// can learn the current voters from it.
 fn reach_each_other(voters: &[&Process], last: &Process, network: &Network) -> bool {
     let hosts = voters.iter().copied().chain([last]);
     let hosts: Vec<_> = hosts.map(|one| one.launch.addr.ip()).collect();
@@ -185,7 +187,7 @@ fn reach_each_other(voters: &[&Process], last: &Process, network: &Network) -> b
     hosts.iter().all(|from| good(*from))
 }
 
-/// The first majority of the voters in which all reach each other.
+/// The first majority of the voters whose members can all reach each other.
 fn connected(
     electorate: &Voters,
     last: &Process,

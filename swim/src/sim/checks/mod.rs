@@ -1,8 +1,8 @@
-//! What must hold, as named properties: of every process at every step, and of a whole run.
+//! The safety and liveness properties that the simulator checks.
 //!
-//! The first kind is looked at by the cluster itself while [`Options::watch`](super::Options) is
-//! on. The second kind are functions over a [`Cluster`](super::Cluster); who runs a scenario knows
-//! who was hurt and when, and hands that in with the times within which a property must hold.
+//! The cluster checks per-step properties by itself while [`Options::watch`](super::Options) is
+//! set. Whole-run properties are functions of a [`Cluster`](super::Cluster). Their caller passes in
+//! which members had faults, when, and how much time the cluster has to react.
 
 mod agreed;
 mod apps;
@@ -27,55 +27,55 @@ pub use whole::{
     refutation, removed,
 };
 
-/// A rule that can be seen to be broken.
+/// A property that a run can violate. [`Property::about`] returns its definition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Property {
-    /// Guarantee 1, of all processes at every step.
+    /// Checked across all processes at every step (design: One decider).
     OneDecider,
-    /// Guarantee 2, of all processes at every step.
+    /// Checked across all processes at every step (design: Agreed order).
     AgreedOrder,
-    /// Guarantee 1, of all processes at every step.
+    /// Checked across all processes at every step (design: One decider).
     EpochsNeverRepeat,
-    /// Guarantee 2, of all processes at every step.
+    /// Checked across all processes at every step (design: Agreed order).
     NothingForgotten,
-    /// Guarantee 2, of all processes at every event.
+    /// Checked across all processes at every event (design: Agreed order).
     VerdictsAreFinal,
-    /// Guarantee 3, of whoever decides, at every step.
+    /// Checked at every step of a coordinator (design: No split brain).
     NoBusyMinority,
-    /// Guarantee 4, of all processes together, four times a second.
+    /// Checked across all processes four times a second (design: Liveness).
     SomebodyDecides,
-    /// Guarantee 7, at every step.
+    /// Checked at every step (design: Refutation).
     SelfRemoved,
-    /// Guarantee 11, at every answer.
+    /// Checked at every consistent read (design: Local clients).
     ReadsNeverGoBack,
-    /// Guarantee 11, at every step.
+    /// Checked at every step (design: Local clients).
     EventsTellTheTable,
-    /// Guarantee 11, at every step.
+    /// Checked at every step (design: Local clients).
     NoNewsTwice,
-    /// Guarantee 2, at every step.
+    /// Checked at every step (design: Agreed order).
     InstanceNeverGoesBack,
-    /// Guarantee 7, at every step.
+    /// Checked at every step (design: Refutation).
     NoSelfReport,
-    /// Guarantee 12, of all processes at every event.
+    /// Checked across all processes at every event (design: Closed by default).
     Closed,
-    /// At every wake-up.
+    /// Checked at every wakeup.
     NoBusyLoop,
-    /// At every wake-up and event.
+    /// Checked at every wakeup and event.
     NothingInThePast,
-    /// Guarantee 5, of a whole run.
+    /// Checked for a whole run (design: Completeness).
     Completeness,
-    /// Guarantee 6, of a whole run.
+    /// Checked for a whole run (design: Accuracy).
     Accuracy,
-    /// Guarantee 7, of a whole run.
+    /// Checked for a whole run (design: Refutation).
     Refutation,
-    /// Guarantee 9, of a whole run.
+    /// Checked for a whole run (design: Healing).
     Healing,
-    /// Guarantee 10, of a whole run.
+    /// Checked for a whole run (design: Constant cost).
     ConstantCost,
 }
 
 impl Property {
-    /// All of them, in the order of this list.
+    /// All properties, in declaration order.
     pub const ALL: [Property; 21] = [
         Property::OneDecider,
         Property::AgreedOrder,
@@ -100,7 +100,7 @@ impl Property {
         Property::ConstantCost,
     ];
 
-    /// The word of reports and listings.
+    /// The name used in reports and listings.
     pub fn name(self) -> &'static str {
         match self {
             Property::OneDecider => "one-decider",
@@ -127,7 +127,8 @@ impl Property {
         }
     }
 
-    /// The guarantee of the design that it belongs to; `None`: it is one of good manners.
+    /// The position of the corresponding guarantee in the design's list, counted from 1. `None` for
+    /// properties that only concern how a node uses its timer.
     pub fn guarantee(self) -> Option<u8> {
         match self {
             Property::OneDecider | Property::EpochsNeverRepeat => Some(1),
@@ -150,68 +151,74 @@ impl Property {
         }
     }
 
-    /// What it says, in a sentence.
+    /// A one-sentence definition.
     pub fn about(self) -> &'static str {
         match self {
             Property::OneDecider => {
-                "At every instant at most one process decides, and an epoch has one coordinator."
+                "At most one process acts as coordinator at any time, and each epoch has one \
+                 coordinator."
             }
             Property::AgreedOrder => {
-                "All hold the same views under the same numbers, which never go back."
+                "All members see the same views with the same numbers, and the numbers never \
+                 decrease."
             }
             Property::EpochsNeverRepeat => {
-                "An epoch holds for an unbroken row of views, and later views have no older one."
+                "Each epoch covers consecutive views, and a later view never has an earlier epoch."
             }
             Property::NothingForgotten => {
-                "Whoever decides knows every view that anybody ever showed, and most voters keep it."
+                "The coordinator knows every view that any member has seen, and a majority of the \
+                 voters stores it."
             }
-            Property::VerdictsAreFinal => "A life that was dead or left is never up again.",
+            Property::VerdictsAreFinal => {
+                "An instance that is dead or has left never comes up again."
+            }
             Property::NoBusyMinority => {
-                "Whoever decides had a way to a majority of its voters within the last lease."
+                "The coordinator could reach a majority of the voters within the last lease."
             }
             Property::SomebodyDecides => {
-                "While most voters are well and reach each other, somebody decides within 10 s, \
-                 whatever the others do."
+                "While a majority of the voters are healthy and can reach each other, a \
+                 coordinator is elected within 10 s, whatever the other voters do."
             }
             Property::SelfRemoved => {
-                "A live process tells that it was removed just when it learns that its life was."
+                "A running member reports its own removal when it learns of it, and at no other \
+                 time."
             }
             Property::ReadsNeverGoBack => {
-                "A confirmed view is no older than any that was shown before it was asked for."
+                "A consistent read returns a view at least as new as any that was seen before the \
+                 read began."
             }
             Property::EventsTellTheTable => {
-                "Who follows the events of a node knows at every step what its table says, and \
-                 whether it decides."
+                "A node's events are always enough to reconstruct its member table, and whether \
+                 it is the coordinator."
             }
-            Property::NoNewsTwice => "An event tells something that was not told before.",
+            Property::NoNewsTwice => "No event repeats what an earlier event reported.",
             Property::InstanceNeverGoesBack => {
-                "What is told of a member never returns to an older life or incarnation of it."
+                "Events about a member never go back to an older instance or incarnation."
             }
             Property::NoSelfReport => {
-                "No node tells of itself that it is suspect, unreachable or back."
+                "No node reports itself as suspect, unreachable or reachable."
             }
             Property::Closed => {
-                "Who has no key of a cluster is told of to nobody there, and told of nobody there."
+                "A process without a cluster's key and the members of that cluster never learn of \
+                 each other."
             }
-            Property::NoBusyLoop => "No node wants to be woken over and over at one instant.",
+            Property::NoBusyLoop => "No node keeps requesting wakeups without time passing.",
             Property::NothingInThePast => {
-                "No node wants to be woken in the past, and its events happen now."
+                "No node requests a wakeup in the past, and every event carries the current time."
             }
-            Property::Completeness => {
-                "A member that is gone is held for gone by all others in bounded time."
-            }
+            Property::Completeness => "All members detect a failed member in bounded time.",
             Property::Accuracy => {
-                "One faulty observer convicts nobody: others tell no death of a member that is well."
+                "One faulty observer cannot make other members report a healthy member as dead."
             }
             Property::Refutation => {
-                "A live member that is wrongly held unreachable is held alive again in bounded \
-                 time after the faults end."
+                "A live member that is wrongly considered unreachable is considered alive again \
+                 in bounded time after the faults end."
             }
             Property::Healing => {
-                "All that are up agree on who is there in bounded time after the faults end."
+                "All running members agree on the membership in bounded time after the faults end."
             }
             Property::ConstantCost => {
-                "A quiet member's packets and bytes stay within a budget that does not depend on \
+                "An idle member's packets and bytes stay within a budget that does not depend on \
                  the size of the cluster."
             }
         }
@@ -224,16 +231,16 @@ impl fmt::Display for Property {
     }
 }
 
-/// A property that did not hold.
+/// A violation of a property.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// Which.
+    /// The violated property.
     pub property: Property,
-    /// When it was seen.
+    /// When the violation was detected.
     pub at: Time,
-    /// The name of the process at which it was seen; of the whole cluster: empty.
+    /// The name of the member at which it was detected. Empty if it concerns the whole cluster.
     pub process: String,
-    /// What was seen.
+    /// A description of the violation.
     pub text: String,
 }
 
@@ -245,15 +252,15 @@ impl fmt::Display for Violation {
             process,
             text,
         } = self;
-        write!(formatter, "{property} does not hold at {at:?}")?;
+        write!(formatter, "{property} was violated at {at:?}")?;
         if !process.is_empty() {
-            write!(formatter, " at {process}")?;
+            write!(formatter, " on {process}")?;
         }
         write!(formatter, ": {text}")
     }
 }
 
-/// Takes violations: the first is a panic, or the first so many are kept.
+/// Collects violations, or panics at the first one if `fail_fast` is set.
 #[derive(Debug)]
 pub(super) struct Findings {
     fail_fast: bool,
@@ -261,7 +268,7 @@ pub(super) struct Findings {
     kept: Vec<Violation>,
 }
 
-/// Violations that a cluster keeps; what comes after the first ones mostly follows from them.
+/// The most violations that a cluster keeps. Later ones are usually consequences of the first.
 const VIOLATIONS_KEPT: usize = 1000;
 
 impl Findings {
@@ -277,7 +284,7 @@ impl Findings {
         self.fail_fast
     }
 
-    /// Whether the invariants of a node are looked at each time that it was driven.
+    /// Whether a node's invariants are checked at every step.
     pub(super) fn every_step(&self) -> bool {
         self.every_step
     }

@@ -1,4 +1,4 @@
-//! Properties that are broken are seen to be.
+//! Tests that each check detects a violation of its property.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ fn cluster(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     (cluster, pids)
 }
 
-/// What a watch of `n0` finds when it is told these events, each at its own time.
+/// The violations that a `Watch` of `n0` finds in these events.
 fn told(events: &[Event]) -> Vec<(Property, String)> {
     let (cluster, pids) = cluster(1, 1);
     let mut watch = Watch::new(cluster.node(pids[0]));
@@ -39,7 +39,7 @@ fn told(events: &[Event]) -> Vec<(Property, String)> {
 }
 
 fn event(name: &str, kind: EventKind, state: State) -> Event {
-    let name = Name::new(name).expect("it is a name");
+    let name = Name::new(name).expect("a valid name");
     Event {
         time: Time::ZERO,
         member: MemberInfo {
@@ -70,7 +70,7 @@ fn reachable(name: &str) -> Event {
 #[test]
 fn what_is_as_it_should_be_is_no_violation() {
     let cause = UnreachableCause::Told {
-        by: Name::new("n2").expect("it is a name"),
+        by: Name::new("n2").expect("a valid name"),
     };
     let gone = EventKind::Unreachable { cause };
     let mut newer = reachable("n1");
@@ -165,8 +165,12 @@ fn a_table_that_differs_from_what_was_told_is_a_violation() {
     watch.on_event(&reachable("n1"), Time::ZERO, Time::ZERO, &mut found);
     watch.compare(node, cluster.now(), &mut found);
     watch.compare(node, cluster.now(), &mut found);
-    assert_eq!(found.kept().len(), 1, "then it is known");
-    assert!(found.kept()[0].text.contains("and told Some(Seen"));
+    assert_eq!(found.kept().len(), 1, "the mismatch is reported only once");
+    assert!(
+        found.kept()[0]
+            .text
+            .contains("but its events reported Some(Seen")
+    );
 }
 
 #[test]
@@ -196,7 +200,7 @@ fn a_member_that_is_forgotten_too_early_is_a_violation() {
     assert!(texts[1].starts_with("forgot n9"), "{texts:?}");
 }
 
-/// Two that share a key, one that has another, and one that has none.
+/// Two members that share a key, one with a different key, and one without a key.
 fn sealed_and_strangers() -> (Cluster, [Pid; 4]) {
     let options = Options {
         fail_fast: false,
@@ -204,7 +208,7 @@ fn sealed_and_strangers() -> (Cluster, [Pid; 4]) {
     };
     let ring = |number| {
         let key = Key::new([number; 32]);
-        Keyring::new(1, vec![(key, None)]).expect("it has a key")
+        Keyring::new(1, vec![(key, None)]).expect("a valid keyring")
     };
     let mut cluster = Cluster::new(1, options);
     let door = Launch::numbered(0).addr;
@@ -244,7 +248,7 @@ fn who_is_told_of_one_without_its_key_is_not_closed() {
         assert_eq!(told(at, of, None), [(Property::Closed, word.to_owned())]);
     }
     let invented = told(one, two, Some(Instance(5)));
-    assert_eq!(invented.len(), 1, "nobody ever lived it");
+    assert_eq!(invented.len(), 1, "that instance never existed");
 }
 
 #[test]
@@ -260,9 +264,10 @@ fn a_table_with_one_of_another_circle_is_not_closed() {
     assert_eq!(look(one, two), []);
     let seen = look(one, other);
     assert!(seen.iter().all(|seen| seen.property == Property::Closed));
-    let texts: Vec<&str> = seen.iter().map(|seen| &seen.text[..17]).collect();
-    assert!(texts.contains(&"holds an outsider"), "{texts:?}");
-    assert!(texts.contains(&"has an outsider i"), "{texts:?}");
+    let texts: Vec<&str> = seen.iter().map(|seen| seen.text.as_str()).collect();
+    let has = |start: &str| texts.iter().any(|text| text.starts_with(start));
+    assert!(has("has an outsider in its table"), "{texts:?}");
+    assert!(has("has an outsider in its view"), "{texts:?}");
 }
 
 #[test]
@@ -270,7 +275,7 @@ fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
     let launch = |name: &str, keys: &[u8], plaintext| {
         let keys = keys.iter().map(|number| (Key::new([*number; 32]), None));
         let keys: Vec<_> = keys.collect();
-        let ring = (!keys.is_empty()).then(|| Keyring::new(1, keys).expect("it has a key"));
+        let ring = (!keys.is_empty()).then(|| Keyring::new(1, keys).expect("a valid keyring"));
         let mut launch = Launch::new(name, Launch::numbered(1).addr);
         (launch.keys, launch.plaintext) = (ring, plaintext);
         launch
@@ -286,7 +291,7 @@ fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
     ];
     let [one, two, both, elsewhere, plain, three] = [0, 1, 2, 3, 4, 5].map(Pid);
     let mut launches = launches.to_vec();
-    launches[3].cluster = Name::new("other").expect("it is a name");
+    launches[3].cluster = Name::new("other").expect("a valid name");
     let starts = |circles: &mut Circles, pid: Pid| {
         let launch = &launches[pid.0 as usize];
         circles.on_launch(pid, launch);
@@ -304,14 +309,14 @@ fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
     starts(&mut circles, one);
     starts(&mut circles, two);
     assert!(!knows(&circles, one, two));
-    // Who has both brings news from the one to the other.
+    // A process with both keys relays gossip between the two.
     starts(&mut circles, both);
     assert!(knows(&circles, one, two) && knows(&circles, two, both));
     starts(&mut circles, elsewhere);
     assert!(!knows(&circles, one, elsewhere) && !knows(&circles, elsewhere, one));
     starts(&mut circles, plain);
     assert!(!knows(&circles, one, plain) && !knows(&circles, plain, one));
-    // It is known for good when somebody took plaintext once.
+    // Accepting plaintext once merges the groups permanently.
     circles.on_keys(both, &launch("both", &[1, 2], Plaintext::Accept));
     circles.on_keys(both, &launch("both", &[1, 2], refuse));
     assert!(knows(&circles, one, plain) && knows(&circles, plain, one));
@@ -323,7 +328,7 @@ fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
 }
 
 #[test]
-#[should_panic(expected = "no-news-twice does not hold at 0.000000000s at n0")]
+#[should_panic(expected = "no-news-twice was violated at 0.000000000s on n0")]
 fn the_first_violation_is_a_panic_where_tests_ask_for_it() {
     let (cluster, pids) = cluster(1, 1);
     let mut watch = Watch::new(cluster.node(pids[0]));
@@ -342,13 +347,13 @@ fn who_is_gone_must_be_missed_in_time() {
     }];
     cluster.crash_host(pids[3]);
     let seen = completeness(&cluster, &pids[..3], &gone, Duration::ZERO);
-    assert_eq!(seen.len(), 3, "nobody knows yet");
-    assert!(seen[0].text.contains("holds n3 for alive"), "{}", seen[0]);
+    assert_eq!(seen.len(), 3, "the crash is not detected yet");
+    assert!(seen[0].text.contains("considers n3 alive"), "{}", seen[0]);
     let later = completeness(&cluster, &pids[..3], &gone, 10 * SECOND);
-    assert_eq!(later, [], "there is time");
+    assert_eq!(later, [], "the deadline has not passed");
     cluster.run_for(30 * SECOND);
     assert_eq!(completeness(&cluster, &pids[..3], &gone, 10 * SECOND), []);
-    // Another life of it is not gone.
+    // The restarted member is a new instance, so it does not count as failed.
     cluster.restart(pids[3]);
     cluster.run_for(5 * SECOND);
     assert_eq!(completeness(&cluster, &pids[..3], &gone, 10 * SECOND), []);
@@ -369,9 +374,9 @@ fn a_death_of_one_that_is_well_is_inaccurate() {
     assert_eq!(
         accuracy(&cluster, others, &pids[4..], now),
         [],
-        "that was before"
+        "earlier events do not count"
     );
-    // A life that is replaced by another has not died wrongly.
+    // Replacing an instance with a new one is not a false positive.
     cluster.network().heal();
     cluster.run_for(60 * SECOND);
     let since = cluster.now();
@@ -391,7 +396,7 @@ fn who_lives_must_be_held_alive_again_in_time() {
     let seen = refutation(&cluster, &pids[..4], &pids, ended, Duration::ZERO);
     assert_eq!(seen.len(), 4);
     let soon = refutation(&cluster, &pids, &pids, ended, SECOND);
-    assert_eq!(soon, [], "there is time");
+    assert_eq!(soon, [], "the deadline has not passed");
     cluster.run_for(60 * SECOND);
     assert_eq!(refutation(&cluster, &pids, &pids, ended, 60 * SECOND), []);
 }
@@ -405,14 +410,18 @@ fn who_does_not_agree_is_told_with_what_is_held_of_whom() {
     let ended = cluster.now();
     let words = disagreements(&cluster, 2);
     let expected = [
-        "n0 holds n1 for unreachable, which is up",
-        "n0 holds n2 for unreachable, which is up",
+        "n0 considers n1 unreachable, but it is running",
+        "n0 considers n2 unreachable, but it is running",
     ];
     assert_eq!(words, expected);
     let seen = healing(&cluster, ended, Duration::ZERO);
     assert_eq!(seen.len(), 1);
     assert!(seen[0].text.contains(expected[1]), "{}", seen[0]);
-    assert_eq!(healing(&cluster, ended, SECOND), [], "there is time");
+    assert_eq!(
+        healing(&cluster, ended, SECOND),
+        [],
+        "the deadline has not passed"
+    );
     cluster.network().heal();
     cluster.run_for(90 * SECOND);
     assert_eq!(healing(&cluster, ended, 90 * SECOND), []);
@@ -427,21 +436,26 @@ fn disagreements_know_ghosts_strangers_and_differing_tables() {
     assert_eq!(
         words,
         [
-            "n0 holds n2 for alive, which is not up",
-            "n1 holds n2 for alive, which is not up"
+            "n0 considers n2 alive, but it is not running",
+            "n1 considers n2 alive, but it is not running"
         ]
     );
     cluster.launch(Launch::numbered(7));
     let words = disagreements(&cluster, 9).join("\n");
     assert!(
-        words.contains("n0 does not know n7, which is up"),
+        words.contains("n0 does not know n7, which is running"),
         "{words}"
     );
     let (mut cluster, pids) = self::cluster(2, 2);
-    cluster.set_tag(pids[1], "role", "web").expect("it fits");
+    cluster
+        .set_tag(pids[1], "role", "web")
+        .expect("within the limits");
     let words = disagreements(&cluster, 9);
     assert_eq!(words.len(), 1);
-    assert!(words[0].starts_with("of n1 n0 holds alive"), "{words:?}");
+    assert!(
+        words[0].starts_with("the records of n1 differ: n0 has alive"),
+        "{words:?}"
+    );
     assert!(words[0].contains("web"), "{words:?}");
 }
 
@@ -455,7 +469,7 @@ fn what_costs_too_much_is_told() {
         .collect();
     cluster.run_for(60 * SECOND);
     let mut budget = Budget {
-        // Three voters, of four members; each of their messages is signed.
+        // Three of the four members are voters, and each of their messages is signed.
         packets_per_s: 2.2 + 10.5 / 4.0,
         bytes_per_s: 800.0,
         streams_per_s: 0.0,
@@ -465,7 +479,11 @@ fn what_costs_too_much_is_told() {
     budget.bytes_per_s = 100.0;
     let seen = constant_cost(&cluster, &before, since, &budget);
     assert_eq!(seen.len(), 2);
-    assert!(seen[1].text.contains("bytes a second, allowed are 100"));
+    assert!(
+        seen[1]
+            .text
+            .contains("bytes a second, but the limit is 100")
+    );
 }
 
 #[test]

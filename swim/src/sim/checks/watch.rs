@@ -1,4 +1,4 @@
-//! What must hold of every process at every step.
+//! Properties of a single process, checked at every step.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,28 +13,28 @@ use crate::members::{Incarnation, Instance, Name, Tags};
 use crate::node::{Lifecycle, Node};
 use crate::time::Time;
 
-/// Follows one node from outside: by its events alone one must know what its table says.
+/// Observes one node, and checks that its events are enough to reconstruct its member table.
 #[derive(Debug)]
 pub(in crate::sim) struct Watch {
     me: Name,
     instance: Instance,
     seen: HashMap<Name, Seen>,
     apps: AppsTold,
-    /// The last life of each member that was told to be one, in the present history.
+    /// The last instance of each member that was reported as up in the current history.
     ups: HashMap<Name, Instance>,
     family: Option<u64>,
-    /// Lives of its own that it told to be removed by a verdict, since the last step.
+    /// The node's own instances that it reported as removed by a verdict since the last step.
     removed: Vec<Instance>,
-    /// Whether it told that it decides, since it last did not.
+    /// Whether the node has reported that it is the coordinator since it last became one.
     told_deciding: bool,
-    /// Wake-ups at one instant.
+    /// The time of the last wakeup, and the number of wakeups at that time.
     wakes: (Time, u32),
     steps: usize,
-    /// Whether it forgets soon: then what it forgot is looked for at every step.
+    /// Whether `forget_after` is short. If so, forgotten members are checked at every step.
     forgetful: bool,
 }
 
-/// A member as the events told it.
+/// A member's state, reconstructed from events.
 #[derive(Debug, PartialEq, Eq)]
 struct Seen {
     instance: Instance,
@@ -45,8 +45,7 @@ struct Seen {
     tags: Tags,
 }
 
-/// A node that wants to be woken more often at one instant than this, while nothing arrives, is in
-/// a busy loop.
+/// More wakeups than this at the same time, without any input, count as a busy loop.
 const WAKES_AT_ONCE: u32 = 64;
 
 impl Watch {
@@ -67,8 +66,8 @@ impl Watch {
         }
     }
 
-    /// The node was woken and drained at `now`, on its own clock `read`. False when it is in a busy
-    /// loop: time must pass before it is woken again.
+    /// Checks a node after a wakeup at `now`, which is `read` on its own clock. Returns false if it
+    /// is in a busy loop, in which case time must pass before the next wakeup.
     pub(in crate::sim) fn on_wake(
         &mut self,
         node: &Node,
@@ -81,27 +80,27 @@ impl Watch {
         self.wakes = (now, count);
         let deadline = node.poll_timeout();
         if let Some(deadline) = deadline.filter(|deadline| deadline.at < read) {
-            let text = format!("wants to be woken in the past: {deadline:?} at {read:?}");
+            let text = format!("requested a wakeup in the past: {deadline:?} at {read:?}");
             self.report(Property::NothingInThePast, now, text, found);
         }
         if count > WAKES_AT_ONCE {
-            let text = format!("woken {count} times at once: {deadline:?}");
+            let text = format!("was woken {count} times without time passing: {deadline:?}");
             self.report(Property::NoBusyLoop, now, text, found);
         }
         count <= WAKES_AT_ONCE
     }
 
-    /// Something arrived: that is a reason to be woken again.
+    /// Resets the wakeup count, because an input justifies another wakeup.
     pub(in crate::sim) fn on_input(&mut self) {
         self.wakes.1 = 0;
     }
 
-    /// The node is about to be driven, at `read` on its own clock.
+    /// Called before each step. `read` is the time on the node's own clock.
     pub(in crate::sim) fn before_step(&mut self, node: &Node, read: Time) {
         self.told_deciding &= node.decides(read);
     }
 
-    /// The node is in this history now.
+    /// Records which history the node is in.
     pub(in crate::sim) fn on_history(&mut self, family: Option<u64>) {
         if self.family != family {
             self.family = family;
@@ -109,7 +108,7 @@ impl Watch {
         }
     }
 
-    /// The node told something at `now`; its own clock said `read`.
+    /// Checks an event that the node emitted at `now`, which is `read` on its own clock.
     pub(in crate::sim) fn on_event(
         &mut self,
         event: &Event,
@@ -118,7 +117,8 @@ impl Watch {
         found: &mut Findings,
     ) {
         if event.time != read {
-            let text = format!("tells at {read:?} what happened at another time: {event:?}");
+            let text =
+                format!("emitted an event at {read:?} that carries a different time: {event:?}");
             self.report(Property::NothingInThePast, now, text, found);
         }
         if let Some(wrong) = self.apps.on_event(event) {
@@ -135,7 +135,7 @@ impl Watch {
             }
         }
         if of_itself != (member.name == self.me) || of_itself != member.is_self {
-            let text = format!("mistakes itself for another, or another for itself: {event:?}");
+            let text = format!("confused itself with another member: {event:?}");
             return self.report(Property::NoSelfReport, now, text, found);
         }
         if of_itself {
@@ -149,7 +149,7 @@ impl Watch {
         }
         let fits = expected.is_empty() || expected.contains(&member.state);
         if !fits {
-            let text = format!("tells a member that is not as it was right after: {event:?}");
+            let text = format!("emitted an event that contradicts the member's state: {event:?}");
             self.report(Property::EventsTellTheTable, now, text, found);
         }
         let of_old_life = self
@@ -157,14 +157,14 @@ impl Watch {
             .get(&member.name)
             .is_some_and(|seen| seen.instance > member.instance);
         if of_old_life && matches!(event.kind, EventKind::Dead { .. } | EventKind::Left) {
-            // The verdict on a life comes after the first sign of the next one.
+            // The verdict on an old instance may follow the first event about the new one.
             return;
         }
         self.compare_with_before(event, !expected.is_empty(), now, found);
         self.seen.insert(member.name.clone(), Seen::of(member));
     }
 
-    /// Holds an event against what was told of the member before.
+    /// Compares an event with the earlier events about the same member.
     fn compare_with_before(
         &self,
         event: &Event,
@@ -175,16 +175,17 @@ impl Watch {
         let member = &event.member;
         let Some(before) = self.seen.get(&member.name) else {
             if !tells_a_state {
-                let text = format!("updates a member that it never told of: {event:?}");
+                let text =
+                    format!("reported an update of a member that it had never reported: {event:?}");
                 self.report(Property::EventsTellTheTable, now, text, found);
             }
             return;
         };
         if (before.instance, before.incarnation) > (member.instance, member.incarnation) {
-            let text = format!("told {before:?} before: {event:?}");
+            let text = format!("had already reported {before:?}: {event:?}");
             self.report(Property::InstanceNeverGoesBack, now, text, found);
         }
-        // That a member is back and that it has changed are told one after the other.
+        // A member that returns with changes causes several events with the same state.
         let changed_too = matches!(
             event.kind,
             EventKind::Updated
@@ -199,13 +200,13 @@ impl Watch {
         }
     }
 
-    /// The life as which it was at the last step.
+    /// The node's instance at the last step.
     pub(in crate::sim) fn instance(&self) -> Instance {
         self.instance
     }
 
-    /// The node was driven: compares it whole now and then, so that a step costs the same on
-    /// average however many members there are. Whether it did so now.
+    /// Checks a node after a step. The whole table is compared only once in as many steps as there
+    /// are members, which keeps the amortized cost constant. Returns whether it was compared.
     pub(in crate::sim) fn on_step(
         &mut self,
         node: &Node,
@@ -214,7 +215,7 @@ impl Watch {
         found: &mut Findings,
     ) -> bool {
         if node.decides(read) && !self.told_deciding {
-            let text = "decides, and told nothing of it".to_owned();
+            let text = "acts as coordinator, but has not reported that".to_owned();
             self.report(Property::EventsTellTheTable, now, text, found);
         }
         self.told_deciding = node.decides(read);
@@ -240,7 +241,7 @@ impl Watch {
         is_due
     }
 
-    /// Whether the node knows of its own removal, and told of it, when its life was removed.
+    /// Checks that the node reports its own removal exactly when it learns of it.
     fn look_at_own_life(
         &mut self,
         node: &Node,
@@ -259,22 +260,27 @@ impl Watch {
         };
         let told = std::mem::take(&mut self.removed);
         if lives && condemned(present) {
-            let text = format!("goes on as {present:?}, of which it knows that it was removed");
+            let text = format!(
+                "continues as {present:?}, although it knows that this instance was removed"
+            );
             self.report(Property::SelfRemoved, now, text, found);
         }
         if let Some(wrong) = told.iter().find(|instance| !condemned(**instance)) {
-            let text = format!("told the removal of {wrong:?}, which was not removed");
+            let text = format!("reported the removal of {wrong:?}, which was not removed");
             self.report(Property::SelfRemoved, now, text, found);
         }
         let up = self.ups.get(&me) == Some(&self.instance);
         let silent = present > self.instance && up && !told.contains(&self.instance);
         if lives && silent && condemned(self.instance) {
-            let text = format!("was removed as {:?} and told nothing of it", self.instance);
+            let text = format!(
+                "was removed as {:?}, but did not report that",
+                self.instance
+            );
             self.report(Property::SelfRemoved, now, text, found);
         }
     }
 
-    /// Compares the table with what the events told.
+    /// Compares the whole member table with the state reconstructed from events.
     pub(in crate::sim) fn compare(&mut self, node: &Node, now: Time, found: &mut Findings) {
         if found.fail_fast() && !found.every_step() {
             node.check_invariants();
@@ -282,7 +288,8 @@ impl Watch {
         let mut remembered = 0;
         for member in node.members() {
             if !self.apps.tells(node, &member) {
-                let text = format!("told other apps than it holds: {member:?}");
+                let text =
+                    format!("has different apps in its table than its events reported: {member:?}");
                 self.report(Property::EventsTellTheTable, now, text, found);
             }
             if member.is_self {
@@ -295,7 +302,7 @@ impl Watch {
                 continue;
             }
             let told = self.seen.get(&member.name);
-            let text = format!("holds {member:?} and told {told:?}");
+            let text = format!("has {member:?} in its table, but its events reported {told:?}");
             self.report(Property::EventsTellTheTable, now, text, found);
             self.seen.insert(member.name.clone(), Seen::of(&member));
         }
@@ -304,19 +311,20 @@ impl Watch {
         }
     }
 
-    /// Members that are gone for long are forgotten without a word; others are not.
+    /// Drops the members that the node has forgotten. Only a member that is gone may be forgotten
+    /// without an event.
     fn forget(&mut self, node: &Node, now: Time, found: &mut Findings) {
         let mut lost = Vec::new();
         self.seen.retain(|name, seen| {
             let remembered = node.member(name.as_str()).is_some();
             let gone = matches!(seen.state, State::Unreachable | State::Left | State::Dead);
             if !remembered && !gone {
-                lost.push(format!("forgot {name}, told as {seen:?}"));
+                lost.push(format!("forgot {name}, last reported as {seen:?}"));
             }
             remembered
         });
         self.apps.forget(node);
-        // In an order that does not depend on the map's.
+        // Make the order independent of the hash map's.
         lost.sort();
         for text in lost {
             self.report(Property::EventsTellTheTable, now, text, found);
@@ -334,8 +342,8 @@ impl Watch {
     }
 }
 
-/// The states in which a member can be right after an event of a kind, none if any; and whether it
-/// is told of the teller itself.
+/// Returns the states that a member may be in right after this event (empty means any), and whether
+/// the event must be about the emitting node.
 fn expected_of(event: &Event) -> (&'static [State], bool) {
     match &event.kind {
         EventKind::Reachable => (&[State::Alive, State::Degraded], false),
@@ -369,7 +377,8 @@ impl Seen {
         }
     }
 
-    /// Whether this is what a table holds, but for an incarnation that was raised to refute.
+    /// Whether this matches the table's record. The record's incarnation may be higher, because a
+    /// refutation raises it without an event.
     fn tells(&self, held: &MemberInfo) -> bool {
         self.instance == held.instance
             && self.incarnation <= held.incarnation

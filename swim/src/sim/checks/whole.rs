@@ -1,5 +1,5 @@
-//! What must hold of a whole run. Each function looks at the cluster as it is now and gives what it
-//! finds; the caller knows who was hurt, and says within which time a property must hold.
+//! Properties of a whole run. Each function examines the cluster's current state and returns the
+//! violations. The caller says which members had faults, and how much time the cluster has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,31 +12,31 @@ use crate::sim::cluster::Cluster;
 use crate::sim::process::{Pid, Traffic};
 use crate::time::Time;
 
-/// A process that ended without a goodbye.
+/// A process that died without sending a leave message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gone {
-    /// Which.
+    /// The process.
     pub pid: Pid,
-    /// When it ended.
+    /// When it died.
     pub since: Time,
 }
 
-/// What a quiet member may cost, in the mean of all.
+/// Limits on the mean traffic of an idle member.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Budget {
-    /// Datagrams sent in a second.
+    /// Datagrams sent per second.
     pub packets_per_s: f64,
-    /// Bytes sent in a second in datagrams, with IP and UDP headers and sealing.
+    /// Datagram bytes sent per second, including IP and UDP headers and encryption overhead.
     pub bytes_per_s: f64,
-    /// Streams opened in a second.
+    /// Streams opened per second.
     pub streams_per_s: f64,
 }
 
-/// IPv4 and UDP headers and what sealing adds to a datagram.
+/// The IPv4 and UDP headers and the encryption overhead of a datagram.
 const DATAGRAM_OVERHEAD: u64 = 28 + crate::limits::SEAL_BYTES as u64;
 
-/// [`Property::Completeness`]: every observer holds everybody who is gone for longer than `within`
-/// for gone, or has forgotten it.
+/// Checks [`Property::Completeness`]: every observer has detected, or forgotten, each process that
+/// has been gone for at least `within`.
 pub fn completeness(
     cluster: &Cluster,
     observers: &[Pid],
@@ -49,7 +49,7 @@ pub fn completeness(
     let found = pairs.filter_map(|(at, gone)| {
         let member = held(cluster, at, gone.pid)?;
         let text = format!(
-            "holds {} for {}, {:?} after it was gone (allowed: {within:?})",
+            "considers {} {}, {:?} after it died (limit: {within:?})",
             member.name,
             member.state,
             now - gone.since,
@@ -63,8 +63,8 @@ pub fn completeness(
     found.collect()
 }
 
-/// [`Property::Completeness`], by verdict: in the view of no observer is a life that is gone for
-/// longer than `within`. For times in which a quorum is held.
+/// Checks [`Property::Completeness`] for verdicts: no observer's view contains an instance that has
+/// been gone for at least `within`. This only holds while there is a quorum.
 pub fn removed(
     cluster: &Cluster,
     observers: &[Pid],
@@ -76,10 +76,12 @@ pub fn removed(
     let pairs = overdue.flat_map(|gone| observers.iter().map(move |at| (*at, gone)));
     let found = pairs.filter_map(|(at, gone)| {
         let life = cluster.node(gone.pid).me();
-        let verdict = cluster.node(at).verdict_on(life.name.as_str(), life.instance);
+        let verdict = cluster
+            .node(at)
+            .verdict_on(life.name.as_str(), life.instance);
         let (verdict, view) = verdict.filter(|(verdict, _)| *verdict == Verdict::Up)?;
         let text = format!(
-            "holds {} for {verdict} since view {view}, {:?} after it was gone (allowed: {within:?})",
+            "has had {} as {verdict} since view {view}, {:?} after it died (limit: {within:?})",
             life.name,
             now - gone.since,
         );
@@ -88,9 +90,10 @@ pub fn removed(
     found.collect()
 }
 
-/// [`Property::Accuracy`]: since `since` no observer told the death of any of `well`, which were
-/// well all that time. Faulty members are not among the observers: what they believe is their own
-/// affair as long as they convince nobody. Needs [`Options::watch`](crate::sim::Options).
+/// Checks [`Property::Accuracy`]: since `since`, no observer has reported any of `well` as dead.
+/// Those must have been healthy throughout. Requires [`Options::watch`](crate::sim::Options).
+///
+/// Leave faulty members out of `observers`: they may be wrong, as long as they convince nobody.
 pub fn accuracy(cluster: &Cluster, observers: &[Pid], well: &[Pid], since: Time) -> Vec<Violation> {
     let lives = |pid: &Pid| {
         let me = cluster.node(*pid).me();
@@ -106,7 +109,7 @@ pub fn accuracy(cluster: &Cluster, observers: &[Pid], well: &[Pid], since: Time)
             let life = (event.member.name.clone(), event.member.instance);
             if event.time >= since && well.contains(&life) {
                 let text = format!(
-                    "told at {:?} the death of {}, which is well: {:?}",
+                    "reported at {:?} that the healthy member {} was dead: {:?}",
                     event.time, life.0, event.kind
                 );
                 found.push(violation(cluster, Property::Accuracy, Some(*at), text));
@@ -116,8 +119,8 @@ pub fn accuracy(cluster: &Cluster, observers: &[Pid], well: &[Pid], since: Time)
     found
 }
 
-/// Whether an event says that a life is over without another one in its place: as a verdict, or as
-/// what one member believes.
+/// Whether an event reports that an instance has failed, as a verdict or as a hint. Leaving and
+/// being replaced by a newer instance do not count.
 fn tells_death(kind: &EventKind) -> bool {
     match kind {
         EventKind::Unreachable { cause } => match cause {
@@ -147,8 +150,8 @@ fn tells_death(kind: &EventKind) -> bool {
     }
 }
 
-/// [`Property::Refutation`]: once the faults have ended for longer than `within`, no observer holds
-/// any of `alive` for unreachable.
+/// Checks [`Property::Refutation`]: `within` after the faults ended, no observer considers any of
+/// `alive` unreachable.
 pub fn refutation(
     cluster: &Cluster,
     observers: &[Pid],
@@ -167,7 +170,7 @@ pub fn refutation(
         let wrong = matches!(member.state, State::Unreachable | State::Dead);
         let text = || {
             format!(
-                "holds {} for {} since {:?}, which is alive",
+                "has considered {} {} since {:?}, but it is alive",
                 member.name,
                 member.state,
                 cluster.world_time(at, member.since)
@@ -178,8 +181,8 @@ pub fn refutation(
     found.collect()
 }
 
-/// [`Property::Healing`]: once the faults have ended for longer than `within`, all that are up
-/// agree on who is there.
+/// Checks [`Property::Healing`]: `within` after the faults ended, all running members agree on the
+/// membership.
 pub fn healing(cluster: &Cluster, faults_ended: Time, within: Duration) -> Vec<Violation> {
     if faults_ended + within > cluster.now() || cluster.agrees() {
         return Vec::new();
@@ -192,9 +195,8 @@ pub fn healing(cluster: &Cluster, faults_ended: Time, within: Duration) -> Vec<V
     vec![violation(cluster, Property::Healing, None, text)]
 }
 
-/// [`Property::Healing`] of verdicts: once the faults have ended for longer than `within`, all that
-/// are up hold one and the same view, in which just they are members; without a quorum whatever
-/// view it is.
+/// Checks [`Property::Healing`] for verdicts: `within` after the faults ended, all running members
+/// have the same view. If there is a quorum, the view must contain exactly those members.
 pub fn one_view(cluster: &Cluster, faults_ended: Time, within: Duration) -> Vec<Violation> {
     if faults_ended + within > cluster.now() || cluster.is_unanimous() {
         return Vec::new();
@@ -207,7 +209,7 @@ pub fn one_view(cluster: &Cluster, faults_ended: Time, within: Duration) -> Vec<
         let view = node.mark().map_or(0, |mark| mark.view.0);
         let name = &cluster.launched(pid).name;
         format!(
-            "{name} holds view {view} of {} members",
+            "{name} has view {view} with {} members",
             node.standings().count()
         )
     });
@@ -220,8 +222,8 @@ pub fn one_view(cluster: &Cluster, faults_ended: Time, within: Duration) -> Vec<
     vec![violation(cluster, Property::Healing, None, text)]
 }
 
-/// [`Property::ConstantCost`]: what these processes sent since `since`, when they had sent what is
-/// given here, is in the mean within the budget. For quiet times.
+/// Checks [`Property::ConstantCost`]: the mean traffic of these processes since `since` is within
+/// the budget. `before` has their counters at that time. This only holds for an idle cluster.
 pub fn constant_cost(
     cluster: &Cluster,
     before: &[(Pid, Traffic)],
@@ -247,14 +249,13 @@ pub fn constant_cost(
     ];
     let dear = costs.iter().filter_map(|(what, sum, most)| {
         let each = *sum as f64 / share;
-        let text = format!("each sends {each:.3} {what} a second, allowed are {most}");
+        let text = format!("each member sends {each:.3} {what} a second, but the limit is {most}");
         (each > *most).then(|| violation(cluster, Property::ConstantCost, None, text))
     });
     dear.collect()
 }
 
-/// Why the cluster does not agree, in at most so many sentences: who holds what of whom. Empty
-/// when it does.
+/// Describes up to `most` disagreements about the membership. Empty if the cluster agrees.
 pub fn disagreements(cluster: &Cluster, most: usize) -> Vec<String> {
     if cluster.agrees() {
         return Vec::new();
@@ -266,19 +267,19 @@ pub fn disagreements(cluster: &Cluster, most: usize) -> Vec<String> {
         lives.entry(name).or_default().push(*pid);
     }
     let twins = lives.iter().filter(|(_, pids)| pids.len() > 1);
-    let twins = twins.map(|(name, pids)| format!("{} processes are up as {name}", pids.len()));
+    let twins = twins.map(|(name, pids)| format!("{} processes are running as {name}", pids.len()));
     let wrong = up.iter().flat_map(|at| wrong_at(cluster, *at, &lives));
     let mut reasons: Vec<String> = twins.chain(wrong).take(most).collect();
     if reasons.is_empty() {
         reasons.extend(differing_tables(cluster, &up).into_iter().take(most));
     }
     if reasons.is_empty() {
-        reasons.push("the digests differ where the tables do not".to_owned());
+        reasons.push("the member tables are equal, but their digests differ".to_owned());
     }
     reasons
 }
 
-/// Where what one process holds differs from what is there.
+/// Describes how one process's member table differs from reality.
 fn wrong_at<'a>(
     cluster: &'a Cluster,
     at: Pid,
@@ -290,13 +291,13 @@ fn wrong_at<'a>(
         let (name, newest) = (name.as_str(), pids.last()?);
         let instance = cluster.node(*newest).me().instance;
         match node.member(name) {
-            None => Some(format!("{me} does not know {name}, which is up")),
+            None => Some(format!("{me} does not know {name}, which is running")),
             Some(member) if member.instance != instance => Some(format!(
-                "{me} holds another life of {name} ({:?} instead of {instance:?}) for {}",
+                "{me} has the wrong instance of {name} ({:?} instead of {instance:?}), in state {}",
                 member.instance, member.state
             )),
             Some(member) if member.state != State::Alive => Some(format!(
-                "{me} holds {name} for {}, which is up",
+                "{me} considers {name} {}, but it is running",
                 member.state
             )),
             Some(_) => None,
@@ -307,13 +308,16 @@ fn wrong_at<'a>(
         .filter(|member| member.state == State::Alive && !lives.contains_key(&member.name))
         .collect();
     ghosts.sort_by(|one, other| one.name.cmp(&other.name));
-    let ghosts = ghosts
-        .into_iter()
-        .map(move |member| format!("{me} holds {} for alive, which is not up", member.name));
+    let ghosts = ghosts.into_iter().map(move |member| {
+        format!(
+            "{me} considers {} alive, but it is not running",
+            member.name
+        )
+    });
     held_wrongly.chain(ghosts)
 }
 
-/// Who holds what otherwise than the first process does.
+/// Describes how the other processes' member tables differ from the first one's.
 fn differing_tables(cluster: &Cluster, up: &[Pid]) -> Vec<String> {
     let table = |pid: Pid| -> BTreeMap<Name, MemberInfo> {
         let members = cluster.node(pid).members();
@@ -346,7 +350,7 @@ fn differing_tables(cluster: &Cluster, up: &[Pid]) -> Vec<String> {
             if one != two {
                 let (first, other) = (cluster.launched(*first), cluster.launched(*other));
                 found.push(format!(
-                    "of {name} {} holds {one}, {} {two}",
+                    "the records of {name} differ: {} has {one}, {} has {two}",
                     first.name, other.name
                 ));
             }
@@ -355,7 +359,7 @@ fn differing_tables(cluster: &Cluster, up: &[Pid]) -> Vec<String> {
     found
 }
 
-/// What one process holds of exactly this life of another.
+/// The record that `at` has of the current instance of `of`.
 fn held(cluster: &Cluster, at: Pid, of: Pid) -> Option<MemberInfo> {
     let me = cluster.node(of).me();
     let member = cluster.node(at).member(me.name.as_str())?;

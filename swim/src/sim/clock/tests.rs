@@ -32,7 +32,7 @@ fn a_clock_is_off_by_as_much_as_told() {
 }
 
 #[test]
-#[should_panic(expected = "at most 10000 millionths")]
+#[should_panic(expected = "at most 10000 ppm")]
 fn no_clock_is_off_by_more_than_a_hundredth() {
     Clock::new(10_001);
 }
@@ -43,7 +43,7 @@ fn a_clock_goes_on_from_where_it_is_when_its_rate_changes() {
     let seconds = |count: u64| Time::from_nanos(count * 1_000_000_000);
     let mut clock = Clock::new(0);
     assert!(clock.change(10_000, hours(1)));
-    assert!(!clock.change(10_000, hours(2)), "it runs so already");
+    assert!(!clock.change(10_000, hours(2)), "the rate is unchanged");
     assert!(clock.change(-10_000, hours(2)));
     assert!(clock.change(0, hours(3)));
     for (world, read) in [

@@ -1,4 +1,4 @@
-//! Calls of simulated processes, and their consumers.
+//! Commands for calls and their consumers.
 
 use super::Cluster;
 use crate::calls::{CallError, CallId, CallNews, ConsumerId, NewCall, OfferError, OfferId};
@@ -6,27 +6,27 @@ use crate::members::Name;
 use crate::sim::Pid;
 
 impl Cluster {
-    /// Has a node call members.
+    /// Starts a call from a node.
     pub fn call(&mut self, pid: Pid, call: NewCall) -> Result<CallId, CallError> {
         self.command(pid, |node, now| node.call(call, now))
     }
 
-    /// Somebody beside a node takes calls of a topic.
+    /// Registers a consumer of a topic on a node.
     pub fn attend(&mut self, pid: Pid, topic: &Name, room: usize) -> ConsumerId {
         self.command(pid, |node, now| node.attend(topic, room, now))
     }
 
-    /// It is gone.
+    /// Removes a consumer.
     pub fn dismiss(&mut self, pid: Pid, consumer: ConsumerId) {
         self.command(pid, |node, now| node.dismiss(consumer, now));
     }
 
-    /// A consumer wants to begin what it was offered.
+    /// Marks an offered call as begun by its consumer.
     pub fn begin_call(&mut self, pid: Pid, offer: OfferId) -> Result<(), OfferError> {
         self.command(pid, |node, now| node.begin_call(offer, now))
     }
 
-    /// It is done with it.
+    /// Answers a call on behalf of its consumer.
     pub fn answer_call(
         &mut self,
         pid: Pid,
@@ -39,7 +39,7 @@ impl Cluster {
         })
     }
 
-    /// What the callers and consumers of a process are to hear, since it was last asked for.
+    /// Takes the pending notifications for a process's callers and consumers.
     pub fn take_calls(&mut self, pid: Pid) -> Vec<CallNews> {
         std::mem::take(&mut self.process_mut(pid).calls)
     }

@@ -1,6 +1,7 @@
-//! Copies of virtual machines: a node goes on in a second process, with all that it knew.
+//! Snapshots of virtual machines: a node continues in a second process with all its state.
 //!
-//! A node can't be cloned. So each one gets a twin that hears the same and tells nobody anything.
+//! `Node` is not `Clone`, so each node has a twin that gets the same inputs. The twin's outputs are
+//! discarded, and a snapshot takes the twin.
 
 use std::net::SocketAddr;
 
@@ -11,39 +12,42 @@ use crate::sim::clock::Clock;
 use crate::sim::process::{Launch, Process};
 use crate::time::Time;
 
-/// A node as it was at a moment.
+/// A node's state at one point in time.
 #[derive(Debug)]
 pub struct Snapshot {
     node: Node,
     launch: Launch,
-    /// What its clock read.
+    /// The time on the node's clock.
     read: Time,
     streams: Vec<StreamId>,
 }
 
 impl Cluster {
-    /// Copies of all processes that are started from now on can be made.
+    /// Enables [`Cluster::snapshot`] for all processes that are started from now on.
     pub fn keep_twins(&mut self) {
         self.has_twins = true;
     }
 
-    /// Saves a running process with its memory. That works once for each.
+    /// Takes a snapshot of a running process. This works once per process.
     ///
     /// # Panics
-    /// When it has no twin: a mistake in the scenario.
+    /// If the process was started before [`Cluster::keep_twins`], or already has a snapshot.
     pub fn snapshot(&mut self, pid: Pid) -> Snapshot {
         let now = self.now();
         let process = self.process_mut(pid);
         Snapshot {
-            node: *process.twin.take().expect("it was started with a twin"),
+            node: *process.twin.take().expect(
+                "the process has a twin: call keep_twins first, and take only one snapshot",
+            ),
             launch: process.launch.clone(),
             read: process.clock.read(now),
             streams: process.sockets.open().collect(),
         }
     }
 
-    /// Lets a saved process go on at another address, while the first one may run as well. It
-    /// believes that no time has passed, and that it listens where it did. Its streams are gone.
+    /// Resumes a snapshot at another address, possibly while the original still runs. The copy
+    /// believes that no time has passed and that it still has the old address. Its streams are
+    /// reset.
     pub fn restore(&mut self, snapshot: Snapshot, addr: SocketAddr) -> Pid {
         let Snapshot {
             node,
@@ -69,7 +73,7 @@ impl Cluster {
     }
 }
 
-/// Has a twin do what its node does.
+/// Gives a twin the same input as its node, and discards the outputs.
 pub(in crate::sim) fn follow(twin: &mut Node, call: impl FnOnce(&mut Node, Time), now: Time) {
     call(twin, now);
     while twin.poll_transmit(&mut Vec::new()).is_some() {}

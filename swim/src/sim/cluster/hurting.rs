@@ -1,4 +1,4 @@
-//! What a scenario does to processes.
+//! Faults of processes and their hosts.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -7,12 +7,12 @@ use super::Cluster;
 use crate::sim::lateness::Lateness;
 use crate::sim::process::{Condition, Pid, Process};
 
-/// How a wall clock jumps.
+/// A step change of a wall clock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockJump {
-    /// Into the future.
+    /// Forward.
     Ahead(Duration),
-    /// Into the past.
+    /// Backward.
     Back(Duration),
 }
 
@@ -24,7 +24,7 @@ impl Cluster {
         self.end(pid, Condition::Crashed);
     }
 
-    /// Switches the host of a process off, with all that runs there. Nobody is told.
+    /// Powers off a process's host, with all its processes. Peers are not notified.
     pub fn crash_host(&mut self, pid: Pid) {
         let host = self.host(pid);
         let now = self.now();
@@ -43,19 +43,19 @@ impl Cluster {
         }
     }
 
-    /// Stops a process as a signal does: it neither reads nor wakes.
+    /// Suspends a process, like SIGSTOP. It reads no input, and its timer does not fire.
     pub fn pause(&mut self, pid: Pid) {
         let process = self.process_mut(pid);
         assert_eq!(
             process.condition,
             Condition::Running,
-            "only a running process is paused"
+            "only a running process can be paused"
         );
         process.condition = Condition::Paused;
     }
 
-    /// Lets a paused process go on: what arrived meanwhile comes now, its timers come late, in
-    /// either order.
+    /// Resumes a paused process. It handles its queued input and its overdue timer, in random
+    /// order.
     pub fn resume(&mut self, pid: Pid) {
         let now = self.now();
         let timer_first = self.dice.chance(0.5);
@@ -63,7 +63,7 @@ impl Cluster {
         assert_eq!(
             process.condition,
             Condition::Paused,
-            "only a paused process goes on"
+            "only a paused process can be resumed"
         );
         process.condition = Condition::Running;
         let read = process.clock.read(now);
@@ -78,15 +78,13 @@ impl Cluster {
         self.arm(pid);
     }
 
-    /// From now on every wake-up of a process comes too late by so much; what it receives it takes
-    /// in time.
+    /// Delays all future wakeups of a process by `lag`. Input is still handled on time.
     pub fn slow_timers(&mut self, pid: Pid, lag: Duration) {
         self.set_lateness(pid, lag..lag, Range::default());
     }
 
-    /// From now on a process gets too little of its CPU: whenever it should be woken, and whenever
-    /// something arrives, it comes to it too late by a draw from `lag`; then it does all that waits
-    /// for it, as a process does that was given its CPU at last. `0..0` ends it.
+    /// Starves a process of CPU. Each wakeup and each input is delayed by a random time from `lag`,
+    /// and the process then handles everything that is pending. A range of `0..0` ends the fault.
     pub fn starve(&mut self, pid: Pid, lag: Range<Duration>) {
         self.set_lateness(pid, lag.clone(), lag);
     }
@@ -95,25 +93,25 @@ impl Cluster {
         let process = self.process_mut(pid);
         process.late = Lateness::new(wakes, inputs);
         process.wake = None;
-        // Whatever was drawn before no longer counts.
+        // Discard the delays that were drawn under the previous setting.
         self.take_all(pid);
         self.arm(pid);
     }
 
-    /// From now on all clocks of a process run so many millionths too fast; negative: too slow. At
-    /// most 10,000 (1 %).
+    /// Makes a process's clocks run fast by `ppm` parts per million, or slow if that is negative.
+    /// The limit is 10,000 (1%).
     pub fn set_clock_rate(&mut self, pid: Pid, ppm: i32) {
         let now = self.now();
         let process = self.process_mut(pid);
         if process.clock.change(ppm, now) {
-            // What it was to be woken for comes at another time now.
+            // Its deadline now falls on a different simulation time.
             process.wake = None;
             self.arm(pid);
         }
     }
 
-    /// Moves the wall clock of a process's host. Nodes live by another clock; the next one that
-    /// starts there makes its instance from it.
+    /// Steps the wall clock of a process's host. Nodes use a monotonic clock, so this only affects
+    /// the instance numbers of processes that start there later.
     pub fn jump_wall_clock(&mut self, pid: Pid, jump: ClockJump) {
         let us = |duration: Duration| i64::try_from(duration.as_micros()).unwrap_or(i64::MAX);
         let by = match jump {
@@ -124,15 +122,15 @@ impl Cluster {
         *offset = offset.saturating_add(by);
     }
 
-    /// A middlebox on the way forgets the streams of a process: all that stand are reset, and both
-    /// ends hear of it.
+    /// Simulates a middlebox that drops its connection state: all established streams of a process
+    /// are reset, and both ends are notified.
     pub fn reset_streams(&mut self, pid: Pid) {
         for (pid, input) in self.streams.reset(pid) {
             self.deliver(pid, input);
         }
     }
 
-    /// Takes a process out of the world.
+    /// Terminates a process and releases its address and streams.
     pub(in crate::sim) fn end(&mut self, pid: Pid, condition: Condition) {
         self.changes += 1;
         self.settle_disk(pid);
@@ -140,7 +138,7 @@ impl Cluster {
         let process = self.process_mut(pid);
         assert!(
             process.is_up(),
-            "{} has not ended before",
+            "{} has already exited",
             process.launch.name
         );
         process.condition = condition;

@@ -1,4 +1,4 @@
-//! Programs beside simulated processes that want locks.
+//! Commands for locks, issued on behalf of a node's local programs.
 
 use super::Cluster;
 use crate::agreement::Lineage;
@@ -10,12 +10,12 @@ use crate::sim::Pid;
 use crate::time::Time;
 
 impl Cluster {
-    /// A program beside a node wants a lock.
+    /// Requests a lock.
     pub fn lock(&mut self, pid: Pid, lock: NewLock) -> Result<LockId, LockError> {
         self.command(pid, |node, now| node.lock(lock, now))
     }
 
-    /// The same, and it will resume the lock after a restart.
+    /// Requests a lock that can be resumed after the agent restarts.
     pub fn lock_resumably(
         &mut self,
         pid: Pid,
@@ -25,7 +25,7 @@ impl Cluster {
         self.command(pid, |node, now| node.lock_resumably(lock, nonce, now))
     }
 
-    /// It resumes a lock whose lease lasts `until` then, on the clock of the world.
+    /// Resumes a lock whose lease expires at `until`, in simulation time.
     pub fn resume_lock(
         &mut self,
         pid: Pid,
@@ -39,7 +39,7 @@ impl Cluster {
         })
     }
 
-    /// It has read what it was told.
+    /// Records that the program has read its notifications about a lock.
     pub fn note_lock_read(&mut self, pid: Pid, lock: LockId) {
         let process = self.process_mut(pid);
         for node in [&mut process.node]
@@ -50,27 +50,27 @@ impl Cluster {
         }
     }
 
-    /// It has ended, or wants the lock no more.
+    /// Releases a lock, or stops waiting for it.
     pub fn unlock(&mut self, pid: Pid, lock: LockId) {
         self.command(pid, |node, now| node.unlock(lock, now));
     }
 
-    /// Somebody beside a node wants to hear who has which lock, or nobody does.
+    /// Starts or stops watching for changes of lock holders.
     pub fn watch_locks(&mut self, pid: Pid, is_wanted: bool) {
         self.command(pid, |node, now| node.watch_locks(is_wanted, now));
     }
 
-    /// Asks who has a lock.
+    /// Queries the holder of one lock, or of all locks.
     pub fn list_locks(&mut self, pid: Pid, name: Option<Name>) -> LockTicket {
         self.command(pid, |node, now| node.list_locks(name, now))
     }
 
-    /// Takes a lock away from its holder.
+    /// Revokes a lock from its holder.
     pub fn take_lock(&mut self, pid: Pid, name: Name, token: Option<Token>) -> LockTicket {
         self.command(pid, |node, now| node.take_lock(name, token, now))
     }
 
-    /// Has the holder of a lock publish something.
+    /// Publishes a value on behalf of a lock's holder.
     pub fn publish_lock(
         &mut self,
         pid: Pid,
@@ -83,7 +83,7 @@ impl Cluster {
         })
     }
 
-    /// The answer to a question about locks, once it is there.
+    /// Takes the result of a lock request, if it has arrived.
     pub fn take_lock_answer(
         &mut self,
         pid: Pid,
@@ -92,8 +92,8 @@ impl Cluster {
         self.process_mut(pid).lock_answers.remove(&ticket)
     }
 
-    /// What the programs beside a process are to hear of locks, each with when it was said, and in
-    /// which history.
+    /// Takes a process's pending lock notifications, each with the time and the history in which it
+    /// was emitted.
     pub fn take_lock_news(&mut self, pid: Pid) -> Vec<(Time, Option<Lineage>, LockNews)> {
         std::mem::take(&mut self.process_mut(pid).locks)
     }

@@ -1,4 +1,4 @@
-//! What a scenario can see of a cluster.
+//! Inspection of a cluster's state.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -13,18 +13,18 @@ use crate::sim::process::{Condition, Pid, Process, Traffic};
 use crate::time::Time;
 
 impl Cluster {
-    /// The last view that anybody ever showed.
+    /// The highest view that any process has shown.
     pub fn last_view(&self) -> View {
         self.ledger.last_view()
     }
 
-    /// What a process was answered so far, by ticket.
+    /// The answers that a process has received so far, with their tickets.
     pub fn answers(&self, pid: Pid) -> &[(Ticket, Answer)] {
         &self.process(pid).answers
     }
 
-    /// Whether all that are up hold the same view, in which just they are members, under a
-    /// coordinator that decides.
+    /// Whether all running members have the same view, the view contains exactly those members, and
+    /// one of them is acting as coordinator.
     pub fn is_unanimous(&self) -> bool {
         if !self.holds_one_view() {
             return false;
@@ -40,16 +40,16 @@ impl Cluster {
         known && up.iter().any(|pid| decides(&pid))
     }
 
-    /// Whether all that are up hold the same view, whoever is in it: that is all that can be asked
-    /// of a cluster [without a quorum](Cluster::has_quorum).
+    /// Whether all running members have the same view, whatever it contains. Nothing more can be
+    /// expected of a cluster [without a quorum](Cluster::has_quorum).
     pub fn holds_one_view(&self) -> bool {
         let up = self.up();
         let marks: Vec<_> = up.iter().map(|pid| self.node(*pid).mark()).collect();
         marks.windows(2).all(|pair| pair[0] == pair[1]) && marks.first().is_none_or(Option::is_some)
     }
 
-    /// Whether a majority of those who vote in the last view that anybody who is up holds is up,
-    /// each with the memory that it votes with. True while nobody holds any.
+    /// Whether a majority of the voters is running with its voter state intact. The voters are
+    /// taken from the latest view of any running member. True if no member has a view yet.
     pub fn has_quorum(&self) -> bool {
         let up = || self.processes.iter().filter(|process| process.counts());
         let view = |process: &&Process| process.node.mark().map(|mark| mark.view);
@@ -65,9 +65,11 @@ impl Cluster {
         electorate.voters.iter().filter(votes).count() > electorate.voters.len() / 2
     }
 
-    /// Those who vote in the last view of a lineage that anybody who is up knows (if nobody knows
-    /// any: that anybody knew), and still have the memory that they vote with: in their process, or
-    /// in a data directory that a restart finds. With how many vote.
+    /// Returns the voters of a lineage that still have their voter state, in a running process or
+    /// in a data directory, and the total number of voters.
+    ///
+    /// The voters are taken from the latest view of any running process in the lineage, or of any
+    /// exited one if none is running.
     pub fn voter_memories(&self, lineage: Lineage) -> (Vec<Name>, usize) {
         let knows = |process: &&Process| {
             let mark = process.node.mark();
@@ -98,59 +100,59 @@ impl Cluster {
         )
     }
 
-    /// The present instant.
+    /// The current simulation time.
     pub fn now(&self) -> Time {
         self.agenda.now()
     }
 
-    /// The last lines of the trace, as many as [`Options::trace_lines`](super::Options) says.
+    /// The last lines of the trace, up to [`Options::trace_lines`](super::Options).
     pub fn last_lines(&self) -> impl Iterator<Item = &str> {
         self.trace.last()
     }
 
-    /// The fingerprint of everything that happened so far.
+    /// A hash of everything that has happened so far.
     pub fn trace_hash(&self) -> u64 {
         self.trace.hash()
     }
 
-    /// A process's node; of an ended process as it was last.
+    /// A process's node. For a process that has exited, this is its final state.
     pub fn node(&self, pid: Pid) -> &Node {
         &self.process(pid).node
     }
 
-    /// Whether a process runs.
+    /// Whether a process is running, paused or gone.
     pub fn condition(&self, pid: Pid) -> &Condition {
         &self.process(pid).condition
     }
 
-    /// What a process's own clock reads now.
+    /// The current time on a process's own clock.
     pub fn clock(&self, pid: Pid) -> Time {
         self.process(pid).clock.read(self.now())
     }
 
-    /// A point of a process's own clock as the world's time.
+    /// Converts a time on a process's own clock to simulation time.
     pub fn world_time(&self, pid: Pid, read: Time) -> Time {
         self.process(pid).clock.world(read)
     }
 
-    /// All that a process told so far. `time` and `since` of these events are the world's time.
+    /// All events that a process has emitted. Their `time` and `since` are in simulation time.
     pub fn events(&self, pid: Pid) -> &[Event] {
         &self.process(pid).events
     }
 
-    /// All that was told since it was last asked for, with who told it, in order. Their times are
-    /// the world's.
+    /// Takes the events that all processes have emitted since the last call, in order. Their times
+    /// are in simulation time.
     pub fn take_news(&mut self) -> Vec<(Pid, Event)> {
         std::mem::take(&mut self.news)
     }
 
-    /// What a process sent and received so far.
+    /// A process's traffic counters.
     pub fn traffic(&self, pid: Pid) -> Traffic {
         self.process(pid).traffic
     }
 
-    /// The datagrams and openings of streams that anybody has sent to where a process listens, or
-    /// listened.
+    /// The number of datagrams and connection attempts sent to a process's address, including those
+    /// sent after it exited.
     pub fn sent_to(&self, pid: Pid) -> u64 {
         self.sent_to
             .get(&self.process(pid).launch.addr)
@@ -158,17 +160,18 @@ impl Cluster {
             .unwrap_or(0)
     }
 
-    /// The host of a process.
+    /// The address of a process's host.
     pub fn host(&self, pid: Pid) -> IpAddr {
         self.process(pid).launch.addr.ip()
     }
 
-    /// All processes that were ever started, in the order of their start.
+    /// All processes that were ever started, in start order.
     pub fn processes(&self) -> impl Iterator<Item = Pid> {
         self.processes.iter().map(|process| process.pid)
     }
 
-    /// All processes that have not ended, without strangers, in the order of their start.
+    /// The running and paused processes, in start order. Excludes those with
+    /// [`Launch::stranger`](crate::sim::Launch) and those that are waiting for their name.
     pub fn up(&self) -> Vec<Pid> {
         self.processes
             .iter()
@@ -177,7 +180,8 @@ impl Cluster {
             .collect()
     }
 
-    /// The state that one process holds of another, at the other's life or a newer one.
+    /// The state of `of` in the member table of `at`. `None` if the table has no record of it, or
+    /// only a record of an older instance.
     pub fn state(&self, at: Pid, of: Pid) -> Option<State> {
         let MemberInfo {
             state, instance, ..
@@ -185,13 +189,13 @@ impl Cluster {
         (instance >= self.node(of).me().instance).then_some(state)
     }
 
-    /// Whether every process that is up holds exactly those that are up for alive, and all hold the
-    /// same.
+    /// Whether all running members have the same member table, in which exactly those members are
+    /// alive.
     pub fn agrees(&self) -> bool {
         self.agrees_on(&[State::Alive])
     }
 
-    /// The same, with these states for those that are up.
+    /// Like [`Cluster::agrees`], but a running member may be in any of the states in `present`.
     pub fn agrees_on(&self, present: &[State]) -> bool {
         let up = self.up();
         let Some(first) = up.first() else { return true };
@@ -208,7 +212,7 @@ impl Cluster {
         here.count() == up.len() && up.iter().all(is_here)
     }
 
-    /// Holds every node against what it told.
+    /// Compares every node's member table with the events that it has emitted.
     pub fn check(&mut self) {
         if self.options.watch {
             let now = self.agenda.now();
@@ -222,7 +226,7 @@ impl Cluster {
         }
     }
 
-    /// What did not hold so far, of what is looked at at every step: the first thousand. See
+    /// The first thousand violations of the per-step properties. See
     /// [`Options::fail_fast`](super::Options).
     pub fn violations(&self) -> &[Violation] {
         self.findings.kept()

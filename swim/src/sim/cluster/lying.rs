@@ -1,4 +1,4 @@
-//! What a member that has the key can say against others.
+//! False messages from a malicious member that has the cluster key.
 
 use std::net::SocketAddr;
 
@@ -11,24 +11,27 @@ use crate::members::{Apps, Incarnation, Instance, Name, Record};
 use crate::sim::process::{Input, Pid};
 use crate::wire::{self, ClusterId, Header, LineageTag, Message, Outlook, Update};
 
-/// What a member says, or somebody in its name.
+/// A datagram to forge in the name of the member `by`.
 struct Word<'a> {
     by: &'a MemberInfo,
-    /// From where it is sent.
+    /// The source address.
     from: SocketAddr,
-    /// Views beyond the one that all know.
+    /// How far the claimed view number is ahead of the recipient's.
     views_ahead: u64,
     message: Message,
     updates: Vec<Update>,
 }
 
 impl Cluster {
-    /// `liar` says everything that it can against `victim` to the member `at`: by itself and in the
-    /// name of `victim`. The members have no keys and belong to a history.
+    /// Sends `at` every kind of false claim that `liar` can make about `victim`, both in its own
+    /// name and in the victim's. The members must use plaintext and belong to a history.
     pub fn slander(&mut self, liar: Pid, at: Pid, victim: Pid) {
         let (liar, victim) = (self.node(liar).me(), self.node(victim).me());
         let (speaker, subject) = (person(&liar), person(&victim));
-        let mark = self.node(at).mark().expect("it belongs to a history");
+        let mark = self
+            .node(at)
+            .mark()
+            .expect("the recipient belongs to a history");
         let views_ahead = self.dice().number(0..1 << 40) as u64;
         for said in lies::slander(&speaker, &subject, (mark.lineage, mark.view)) {
             let by = if *said.by == subject { &victim } else { &liar };
@@ -43,12 +46,12 @@ impl Cluster {
         }
     }
 
-    /// `liar` tells the member `at` of a member `invented-NUMBER`, which nobody ever was, at a port
-    /// of its own host where nobody answers.
+    /// Sends `at` gossip from `liar` about a nonexistent member `invented-NUMBER`. Its address is
+    /// an unused port on the liar's host.
     pub fn invent(&mut self, liar: Pid, at: Pid, number: u16) {
         let liar = self.node(liar).me();
         let mut record = Record {
-            name: Name::new(&format!("invented-{number}")).expect("it is a name"),
+            name: Name::new(&format!("invented-{number}")).expect("a valid name"),
             addr: liar.addr,
             instance: Instance(liar.instance.0 + u64::from(number)),
             incarnation: Incarnation(0),
@@ -69,7 +72,10 @@ impl Cluster {
     }
 
     fn tell(&mut self, at: Pid, word: &Word<'_>) {
-        let mark = self.node(at).mark().expect("it belongs to a history");
+        let mark = self
+            .node(at)
+            .mark()
+            .expect("the recipient belongs to a history");
         let header = Header {
             cluster: ClusterId::of(&self.launched(at).cluster),
             from: word.by.name.as_str(),

@@ -1,4 +1,4 @@
-//! The cluster: processes that are started, hurt and watched by a scenario.
+//! The simulated cluster, in which a scenario starts processes, injects faults and observes them.
 
 mod calling;
 mod copying;
@@ -32,27 +32,28 @@ use crate::agreement::RosterCache;
 use crate::event::Event;
 use crate::members::Records;
 
-/// How a simulation runs.
+/// Options of a simulation.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The faults of every link at the start.
+    /// The initial properties of every link.
     pub faults: Faults,
-    /// Whether events are kept and every node is held against them. Costs memory: members squared.
+    /// Whether to keep events and check the per-step properties. Memory use then grows with the
+    /// square of the number of members.
     pub watch: bool,
-    /// Whether the first property that does not hold is a panic, as tests want it. Otherwise see
-    /// [`Cluster::violations`].
+    /// Whether to panic at the first violation, which suits tests. Otherwise, violations are
+    /// collected in [`Cluster::violations`].
     pub fail_fast: bool,
-    /// Whether the invariants of a node are looked at each time that it was driven, and not only
-    /// now and then: a step then costs the more the more members there are.
+    /// Whether to check a node's invariants at every step instead of periodically. The cost of a
+    /// step then grows with the number of members.
     pub every_step: bool,
-    /// How many members every node has room for from its start: thousands of tables that grow
-    /// little by little spend much time on it.
+    /// The number of members for which each node reserves space. Growing thousands of tables
+    /// incrementally is slow.
     pub expected: usize,
-    /// Whether events are kept together for [`Cluster::take_news`].
+    /// Whether to collect the events of all processes for [`Cluster::take_news`].
     pub news: bool,
-    /// Lines of the trace kept, and printed when a test fails.
+    /// The number of trace lines to keep. They are printed when a test fails.
     pub trace_lines: usize,
-    /// Whether seed and trace hash are printed at the end, to compare two builds.
+    /// Whether to print the seed and the trace hash at the end, for comparing two builds.
     pub says_hash: bool,
 }
 
@@ -71,10 +72,10 @@ impl Default for Options {
     }
 }
 
-/// Many nodes, one clock, one network, one seed.
+/// A set of nodes that share a virtual clock, a virtual network and a random seed.
 ///
-/// Commands act at the present instant; [`Cluster::run_for`] and [`Cluster::run_until`] let time
-/// pass. A mistake in a scenario, such as a process that is not there, panics.
+/// Commands take effect at the current time. [`Cluster::run_for`] and [`Cluster::run_until`]
+/// advance the time. A mistake in a scenario, such as an unknown process, causes a panic.
 ///
 /// ```
 /// use std::time::Duration;
@@ -99,21 +100,21 @@ pub struct Cluster {
     pub(super) streams: Streams,
     pub(super) trace: Trace,
     pub(super) processes: Vec<Process>,
-    /// Who listens where now.
+    /// The process that currently listens on each address.
     pub(super) listeners: HashMap<SocketAddr, Pid>,
-    /// What the tables of all nodes are made of.
+    /// Member records, shared between the nodes to save memory.
     records: Records,
-    /// And their histories.
+    /// Rosters, shared in the same way.
     rosters: RosterCache,
     names: BTreeMap<String, Vec<SocketAddr>>,
-    /// Whether copies of the processes can be made.
+    /// Whether new processes get a twin, which snapshots need.
     has_twins: bool,
-    /// Who cannot look up which of them.
+    /// Host names that fail to resolve for a particular process.
     unnamed: BTreeSet<(Pid, String)>,
-    /// Packets sent to an address, whoever listens there.
+    /// The number of packets sent to each address.
     pub(super) sent_to: HashMap<SocketAddr, u64>,
     pub(super) buffer: Vec<u8>,
-    /// Buffers of datagrams that have arrived, for those to come.
+    /// Buffers of delivered datagrams, kept for reuse.
     pub(super) spare: Vec<Vec<u8>>,
     pub(super) news: Vec<(Pid, Event)>,
     pub(super) findings: Findings,
@@ -121,13 +122,13 @@ pub struct Cluster {
     pub(super) ledger: Ledger,
     pub(super) circles: Circles,
     idle: Idle,
-    /// How far the wall clock of a host has jumped.
+    /// The offset of each host's wall clock.
     wall_jumps_us: BTreeMap<IpAddr, i64>,
-    /// Counts what may change the answer to a condition.
+    /// Counts the outputs and exits that may change the result of a condition.
     pub(super) changes: u64,
 }
 
-/// Conditions are looked at once in so much virtual time.
+/// The interval at which [`Cluster::run_until`] evaluates its condition.
 const GRAIN: Duration = Duration::from_millis(1);
 
 impl Cluster {
@@ -162,14 +163,14 @@ impl Cluster {
         }
     }
 
-    // The world
+    // The environment
 
-    /// What the names of seeds stand for, from the next look-up on; none: they do not resolve.
+    /// Sets the addresses that a seed name resolves to. With an empty list, it fails to resolve.
     pub fn set_name(&mut self, seed: &str, addresses: &[SocketAddr]) {
         self.names.insert(seed.to_owned(), addresses.to_vec());
     }
 
-    /// One process cannot look up a name that others can.
+    /// Makes a name fail to resolve for one process.
     pub fn hide_name(&mut self, pid: Pid, seed: &str) {
         self.unnamed.insert((pid, seed.to_owned()));
     }
@@ -182,24 +183,24 @@ impl Cluster {
         self.names.get(seed).cloned().unwrap_or_else(literal)
     }
 
-    /// The network, to be hurt.
+    /// The network, for injecting faults.
     pub fn network(&mut self) -> &mut Network {
         &mut self.network
     }
 
-    /// The dice, for scenarios that draw their faults.
+    /// The random generator, for scenarios that choose their faults at random.
     pub fn dice(&mut self) -> &mut Dice {
         &mut self.dice
     }
 
-    /// Splits the hosts of these processes from all others.
+    /// Partitions the hosts of these processes from all other hosts.
     pub fn partition(&mut self, pids: &[Pid]) {
         let hosts = pids.iter().map(|pid| self.host(*pid)).collect();
         self.network.partition(&[hosts]);
     }
 
-    /// Cuts the hosts of some processes off from those of others, both ways, while all else goes on
-    /// to reach both: a partial partition.
+    /// Creates a partial partition: the hosts of the two groups cannot reach each other in either
+    /// direction, but all other hosts can reach both.
     pub fn separate(&mut self, these: &[Pid], those: &[Pid]) {
         let hosts =
             |pids: &[Pid]| -> Vec<IpAddr> { pids.iter().map(|pid| self.host(*pid)).collect() };
@@ -207,7 +208,7 @@ impl Cluster {
         self.network.separate(&these, &those);
     }
 
-    /// Lets time pass.
+    /// Advances the simulation by `duration`.
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.now() + duration;
         while let Some(event) = self.agenda.next_until(end) {
@@ -222,7 +223,8 @@ impl Cluster {
         }
     }
 
-    /// Lets time pass until the condition holds; `None` when it did not within `limit`.
+    /// Advances the simulation until the condition holds, and returns the elapsed time. Returns
+    /// `None` if it does not hold within `limit`.
     pub fn run_until(
         &mut self,
         limit: Duration,
@@ -270,10 +272,10 @@ impl Cluster {
 }
 
 impl Drop for Cluster {
-    /// A test that fails tells how to see it again.
+    /// Prints how to reproduce a failing test.
     #[allow(
         clippy::disallowed_macros,
-        reason = "a failing test has no other way to say it"
+        reason = "a failing test has no other way to report its seed"
     )]
     fn drop(&mut self) {
         if self.options.says_hash {
@@ -286,8 +288,8 @@ impl Drop for Cluster {
         }
         if std::thread::panicking() {
             eprintln!(
-                "simulation: seed {seed} failed at {:?}, trace {:016x}; this seed alone, with the \
-                 last lines of its trace: MUSTER_SIM_SEED={seed} MUSTER_SIM_TRACE=1000",
+                "simulation: seed {seed} failed at {:?}, trace {:016x}; to rerun only this seed \
+                 and print the end of its trace, set MUSTER_SIM_SEED={seed} MUSTER_SIM_TRACE=1000",
                 self.now(),
                 self.trace_hash(),
                 seed = self.seed,

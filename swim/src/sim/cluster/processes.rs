@@ -1,4 +1,4 @@
-//! Starting processes and telling their nodes what to do.
+//! Starting processes, and sending commands to their nodes.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use crate::sim::process::{Condition, Launch, Pid, Process};
 use crate::time::Time;
 use crate::wire::encryption::{Keyring, Plaintext};
 
-/// Microseconds of Unix time at the origin of virtual time: 2026-01-01.
+/// The Unix time at which the simulation starts, in microseconds: 2026-01-01.
 const WALL_ORIGIN_US: u64 = 1_767_225_600_000_000;
 
 impl Cluster {
-    /// Starts a process, and its host if that was off.
+    /// Starts a process, and powers on its host if necessary.
     pub fn launch(&mut self, launch: Launch) -> Pid {
         let pid = self.next_pid();
         let now = self.now();
@@ -29,8 +29,8 @@ impl Cluster {
             instance: self.instance_at(&launch, &clock),
             tags: launch.tags.clone(),
         };
-        // A namesake that runs elsewhere has not the same directory, also while it waits for its
-        // name.
+        // Two running processes with the same name do not share a data directory, even while one of
+        // them is waiting for the name.
         let runs = |process: &&Process| process.is_up() && !process.launch.stranger;
         let mut others = self.processes.iter().filter(runs);
         let taken = others.any(|process| process.launch.name == launch.name);
@@ -72,14 +72,14 @@ impl Cluster {
         Pid(u32::try_from(self.processes.len()).expect("fewer than 2^32 processes"))
     }
 
-    /// A process has an address, whose host is on.
+    /// Binds a process to an address, and powers on the host.
     pub(super) fn listen(&mut self, addr: SocketAddr, pid: Pid) {
         self.network.set_down(addr.ip(), false);
         let before = self.listeners.insert(addr, pid);
-        assert_eq!(before, None, "{addr} is free");
+        assert_eq!(before, None, "{addr} is already in use");
     }
 
-    /// Microseconds of Unix time as the wall clock of a host says.
+    /// The instance number of a new process: its host's wall clock, in microseconds of Unix time.
     fn instance_at(&self, launch: &Launch, clock: &Clock) -> Instance {
         let us = |duration: Duration| u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
         let wall_us = WALL_ORIGIN_US + clock.read(self.now()).as_nanos() / 1000;
@@ -88,7 +88,7 @@ impl Cluster {
         Instance(wall_us.saturating_sub(us(launch.clock_behind)))
     }
 
-    /// Starts as many members as told, one after the other: each joins through the first.
+    /// Starts `count` members, which all join through the first.
     pub fn grow(&mut self, count: usize, launch: impl Fn(usize) -> Launch) -> Vec<Pid> {
         self.options.expected = self.options.expected.max(count);
         let first = launch(0).addr;
@@ -102,14 +102,22 @@ impl Cluster {
         (0..count).map(|at| self.launch(join(at))).collect()
     }
 
-    /// Makes one cluster of all processes, before any time has passed. All know all, and the first
-    /// one leads. That saves the joining, whose cost grows with the square of the members.
+    /// Turns all processes into one cluster, in which all members know each other and the first is
+    /// the coordinator. This skips joining, whose cost grows with the square of the cluster size.
+    /// Call it before any time has passed.
     ///
-    /// Only voters have the view on their disks. It does not go with
-    /// [`Options::watch`](super::Options): no event tells of those who are there from the start.
+    /// Only the voters have the view on disk. [`Options::watch`](super::Options) must be off,
+    /// because no events are emitted for the initial members.
     pub fn form(&mut self) {
-        assert_eq!(self.now(), Time::ZERO, "a cluster is formed at its start");
-        assert!(!self.options.watch, "a formed cluster is not watched");
+        assert_eq!(
+            self.now(),
+            Time::ZERO,
+            "form must be called before any time passes"
+        );
+        assert!(
+            !self.options.watch,
+            "form requires Options::watch to be off"
+        );
         let mut nodes = self.processes.iter().map(|process| &process.node);
         let Some(founder) = nodes.next() else { return };
         let formed = Formed::of(founder, nodes);
@@ -118,24 +126,24 @@ impl Cluster {
         }
     }
 
-    /// Starts the same again in a new process, after the old one has ended. What it saved in its
-    /// data directory, if it has one, is all that is kept.
+    /// Starts a new process with the same options as one that has exited. Only the data directory,
+    /// if there is one, carries over.
     pub fn restart(&mut self, pid: Pid) -> Pid {
         let launch = self.process(pid).launch.clone();
         self.launch(launch)
     }
 
-    /// The life as which a process was started: older ones were lived by others before it.
+    /// The instance that a process started as. Older instances belong to earlier processes.
     pub fn first_life(&self, pid: Pid) -> Instance {
         self.process(pid).first_life
     }
 
-    /// How a process was started.
+    /// The options that a process was started with.
     pub fn launched(&self, pid: Pid) -> &Launch {
         &self.process(pid).launch
     }
 
-    /// Tells a node to join through these seeds.
+    /// Makes a node join through these seeds.
     pub fn join(&mut self, pid: Pid, seeds: &[String]) {
         self.command(pid, |node, now| {
             node.join(seeds, now)
@@ -143,16 +151,16 @@ impl Cluster {
         });
     }
 
-    /// Has a node ask which view is the last.
+    /// Starts a consistent read of the latest view.
     pub fn confirm_view(&mut self, pid: Pid) -> Ticket {
         let ticket = self.drive_with(pid, |node, now| node.confirm_view(now));
-        // Before anything happens: this process may be the one that answers.
+        // Record the read before draining, because this process may answer it itself.
         self.ledger.on_asked(pid, ticket);
         self.drain(pid);
         ticket
     }
 
-    /// Gives a node these keys from now on, as its operator would.
+    /// Replaces a node's keys, as an operator would.
     pub fn set_keys(&mut self, pid: Pid, keys: Option<Keyring>, plaintext: Plaintext) {
         let launch = &mut self.processes[pid.0 as usize].launch;
         (launch.keys, launch.plaintext) = (keys.clone(), plaintext);
@@ -160,33 +168,33 @@ impl Cluster {
         self.command(pid, |node, now| node.set_keys(keys, plaintext, now));
     }
 
-    /// Has a node ask which protocol the voters speak.
+    /// Queries the protocol versions that the voters support.
     pub fn ask_protocols(&mut self, pid: Pid) -> Ticket {
         self.command(pid, |node, now| node.ask_protocols(now))
     }
 
-    /// Has a node change the keys of all.
+    /// Starts a cluster-wide key change.
     pub fn change_keys(&mut self, pid: Pid, change: KeyChange) -> Ticket {
         self.circles.on_change(pid, &change);
         self.command(pid, |node, now| node.change_keys(change, now))
     }
 
-    /// Has a node ask for the removal of a member.
+    /// Requests the removal of a member.
     pub fn remove(&mut self, pid: Pid, name: &str, force: bool) -> Ticket {
         self.command(pid, |node, now| node.remove(name, force, now))
     }
 
-    /// Has a node rebuild a lost quorum.
+    /// Recovers from a lost quorum.
     pub fn recover(&mut self, pid: Pid, survivors: &[Name]) -> Result<(), RecoverError> {
         self.command(pid, |node, now| node.recover(survivors, now))
     }
 
-    /// Tells a node to leave.
+    /// Makes a node leave gracefully.
     pub fn leave(&mut self, pid: Pid) {
         self.command(pid, |node, now| node.leave(now));
     }
 
-    /// Has a process leave for good.
+    /// Makes a node leave permanently.
     pub fn retire(&mut self, pid: Pid) {
         self.command(pid, |node, now| node.retire(now));
     }
@@ -196,17 +204,17 @@ impl Cluster {
         self.command(pid, |node, now| node.set_tag(key, value, now))
     }
 
-    /// Removes a tag of a node; false when there was none.
+    /// Removes a tag from a node. Returns false if it was not set.
     pub fn remove_tag(&mut self, pid: Pid, key: &str) -> bool {
         self.command(pid, |node, now| node.remove_tag(key, now))
     }
 
-    /// An app begins to live beside a node.
+    /// Attaches an app to a node.
     pub fn attach(&mut self, pid: Pid, app: &str) -> Result<Attachment, AppError> {
         self.command(pid, |node, now| node.attach(app, now))
     }
 
-    /// An app of a node reports its health.
+    /// Reports an app's health to its node.
     pub fn report_app(
         &mut self,
         pid: Pid,
@@ -217,7 +225,7 @@ impl Cluster {
         self.command(pid, |node, now| node.report_app(app, health, note, now))
     }
 
-    /// An app of a node ends.
+    /// Ends an app's attachment to its node.
     pub fn end_app(&mut self, pid: Pid, app: &str, ending: Ending) -> Result<(), AppError> {
         self.command(pid, |node, now| node.end_app(app, None, ending, now))
     }
@@ -230,7 +238,7 @@ impl Cluster {
         assert_eq!(
             self.process(pid).condition,
             Condition::Running,
-            "commands need a process"
+            "commands need a running process"
         );
         let result = self.drive_with(pid, call);
         self.drain(pid);

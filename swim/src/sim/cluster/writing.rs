@@ -1,4 +1,4 @@
-//! Ledgers of simulated processes.
+//! Commands for ledgers.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::members::{AppError, AppHealth, Attachment};
 use crate::sim::Pid;
 
 impl Cluster {
-    /// Writes a ledger beside a node.
+    /// Writes a ledger on a node.
     pub fn write_ledger(
         &mut self,
         pid: Pid,
@@ -41,22 +41,22 @@ impl Cluster {
         self.command(pid, |node, now| node.list_ledgers(now))
     }
 
-    /// Has a node find what a member wrote last.
+    /// Reads the last version of a ledger.
     pub fn read_ledger(&mut self, pid: Pid, pick: LedgerPick) -> LedgerTicket {
         self.command(pid, |node, now| node.read_ledger(pick, now))
     }
 
-    /// Has nobody hold a ledger any more.
+    /// Deletes a ledger.
     pub fn drop_ledger(&mut self, pid: Pid, pick: LedgerPick) -> LedgerTicket {
         self.command(pid, |node, now| node.drop_ledger(pick, now))
     }
 
-    /// Whether a node holds a ledger for another one.
+    /// Whether a node holds a copy of another member's ledger.
     pub fn holds_ledger(&self, pid: Pid) -> bool {
         self.process(pid).node.held_ledgers() > 0
     }
 
-    /// The answer to a question about ledgers, once it is there.
+    /// Takes the result of a ledger request, if it has arrived.
     pub fn take_ledger(
         &mut self,
         pid: Pid,

@@ -9,16 +9,16 @@ use crate::sim::scenario::{Fate, Fault, Scenario, Spread, Step, Whom};
 
 const PAPER: &str = "Lifeguard, arXiv 1707.00788v2";
 
-/// Members that are slow at once.
+/// The number of members that stall at the same time.
 const SLOW: [usize; 9] = [1, 4, 8, 12, 16, 20, 24, 28, 32];
 
 /// How long an anomaly lasts, in milliseconds.
 const LASTS: [u64; 6] = [128, 512, 2048, 8192, 16384, 32768];
 
-/// Time between two, in milliseconds.
+/// The time between two anomalies, in milliseconds.
 const BETWEEN: [u64; 8] = [1, 4, 16, 64, 256, 1024, 4096, 16384];
 
-/// Runs in the paper's interval experiment; sums are scaled to as many.
+/// The number of runs in the paper's interval experiment. Totals are scaled to it.
 const INTERVAL_RUNS: f64 = (SLOW.len() * LASTS.len() * BETWEEN.len() * 10) as f64;
 
 const ROWS: &[Row] = &[
@@ -37,10 +37,10 @@ const TIMES: &[Row] = &[
     row("Muster", Config::lan, false),
 ];
 
-/// Anomalies that come again: who is blamed?
+/// E1: false positives under repeated anomalies.
 pub(super) static INTERVAL: Experiment = Experiment {
     name: "e1",
-    about: "false deaths while C of 128 members stall again and again",
+    about: "false positives while C of 128 members stall repeatedly",
     sizes: &[Size::Members("128")],
     source: PAPER,
     repetitions: 10,
@@ -84,21 +84,22 @@ pub(super) static INTERVAL: Experiment = Experiment {
     ],
     figures: interval_figures,
     notes: &[
-        "FP: deaths of members that were not stalled, at each member that tells one; FP-: those \
-         told by one that was not stalled either. Sums are scaled to the paper's 4,320 runs.",
-        "DEATHS: of stalled members, by the length of the stall; not false, but the price of quick \
-         detection.",
-        "HINTS: `unreachable` told of members that were well, which is no verdict; where there are no \
-         verdicts, that is a death.",
-        "In the rows marked `here` the prober is a thread that stops in a blocked send, as \
-         memberlist's is; Muster's goes on, which is harder for it.",
+        "FP: members declared dead that were not stalled, counted at each member that reports it. \
+         FP-: only those reported by members that were not stalled either. Totals are scaled to \
+         the paper's 4,320 runs.",
+        "DEATHS: stalled members declared dead, by length of the stall. These are not false \
+         positives, but the cost of fast detection.",
+        "HINTS: `unreachable` hints about healthy members. In protocols without verdicts, these \
+         count as deaths.",
+        "In the rows marked `here`, a blocked send stops the prober, as in memberlist. Muster's \
+         prober keeps running, which is the harder case.",
     ],
 };
 
-/// One anomaly: when is it known?
+/// E2: detection time for a single anomaly.
 pub(super) static THRESHOLD: Experiment = Experiment {
     name: "e2",
-    about: "time until the death of a stalled member is known, C of 128 at once",
+    about: "time to detect stalled members when C of 128 stall at once",
     sizes: &[Size::Members("128")],
     source: PAPER,
     repetitions: 10,
@@ -136,15 +137,16 @@ pub(super) static THRESHOLD: Experiment = Experiment {
     ],
     figures: threshold_figures,
     notes: &[
-        "Seconds from the start of the stall until the first member that was well, and until all of \
-         them, told the death. Of the stalls that were detected at all: short ones should not be.",
+        "Seconds from the start of a stall until the first healthy member (FIRST) and all healthy \
+         members (ALL) report the death. Only detected stalls count. Short stalls should not be \
+         detected.",
     ],
 };
 
-/// The same with hosts that are cut off.
+/// E3: like E2, but the hosts are cut off.
 pub(super) static CUT_OFF: Experiment = Experiment {
     name: "e3",
-    about: "the same as e2 with the hosts cut off instead of stalled",
+    about: "the same as e2, but the hosts are cut off instead of stalled",
     sizes: &[],
     source: PAPER,
     repetitions: 10,
@@ -159,7 +161,7 @@ pub(super) static CUT_OFF: Experiment = Experiment {
         &["< 2", "< 4", "< 6", "< 2", "< 4", "< 6", "", "0"],
     )],
     figures: threshold_figures,
-    notes: &["The paper has no such row."],
+    notes: &["The paper does not have this experiment."],
 };
 
 fn base(slow: usize, lasts: Duration, fault: Fault) -> Scenario {
@@ -181,7 +183,7 @@ fn intervals(scale: Scale) -> Vec<SetUp> {
         .flat_map(|s| lasts.iter().map(move |l| (*s, *l)))
     {
         for between in between {
-            // At least 120 s, to the end of the anomaly that goes on then.
+            // Run for at least 120 s, and then until the current anomaly ends.
             let cycle = lasts + between;
             let cycles = 120_000_u64.saturating_sub(lasts).div_ceil(cycle);
             let mut scenario = base(slow, Duration::from_millis(lasts), Fault::Block);

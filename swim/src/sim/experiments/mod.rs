@@ -1,8 +1,9 @@
-//! The set-ups of published experiments, run by Muster's core: as the papers' protocols first, then
-//! with Muster's own settings.
+//! Experiments from published papers, run on Muster's core with the papers' protocols and with
+//! Muster's own settings.
 //!
-//! An [`Experiment`] gives [`Cell`]s (a row of its table, a scenario, a seed); whoever runs them
-//! hands the outcomes back for a [`Report`], the table with the published rows beside.
+//! An [`Experiment`] produces [`Cell`]s, each with a table row, a scenario and a seed. The caller
+//! runs them and passes the outcomes back to get a [`Report`], which shows them next to the
+//! published results.
 
 mod lifeguard;
 mod rapid;
@@ -13,18 +14,18 @@ use std::time::Duration;
 use super::scenario::{Outcome, Scenario};
 use crate::config::Config;
 
-/// One experiment of a paper.
+/// An experiment from a paper.
 #[derive(Debug)]
 pub struct Experiment {
-    /// The word for it.
+    /// The name used on the command line.
     pub name: &'static str,
-    /// One sentence for listings, without a full stop.
+    /// A one-line description for listings, without a full stop.
     pub about: &'static str,
-    /// What that sentence says of a full run, and of a reduced one otherwise.
+    /// The sizes that `about` mentions. A report replaces them with the sizes that were run.
     sizes: &'static [Size],
     /// Paper and section.
     pub source: &'static str,
-    /// How often the paper repeated each set-up.
+    /// How many times the paper repeated each setup.
     pub repetitions: u32,
     rows: &'static [Row],
     set_ups: fn(Scale) -> Vec<SetUp>,
@@ -34,89 +35,89 @@ pub struct Experiment {
     notes: &'static [&'static str],
 }
 
-/// How much of an experiment is run.
+/// How much of an experiment to run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scale {
-    /// As the paper did.
+    /// All setups, at the paper's size.
     Full,
-    /// Few set-ups and small clusters, to see that it works.
+    /// A few setups with small clusters, as a smoke test.
     Reduced,
 }
 
-/// A size as the sentence about an experiment has it.
+/// A size, as it is written in an experiment's description.
 #[derive(Clone, Copy, Debug)]
 enum Size {
-    /// Members at the start.
+    /// The initial number of members.
     Members(&'static str),
-    /// Length of the measured part.
+    /// The length of the measured phase.
     Duration(&'static str),
 }
 
-/// One of the protocols that are compared.
+/// One of the compared protocols.
 #[derive(Clone, Copy, Debug)]
 pub struct Row {
-    /// Its name.
+    /// The row's label.
     pub label: &'static str,
     config: fn() -> Config,
-    /// Whether its prober is a thread that stops in a blocked send.
+    /// Whether a blocked send stops the prober, as it would stop a thread.
     threaded: bool,
-    /// Whether the row belongs to the set-up.
+    /// Whether the row applies to a setup.
     takes: fn(&SetUp) -> bool,
 }
 
-/// One point of an experiment's grid, for every row.
+/// One combination of an experiment's parameters.
 #[derive(Clone, Debug)]
 pub struct SetUp {
-    /// What distinguishes it, for the report.
+    /// The parameter by which the report groups results.
     key: u64,
-    /// Blocking steps are for a prober in the event loop; [`Row::threaded`] changes them.
+    /// Uses `Fault::Block`, which becomes `Fault::BlockProber` for a [`Row::threaded`] row.
     scenario: Scenario,
 }
 
-/// One run to be made.
+/// One run of an experiment.
 #[derive(Clone, Debug)]
 pub struct Cell {
-    /// The row it counts for.
+    /// The label of the row that it belongs to.
     pub row: &'static str,
-    /// What to run.
+    /// The scenario to run.
     pub scenario: Scenario,
-    /// From which seed.
+    /// The random seed.
     pub seed: u64,
     key: u64,
 }
 
-/// A cell and what came of it.
+/// A cell and its outcome.
 #[derive(Clone, Copy, Debug)]
 pub struct Result<'a> {
     /// The cell.
     pub cell: &'a Cell,
-    /// What came of it.
+    /// The outcome of running it.
     pub outcome: &'a Outcome,
 }
 
-/// A table with what was measured and what was published.
+/// A table of measured and published results.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
-    /// What it shows.
+    /// The title.
     pub title: String,
-    /// Headings, without that of the labels.
+    /// The column headings, excluding the column of labels.
     pub columns: Vec<String>,
-    /// Labels and figures, published rows first.
+    /// The rows, with the published results first.
     pub rows: Vec<ReportRow>,
-    /// What to know when reading it.
+    /// Notes that explain the table.
     pub notes: Vec<String>,
 }
 
 /// A row of a [`Report`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReportRow {
-    /// Whose figures these are.
+    /// The protocol, and the source of its figures.
     pub label: String,
-    /// One for each column.
+    /// One value for each column.
     pub cells: Vec<String>,
 }
 
-/// All experiments, in the order of their names.
+/// All experiments, ordered by name.
 pub static ALL: [&Experiment; 9] = [
     &lifeguard::INTERVAL,
     &lifeguard::THRESHOLD,
@@ -130,7 +131,7 @@ pub static ALL: [&Experiment; 9] = [
 ];
 
 impl Experiment {
-    /// The experiment with this name. What E6 costs is E10.
+    /// Finds an experiment by name. `e10` is an alias of `e6`, which also measures its traffic.
     pub fn named(name: &str) -> Option<&'static Experiment> {
         let name = if name == "e10" { "e6" } else { name };
         ALL.into_iter().find(|experiment| experiment.name == name)
@@ -141,8 +142,8 @@ impl Experiment {
         self.rows.iter().map(|row| row.label)
     }
 
-    /// All runs, row by row, each set-up so often. Seeds are counted up from `seed`, the same for
-    /// every row.
+    /// All runs, row by row, with `repetitions` runs of each setup. Seeds count up from `seed`, and
+    /// are the same for every row.
     pub fn cells(&self, scale: Scale, repetitions: u32, seed: u64) -> Vec<Cell> {
         let set_ups = (self.set_ups)(scale);
         let mut cells = Vec::new();
@@ -160,7 +161,7 @@ impl Experiment {
         cells
     }
 
-    /// The sentence about it with the sizes of these results.
+    /// The description, with the sizes that these results were run at.
     fn about_these(&self, results: &[Result<'_>]) -> String {
         let mut about = self.about.to_owned();
         for size in self.sizes {
@@ -173,7 +174,7 @@ impl Experiment {
         about
     }
 
-    /// The table of these results, which may be a part of all.
+    /// Builds the table from these results, which may cover only some of the cells.
     pub fn report(&self, results: &[Result<'_>]) -> Report {
         let row = |label: &str, cells: &[&str]| ReportRow {
             label: label.to_owned(),
@@ -214,7 +215,7 @@ impl Experiment {
 }
 
 impl Size {
-    /// The words of the full size, and those of what was run.
+    /// The text for the full size, and the text for the size that was run.
     fn words(self, results: &[Result<'_>]) -> (&'static str, Option<String>) {
         let scenarios = || results.iter().map(|result| &result.cell.scenario);
         match self {
@@ -260,7 +261,7 @@ impl Row {
     }
 }
 
-/// A row that takes every set-up.
+/// A row that applies to every setup.
 const fn row(label: &'static str, config: fn() -> Config, threaded: bool) -> Row {
     Row {
         label,
@@ -275,7 +276,7 @@ fn runs(count: usize) -> String {
     format!("{count} run{ending}")
 }
 
-/// Seconds with two digits behind the point; a dash for none.
+/// Formats seconds with two decimals, or a dash for `None`.
 fn seconds(duration: Option<Duration>) -> String {
     duration.map_or_else(dash, |duration| format!("{:.2}", duration.as_secs_f64()))
 }
@@ -284,7 +285,7 @@ fn dash() -> String {
     "-".to_owned()
 }
 
-/// A number with separated thousands.
+/// Formats a number with thousands separators.
 fn thousands(number: f64) -> String {
     let digits = format!("{number:.0}");
     let mut text = String::new();

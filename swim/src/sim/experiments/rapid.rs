@@ -1,4 +1,4 @@
-//! E5 to E8 and E10: many members at once (Suresh et al., Rapid, USENIX ATC 2018, section 7).
+//! E5 to E8 and E10: large clusters (Suresh et al., Rapid, USENIX ATC 2018, section 7).
 
 use std::time::Duration;
 
@@ -10,13 +10,13 @@ const PAPER: &str = "Rapid, USENIX ATC 2018";
 
 const MUSTER: &[Row] = &[row("Muster", Config::lan, false)];
 
-/// How many of the members are hurt.
+/// The number of faulty members.
 const HURT: usize = 10;
 
-/// E5.
+/// E5: bootstrap.
 pub(super) static BOOTSTRAP: Experiment = Experiment {
     name: "e5",
-    about: "one seed, 10 s later all others at once: until all know all",
+    about: "time to converge when all members join one seed at once, 10 s after it starts",
     sizes: &[],
     source: PAPER,
     repetitions: 3,
@@ -62,15 +62,16 @@ pub(super) static BOOTSTRAP: Experiment = Experiment {
     ],
     figures: bootstrap_figures,
     notes: &[
-        "Seconds from the start of the others; SIZES: different sizes of the membership that \
-              anybody held when asked once a second. The paper's processes shared machines whose CPUs were the limit; here nothing is.",
+        "Seconds from when the joining members start. SIZES: distinct cluster sizes seen by any \
+         member, sampled once a second. In the paper, processes shared machines and were limited \
+         by CPU. The simulator has no such limit.",
     ],
 };
 
-/// E6 and E10.
+/// E6 and E10: simultaneous crashes, and the traffic that they cause.
 pub(super) static CRASH: Experiment = Experiment {
     name: "e6",
-    about: "10 of 1000 members crash at once (and e10: what that costs)",
+    about: "10 of 1000 members crash at once, and e10: the resulting traffic",
     sizes: &[Size::Members("1000")],
     source: PAPER,
     repetitions: 3,
@@ -116,13 +117,13 @@ pub(super) static CRASH: Experiment = Experiment {
     ],
     figures: crash_figures,
     notes: &[
-        "Seconds until all that were well told the death. CHANGES: moments at which one member \
-              saw the membership change, median. KB/S (e10): of a member, mean, and most in any \
-              second; bytes with IP, UDP and TCP headers and 41 bytes of sealing for each datagram.",
+        "Seconds until all healthy members report the death. CHANGES: membership changes seen by \
+         a member (median). KB/S (e10): a member's mean traffic, and its peak in any second. \
+         Bytes include IP, UDP and TCP headers, and 41 bytes of encryption overhead per datagram.",
     ],
 };
 
-/// E7.
+/// E7: intermittent loss of all incoming packets.
 pub(super) static DEAF: Experiment = Experiment {
     name: "e7",
     about: "10 of 1000 members receive nothing for 20 s of every 40 s, for 900 s",
@@ -153,10 +154,10 @@ pub(super) static DEAF: Experiment = Experiment {
     notes: FLAPPING_NOTES,
 };
 
-/// E8.
+/// E8: heavy loss of outgoing packets.
 pub(super) static MUTE: Experiment = Experiment {
     name: "e8",
-    about: "10 of 1000 members lose 80 % of what they send",
+    about: "10 of 1000 members lose 80% of the packets that they send",
     sizes: &[Size::Members("1000")],
     source: PAPER,
     repetitions: 1,
@@ -186,11 +187,12 @@ const FLAPPING: &[&str] = &[
 ];
 
 const FLAPPING_NOTES: &[&str] = &[
-    "ALL OUT: seconds from the first onset until every member that was well held all hurt ones for \
-     gone. DEATHS: of one hurt member told by one that was well, most. AFTER 2ND: changes of the membership that \
-     well members saw of hurt ones after they had told their death twice. OTHERS: deaths of well \
-     members told by well ones. OUT ONCE: hurt ones gone everywhere after the first onset. CHANGES: \
-     moments at which one member saw the membership change, median and most.",
+    "ALL OUT: seconds from the first fault until all healthy members consider all faulty members \
+     dead. DEATHS: the most times that one healthy member reported the same faulty member dead. \
+     AFTER 2ND: membership changes of a faulty member that healthy members saw after reporting it \
+     dead twice. OTHERS: healthy members reported dead by healthy members. OUT ONCE: faulty \
+     members that all healthy members removed after the first fault. CHANGES: membership changes \
+     seen by a member (median / maximum).",
 ];
 
 fn loss(incoming: f64, outgoing: f64) -> Fault {
@@ -220,7 +222,7 @@ fn bootstraps(scale: Scale) -> Vec<SetUp> {
     sizes.iter().map(set_up).collect()
 }
 
-/// A thousand members that have been left alone for long enough to forget their joining.
+/// A cluster that has been idle for long enough that the traffic from joining has ended.
 fn settled(scale: Scale, seconds: u64) -> Scenario {
     let members = match scale {
         Scale::Full => 1000,
@@ -280,7 +282,7 @@ fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
     let outcomes = || results.iter().map(|result| result.outcome);
     let fates = outcomes().flat_map(|outcome| &outcome.fates);
     let everywhere = Spread::of(fates.filter_map(|fate| fate.everywhere));
-    // Those that were cut off see everybody else go; only sizes near the whole count.
+    // Members that are cut off see all others disappear, so count only sizes near the full size.
     let sizes = outcomes().map(|outcome| {
         let whole = outcome.sizes.keys().max().copied().unwrap_or(0);
         let near = outcome.sizes.keys().filter(|size| **size + HURT >= whole);

@@ -11,13 +11,13 @@ const PAPER: &str = "SWIM, DSN 2002";
 /// The protocol period of the paper.
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// How long a suspicion lasts: three periods for the sizes here.
+/// The suspicion timeout, which is three periods at these cluster sizes.
 const SUSPICION: Duration = Duration::from_secs(6);
 
-/// Cost and detection by size.
+/// E4: message load and detection time by cluster size.
 pub(super) static PERIODS: Experiment = Experiment {
     name: "e4",
-    about: "cost, detection and dissemination in protocol periods, 8 to 56 members",
+    about: "message load, detection time and dissemination time in protocol periods, 8 to 56 members",
     sizes: &[Size::Members("8 to 56")],
     source: PAPER,
     repetitions: 20,
@@ -30,16 +30,17 @@ pub(super) static PERIODS: Experiment = Experiment {
     published: &[("SWIM published", &["2.0", "1.58", "1 to 3"])],
     figures: period_figures,
     notes: &[
-        "MESSAGES: sent by a member in a period. FIRST: periods from the crash until the first \
-         member knew. SPREAD: from the first to the last. A period is 2 s in every row. The paper counts whole periods: SWIM declares at the end of \
-         one, here after half of one.",
+        "MESSAGES: sent per member and period. FIRST: periods from the crash until the first \
+         member detects it. SPREAD: periods from the first member to the last. A period is 2 s in \
+         every row. The paper counts whole periods, because SWIM declares a failure at the end of \
+         one. Here it does so after half a period.",
     ],
 };
 
-/// Joining under loss.
+/// Joining under packet loss.
 pub(super) static JOINING: Experiment = Experiment {
     name: "e4-joining",
-    about: "17 members join 5 s apart under 10 % loss: how many stay?",
+    about: "17 members join 5 s apart under 10% packet loss: how many remain?",
     sizes: &[Size::Members("17")],
     source: PAPER,
     repetitions: 20,
@@ -66,9 +67,10 @@ pub(super) static JOINING: Experiment = Experiment {
     ],
     figures: joining_figures,
     notes: &[
-        "MEMBERS: held at the end, median of all members and runs; LEAST: by any. MESSAGES: sent by \
-         a member in 2 s. Basic SWIM (updates by multicast) is not run. In the rows marked `here` members that were \
-         declared failed refute that when they hear of it; in the paper a failed member stays out.",
+        "MEMBERS: the cluster size at the end, as the median over all members and runs. LEAST: \
+         the smallest size seen by any member at the end. MESSAGES: sent per member in 2 s. Basic \
+         SWIM, which multicasts its updates, is not simulated. In the rows marked `here`, a \
+         member that is declared failed can refute that. In the paper, it stays out.",
     ],
 };
 
@@ -107,7 +109,7 @@ fn period_figures(results: &[Result<'_>]) -> Vec<String> {
     ]
 }
 
-/// Messages that a member sends in a period, mean.
+/// The mean number of messages sent per member and period.
 fn messages(results: &[Result<'_>]) -> String {
     let each = results.iter().map(|result| {
         let members = result.cell.scenario.members as f64;

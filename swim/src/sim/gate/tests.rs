@@ -31,6 +31,6 @@ fn what_was_held_is_taken_one_after_the_other_with_timers_between() {
     let last = lines.iter().rposition(|line| line.starts_with("datagram"));
     assert!(
         push.is_some() && push < last,
-        "the first news is passed on before the last arrives: {lines:?}"
+        "the first update is forwarded before the last one arrives: {lines:?}"
     );
 }

@@ -22,7 +22,7 @@ fn what_arrives_meanwhile_waits_for_the_same_turn() {
     assert_eq!(late.of_wake(Time::ZERO, &mut dice), Duration::ZERO);
     let turn = late
         .next_turn(Time::ZERO, &mut dice)
-        .expect("it is the first");
+        .expect("no turn is scheduled yet");
     assert!(turn >= Time::ZERO + SECOND && turn < Time::ZERO + SECOND * 2);
     assert_eq!(late.next_turn(Time::ZERO + SECOND, &mut dice), None);
     assert!(late.is_turn(turn) && !late.is_turn(Time::ZERO));

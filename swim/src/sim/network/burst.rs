@@ -1,20 +1,20 @@
-//! Bursts of loss on one link: a chain of two states (Gilbert 1960, Elliott 1963).
+//! Bursts of loss on one link, modelled as a two-state Markov chain (Gilbert 1960, Elliott 1963).
 
 use super::faults::Burst;
 use crate::sim::dice::Dice;
 use crate::time::Time;
 
-/// Whether a burst was going on when last looked. Only packets look, so a link without packets
-/// costs nothing.
+/// When a link was last sampled, and whether it was in a burst then. Only packets sample it, so an
+/// idle link costs nothing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Weather {
     looked: Option<(Time, bool)>,
 }
 
 impl Weather {
-    /// The weather at `now`, drawn from what it was when last looked.
+    /// Draws whether the link is in a burst at `now`, given the previous sample.
     ///
-    /// The chain forgets at the rate `1/lasts + 1/gap`, whatever happened between.
+    /// The influence of the previous sample decays at the rate `1/lasts + 1/gap`.
     pub(super) fn look(&mut self, burst: &Burst, now: Time, dice: &mut Dice) -> bool {
         let gap = burst.every.saturating_sub(burst.lasts).as_secs_f64();
         let lasts = burst.lasts.as_secs_f64();
@@ -35,7 +35,7 @@ impl Weather {
     }
 }
 
-/// e to the power of `-x` by basic arithmetic only, which is the same on every machine.
+/// Computes `exp(-x)` with basic arithmetic only, so that the result is the same on every machine.
 fn e_to_minus(x: f64) -> f64 {
     if x > 40.0 {
         return 0.0;

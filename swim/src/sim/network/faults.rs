@@ -1,61 +1,61 @@
-//! How badly a path treats its packets: plain data, checked before use.
+//! The properties of a network path, and their validation.
 
 use std::ops::Range;
 use std::time::Duration;
 
 use crate::sim::dice::Dice;
 
-/// How badly a path treats its packets. What is off draws nothing and costs nothing.
+/// The latency, loss and limits of a network path. A disabled fault consumes no randomness and no
+/// time.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Faults {
-    /// One-way delay, drawn for every packet: a wide range reorders.
+    /// The one-way delay, drawn for every packet. A wide range reorders packets.
     pub latency: Latency,
-    /// Probability (0 to 1) that a packet is lost. Of a stream, a lost segment comes later.
+    /// The probability (0 to 1) that a packet is lost. A lost segment of a stream arrives late.
     pub loss: f64,
-    /// Probability (0 to 1) that a datagram is lost while streams pass, as behind a firewall. On
-    /// top of `loss`.
+    /// An additional loss probability (0 to 1) for datagrams only, as behind a firewall.
     pub datagram_loss: f64,
-    /// Loss that comes in bursts, on top of `loss`.
+    /// Bursts of loss, in addition to `loss`.
     pub burst: Option<Burst>,
-    /// Probability (0 to 1) that a datagram arrives twice.
+    /// The probability (0 to 1) that a datagram arrives twice.
     pub duplicate: f64,
-    /// Probability (0 to 1) that a datagram is held back, and so overtaken, by up to `reorder_by`.
+    /// The probability (0 to 1) that a datagram is delayed, so that later ones overtake it.
     pub reorder: f64,
-    /// How long it is held back at most.
+    /// The maximum delay of a reordered datagram.
     pub reorder_by: Duration,
-    /// What a host can send: packets wait behind each other.
+    /// The capacity of each host's uplink.
     pub bandwidth: Option<Bandwidth>,
-    /// Largest packet in bytes, with its IPv4 and UDP headers (28 bytes). A larger datagram
-    /// vanishes; streams are cut to fit.
+    /// The maximum packet size in bytes, including the IPv4 and UDP headers (28 bytes). Larger
+    /// datagrams are dropped silently, and streams are segmented to fit.
     pub mtu: Option<usize>,
 }
 
-/// How a delay is distributed.
+/// A distribution of delays.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Latency {
-    /// All delays of a range are equally likely; of an empty range: always its start.
+    /// Uniform over a range. An empty range always gives its start.
     Uniform(Range<Duration>),
-    /// As measured: a long tail.
+    /// Given by measured quantiles, which allows a long tail.
     Quantiles(Quantiles),
 }
 
-/// A distribution by its quantiles; what lies between two of them is equally likely.
+/// A distribution that is uniform between each pair of adjacent quantiles.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Quantiles {
-    /// None is shorter.
+    /// The minimum.
     pub min: Duration,
-    /// Half are shorter.
+    /// The 50th percentile.
     pub median: Duration,
-    /// 90 of 100 are shorter.
+    /// The 90th percentile.
     pub p90: Duration,
-    /// 99 of 100 are shorter.
+    /// The 99th percentile.
     pub p99: Duration,
-    /// None is longer.
+    /// The maximum.
     pub max: Duration,
 }
 
-/// Loss in bursts (Gilbert and Elliott), on each link in each direction by itself. Bursts and the
-/// times between them are of exponentially distributed length.
+/// Bursts of loss (the Gilbert-Elliott model), independent for each link and direction. The lengths
+/// of bursts and of the gaps between them are exponentially distributed.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Burst {
     /// Probability (0 to 1) that a packet is lost during a burst.
@@ -66,25 +66,25 @@ pub struct Burst {
     pub every: Duration,
 }
 
-/// What the uplink of a host carries.
+/// The capacity of a host's uplink.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bandwidth {
-    /// Bytes that leave in a second, headers counted.
+    /// Bytes per second, including headers.
     pub bytes_per_s: u64,
-    /// Bytes that may wait. A datagram that does not fit is dropped; a segment of a stream comes
-    /// later.
+    /// The size of the send queue. A datagram that does not fit is dropped, and a segment of a
+    /// stream is delayed.
     pub queue_bytes: u64,
 }
 
-/// A fault out of its range; its author is at fault.
+/// A field of [`Faults`] is out of range.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{field} is {given}, allowed is {allowed}")]
+#[error("{field} is {given}, but must be {allowed}")]
 pub struct FaultError {
-    /// The field, as in `burst.loss`.
+    /// The field, such as `burst.loss`.
     pub field: &'static str,
-    /// The value it has.
+    /// Its value.
     pub given: String,
-    /// The values it may have.
+    /// The allowed values.
     pub allowed: String,
 }
 
@@ -105,7 +105,7 @@ impl Default for Faults {
 }
 
 impl Default for Latency {
-    /// Hosts in one data centre: 200 µs to 1 ms.
+    /// The latency within one data centre: 200 µs to 1 ms.
     fn default() -> Latency {
         Latency::Uniform(Duration::from_micros(200)..Duration::from_millis(1))
     }
@@ -118,7 +118,7 @@ impl From<Range<Duration>> for Latency {
 }
 
 impl Latency {
-    /// One delay.
+    /// Draws one delay.
     pub(in crate::sim) fn draw(&self, dice: &mut Dice) -> Duration {
         match self {
             Latency::Uniform(range) => dice.duration(range),
@@ -131,8 +131,8 @@ impl Latency {
 const PARTS: u64 = 1_000_000;
 
 impl Quantiles {
-    /// The inverse of the distribution at `part` of [`PARTS`]: linear between the quantiles, in
-    /// whole numbers.
+    /// The inverse distribution function at `part / PARTS`, interpolated linearly with integer
+    /// arithmetic.
     fn at(&self, part: u64) -> Duration {
         let steps = [
             (0, self.min),
@@ -153,26 +153,26 @@ impl Quantiles {
     }
 }
 
-/// Within which time a packet arrives where the network is well.
+/// The longest delay of a healthy network.
 const MILD: Duration = Duration::from_millis(300);
 
-/// Longest delay that a path may have, and that a datagram may be held back.
+/// The upper limit for `latency` and `reorder_by`.
 const DELAY_MAX: Duration = Duration::from_secs(60);
 
-/// Longest mean time from burst to burst.
+/// The upper limit for the mean time between the starts of two bursts.
 const BURST_EVERY_MAX: Duration = Duration::from_secs(24 * 3600);
 
-/// The smallest packet that every IPv4 link carries (RFC 791), and the largest there is.
+/// From the smallest MTU that IPv4 allows (RFC 791) to the largest IPv4 packet.
 const MTU: Range<u64> = 68..65_536;
 
-/// The slowest and the fastest uplink: a kilobyte to 100 gigabytes a second.
+/// From one kilobyte to 100 gigabytes a second.
 const BYTES_PER_S: Range<u64> = 1000..100_000_000_001;
 
-/// The shortest queue holds one full packet, the longest one gibibyte.
+/// From one full packet to one gibibyte.
 const QUEUE_BYTES: Range<u64> = 1500..(1 << 30) + 1;
 
 impl Faults {
-    /// The same links when they lose, repeat and reorder nothing.
+    /// A copy without loss, duplication and reordering.
     #[must_use]
     pub fn without_loss(&self) -> Faults {
         Faults {
@@ -185,7 +185,7 @@ impl Faults {
         }
     }
 
-    /// Whether nearly all packets arrive within a third of a second.
+    /// Whether nearly all packets arrive within [`MILD`].
     pub(super) fn are_mild(&self) -> bool {
         let slowest = match &self.latency {
             Latency::Uniform(range) => range.end,
@@ -196,7 +196,7 @@ impl Faults {
         self.loss <= 0.05 && lossless && self.bandwidth.is_none() && slowest <= MILD && !held_back
     }
 
-    /// Every value that is out of its range, in the order of the fields.
+    /// Returns an error for every value that is out of range, in field order.
     pub fn check(&self) -> Vec<FaultError> {
         let mut found = Findings::default();
         match &self.latency {
@@ -245,13 +245,13 @@ impl Burst {
     }
 }
 
-/// What is out of range so far.
+/// The errors found so far.
 #[derive(Default)]
 struct Findings(Vec<FaultError>);
 
 impl Findings {
     fn probability(&mut self, field: &'static str, value: f64) {
-        // What is no number is in no range.
+        // This also rejects NaN.
         if !(0.0..=1.0).contains(&value) {
             self.push(field, value.to_string(), "0 to 1".to_owned());
         }

@@ -1,4 +1,4 @@
-//! What becomes of a packet: loss, delay, duplicates, queues, cuts, partitions.
+//! The virtual network: loss, delay, duplication, queues, cuts and partitions.
 
 mod burst;
 mod faults;
@@ -19,54 +19,54 @@ use crate::time::Time;
 use burst::Weather;
 use uplink::Uplink;
 
-/// Between hosts that are all connected until told otherwise. A host is an IP address.
+/// A network of hosts, identified by IP address. Initially, all hosts can reach each other.
 ///
-/// Cuts are silent: nothing is refused, nothing closed. A loss of 1 is a cut.
+/// A cut drops packets silently, without refusing or closing connections. A loss of 1 is a cut.
 #[derive(Clone, Debug, Default)]
 pub struct Network {
     everywhere: Faults,
-    /// The place of each host that is, or was, not like all others.
+    /// The index of each host that has ever needed its own state.
     places: HashMap<IpAddr, Place>,
     hosts: Vec<Host>,
     links: HashMap<(Place, Place), Faults>,
     cuts: HashSet<(Place, Place)>,
     weather: HashMap<(Place, Place), Weather>,
-    /// Whether any link or host is not like all others: if not, a packet passes without a look.
+    /// Whether any link or host has its own faults. If not, packets skip the lookups.
     mixed: bool,
-    /// Hosts that are switched off.
+    /// The number of hosts that are powered off.
     down: usize,
 }
 
-/// Which of [`Network::hosts`].
+/// An index into [`Network::hosts`].
 type Place = u32;
 
-/// What is special about one host.
+/// The state of one host.
 #[derive(Clone, Debug, Default)]
 struct Host {
     down: bool,
     deaf: bool,
     mute: bool,
-    /// Losses of what it should receive and of what it sends.
+    /// The loss probabilities for incoming and outgoing packets.
     losses: (f64, f64),
-    /// Its side of a partition; 0: that of all that were not named.
+    /// The host's side of the partition. Side 0 has all hosts that were not listed.
     side: usize,
     uplink: Uplink,
-    /// Streams to it go through a proxy.
+    /// Whether incoming streams go through a proxy.
     proxied: bool,
 }
 
-/// What a packet is made of, for its way.
+/// What the network needs to know about a packet.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Packet {
     pub(super) from: IpAddr,
     pub(super) to: IpAddr,
-    /// Without headers.
+    /// The size without headers.
     pub(super) bytes: usize,
     /// When it is sent.
     pub(super) at: Time,
 }
 
-/// Whether a packet is sent now or, if it is lost now, later.
+/// Whether a segment is sent for the first time or retransmitted.
 #[derive(Clone, Copy, Debug)]
 enum Try {
     First,
@@ -87,7 +87,7 @@ impl Network {
         &mut self.everywhere
     }
 
-    /// The faults of one link in one direction: its own from now on.
+    /// The faults of one link in one direction. The link stops following [`Network::faults`].
     pub fn link(&mut self, from: IpAddr, to: IpAddr) -> &mut Faults {
         let link = (self.place(from), self.place(to));
         self.mixed = true;
@@ -96,21 +96,20 @@ impl Network {
             .or_insert_with(|| self.everywhere.clone())
     }
 
-    /// Nothing gets from one host to another; the other way stays open.
+    /// Drops all packets from one host to another. The reverse direction is unaffected.
     pub fn cut(&mut self, from: IpAddr, to: IpAddr) {
         let link = (self.place(from), self.place(to));
         self.mixed = true;
         self.cuts.insert(link);
     }
 
-    /// Nothing gets from one host to another nor back.
+    /// Drops all packets between two hosts.
     pub fn cut_both_ways(&mut self, one: IpAddr, other: IpAddr) {
         self.cut(one, other);
         self.cut(other, one);
     }
 
-    /// Nothing gets from the first to the second host of each of these pairs. Replaces all cuts
-    /// before; none at all ends them.
+    /// Replaces all cuts with a one-way cut for each `(from, to)` pair.
     pub fn set_cuts(&mut self, pairs: impl IntoIterator<Item = (IpAddr, IpAddr)>) {
         self.cuts.clear();
         for (from, to) in pairs {
@@ -118,15 +117,15 @@ impl Network {
         }
     }
 
-    /// Ends the cut from one host to another and the faults of that link.
+    /// Removes the cut and the faults of one link in one direction.
     pub fn mend(&mut self, from: IpAddr, to: IpAddr) {
         let link = (self.place(from), self.place(to));
         self.cuts.remove(&link);
         self.links.remove(&link);
     }
 
-    /// Nothing gets from any of `these` to any of `those` nor back, while all others go on to reach
-    /// both: a partial partition.
+    /// Creates a partial partition: drops all packets between `these` and `those`, while all other
+    /// hosts can still reach both.
     pub fn separate(&mut self, these: &[IpAddr], those: &[IpAddr]) {
         for one in these {
             for other in those.iter().filter(|other| *other != one) {
@@ -135,24 +134,23 @@ impl Network {
         }
     }
 
-    /// Nothing reaches this host.
+    /// Drops all packets to a host.
     pub fn deafen(&mut self, host: IpAddr) {
         self.host_mut(host).deaf = true;
     }
 
-    /// Nothing leaves this host.
+    /// Drops all packets from a host.
     pub fn mute(&mut self, host: IpAddr) {
         self.host_mut(host).mute = true;
     }
 
-    /// What a host should receive, and what it sends, is lost with these probabilities (0 to 1), on
-    /// top of all other losses; two zeros end it.
+    /// Sets additional loss probabilities (0 to 1) for a host's incoming and outgoing packets.
     pub fn lose(&mut self, host: IpAddr, incoming: f64, outgoing: f64) {
         self.host_mut(host).losses = (incoming, outgoing);
     }
 
-    /// Nothing gets from one set of hosts to another; all that are in none make up one more set.
-    /// Replaces the partition before; none at all ends it.
+    /// Partitions the network into these sides, plus one side for all hosts that are not listed.
+    /// Replaces the previous partition, so an empty list ends it.
     pub fn partition(&mut self, sides: &[Vec<IpAddr>]) {
         for host in &mut self.hosts {
             host.side = 0;
@@ -164,7 +162,8 @@ impl Network {
         }
     }
 
-    /// Ends every cut and partition, and the faults of single links and hosts; hosts stay down.
+    /// Removes all cuts, the partition, and the faults of individual links and hosts. Hosts that
+    /// are powered off stay off.
     pub fn heal(&mut self) {
         self.links.clear();
         self.cuts.clear();
@@ -180,14 +179,14 @@ impl Network {
         self.mixed = false;
     }
 
-    /// Streams to a host go through a proxy there, as those of a service mesh do: their callers are
-    /// seen at addresses of the proxy.
+    /// Routes a host's incoming streams through a local proxy, as a service mesh does. The host
+    /// sees the proxy's address instead of the caller's.
     pub fn put_proxy_before(&mut self, host: IpAddr) {
         let place = self.place(host);
         self.hosts[place as usize].proxied = true;
     }
 
-    /// Where the process at a host sees the caller of a stream.
+    /// The peer address that a process on `host` sees for an incoming stream.
     pub(super) fn seen_caller(&self, caller: SocketAddr, host: IpAddr) -> SocketAddr {
         let place = self.places.get(&host);
         let proxied = place.is_some_and(|place| self.hosts[*place as usize].proxied);
@@ -199,7 +198,7 @@ impl Network {
         SocketAddr::new(addr, caller.port())
     }
 
-    /// A host is switched off, or on again.
+    /// Powers a host off or on.
     pub(super) fn set_down(&mut self, host: IpAddr, down: bool) {
         let place = self.place(host);
         let host = &mut self.hosts[place as usize];
@@ -209,7 +208,8 @@ impl Network {
         }
     }
 
-    /// Whether a packet gets from one host to another, loss aside. A host always reaches itself.
+    /// Whether packets can get from one host to another, ignoring random loss. A running host
+    /// always reaches itself.
     pub fn is_open(&self, from: IpAddr, to: IpAddr) -> bool {
         if !self.mixed && self.down == 0 {
             return from == to || self.everywhere.loss < 1.0;
@@ -227,7 +227,7 @@ impl Network {
                 && !self.is_cut(from, to))
     }
 
-    /// Whether nearly all that is sent from one host to another arrives, and soon.
+    /// Whether nearly all packets from one host to another arrive promptly.
     pub(super) fn is_good(&self, from: IpAddr, to: IpAddr) -> bool {
         let loses = |host: Option<&Host>| host.is_some_and(|host| host.losses != (0.0, 0.0));
         self.is_open(from, to)
@@ -237,7 +237,7 @@ impl Network {
                     && self.faults_of(from, to).are_mild())
     }
 
-    /// The delays after which copies of a datagram arrive: none when it is lost.
+    /// The delay of each copy of a datagram. Empty if it is lost.
     pub(super) fn datagram(&mut self, packet: Packet, dice: &mut Dice) -> SmallVec<[Duration; 2]> {
         let mut delays = SmallVec::new();
         let size = packet.bytes + UDP_HEADERS;
@@ -266,8 +266,8 @@ impl Network {
         delays
     }
 
-    /// The delay of a segment of a stream, with the retransmissions that its losses cost; the first
-    /// of them comes after `wait`.
+    /// The delay of a stream segment, including retransmissions. `wait` is the initial
+    /// retransmission timeout.
     pub(super) fn segment(
         &mut self,
         packet: Packet,
@@ -275,7 +275,7 @@ impl Network {
         dice: &mut Dice,
     ) -> Duration {
         let mut sent = self.send_segment(packet);
-        // A segment that waits for a path is retransmitted by the stream, not drawn here.
+        // If the path is cut, the stream schedules the retransmissions itself.
         let open = self.is_open(packet.from, packet.to);
         let mut attempt = Try::First;
         while open && wait < SEGMENT_WAIT && self.lost(packet, sent, attempt, dice) {
@@ -286,8 +286,7 @@ impl Network {
         sent + self.faults_of(packet.from, packet.to).latency.draw(dice)
     }
 
-    /// The most bytes of a stream that go into one segment from one host to another; `None`: it
-    /// does not matter.
+    /// The maximum segment size between two hosts, or `None` if there is no limit.
     pub(super) fn segment_bytes(&self, from: IpAddr, to: IpAddr) -> Option<usize> {
         let faults = self.faults_of(from, to);
         let usual = faults.bandwidth.map(|_| USUAL_MTU);
@@ -295,12 +294,12 @@ impl Network {
         Some(mtu.saturating_sub(TCP_HEADERS).max(1))
     }
 
-    /// Whether what is sent waits for the uplink.
+    /// Whether the bandwidth between two hosts is limited.
     pub(super) fn is_narrow(&self, from: IpAddr, to: IpAddr) -> bool {
         from != to && self.faults_of(from, to).bandwidth.is_some()
     }
 
-    /// How long a datagram waits for its host's uplink; `None`: it is dropped there.
+    /// How long a datagram waits for its host's uplink, or `None` if the queue is full.
     fn send_datagram(&mut self, packet: Packet, size: usize) -> Option<Duration> {
         let Some(bandwidth) = self.bandwidth(packet) else {
             return Some(Duration::ZERO);
@@ -318,14 +317,14 @@ impl Network {
         uplink.segment(packet.bytes + TCP_HEADERS, &bandwidth, packet.at)
     }
 
-    /// What the uplink of a packet carries; a packet to its own host needs none.
+    /// The bandwidth limit that applies to a packet. Loopback traffic has none.
     fn bandwidth(&self, packet: Packet) -> Option<Bandwidth> {
         let faults = self.faults_of(packet.from, packet.to);
         let uses = packet.from != packet.to;
         faults.bandwidth.filter(|_| uses)
     }
 
-    /// Whether a packet is lost that was sent `after` it was handed over.
+    /// Draws whether a packet is lost if it is transmitted `after` later than `packet.at`.
     fn lost(&mut self, packet: Packet, after: Duration, attempt: Try, dice: &mut Dice) -> bool {
         let faults = self.faults_of(packet.from, packet.to);
         let (loss, burst) = (faults.loss, faults.burst);
@@ -342,7 +341,7 @@ impl Network {
         let Some(burst) = burst else { return false };
         let link = (self.place(packet.from), self.place(packet.to));
         let present = self.weather.entry(link).or_default();
-        // The weather of a retransmission is the future's: others must not meet it today.
+        // A retransmission samples a future time, which must not affect packets sent before then.
         let mut future = *present;
         let weather = match attempt {
             Try::First => present,
@@ -374,7 +373,7 @@ impl Network {
         self.hosts.get(*place as usize)
     }
 
-    /// A host that is about to be hurt.
+    /// A host's state, for setting a fault.
     fn host_mut(&mut self, host: IpAddr) -> &mut Host {
         self.mixed = true;
         self.host_at(host)
@@ -395,24 +394,25 @@ impl Network {
     }
 }
 
-/// Headers of IPv4 and UDP.
+/// The size of the IPv4 and UDP headers.
 const UDP_HEADERS: usize = 28;
 
-/// Headers of IPv4 and TCP.
+/// The size of the IPv4 and TCP headers.
 const TCP_HEADERS: usize = 40;
 
-/// The largest packet of Ethernet.
+/// The MTU of Ethernet.
 const USUAL_MTU: usize = 1500;
 
-/// A segment is lost no more once it waits so long: its fifth loss, or its third while a
-/// connection is opened.
+/// A segment is not lost again once its retransmission timeout reaches this value. That allows five
+/// losses, or three while a connection is being opened.
 const SEGMENT_WAIT: Duration = Duration::from_secs(6);
 
-/// Shortest retransmission timeout of Linux's TCP.
+/// The minimum retransmission timeout of Linux's TCP.
 pub(super) const RETRANSMIT_MIN: Duration = Duration::from_millis(200);
 
-/// The same while a connection is opened, when no round-trip time is known (RFC 6298).
+/// The retransmission timeout while a connection is opened, when no round-trip time is known (RFC
+/// 6298).
 pub(super) const RETRANSMIT_FIRST: Duration = Duration::from_secs(1);
 
-/// Longest retransmission timeout of Linux's TCP.
+/// The maximum retransmission timeout of Linux's TCP.
 pub(super) const RETRANSMIT_MAX: Duration = Duration::from_secs(120);

@@ -1,4 +1,4 @@
-//! What becomes of packets, without nodes.
+//! Tests of the network alone, without nodes.
 
 use std::net::IpAddr;
 use std::ops::Range;
@@ -36,19 +36,19 @@ fn datagrams_meet_the_faults_of_their_link() {
     let arrived = count(&mut network, &mut dice, 1, 2);
     assert!(
         (700..800).contains(&arrived),
-        "{arrived} of 1000 at a loss of a quarter"
+        "{arrived} of 1000 arrived at 25% loss"
     );
     assert_eq!(
         count(&mut network, &mut dice, 2, 1),
         1000,
-        "the other way is as it was"
+        "the reverse direction is unaffected"
     );
     network.heal();
     network.faults().duplicate = 0.5;
     let arrived = count(&mut network, &mut dice, 1, 2);
     assert!(
         (1400..1600).contains(&arrived),
-        "{arrived} of 1000 with half of them doubled"
+        "{arrived} arrived of 1000 sent at 50% duplication"
     );
 }
 
@@ -77,13 +77,13 @@ fn cuts_deafness_muteness_and_partitions_close_paths() {
     network.heal();
     assert!(
         !network.is_open(host(1), host(2)),
-        "healing switches no host on"
+        "healing does not power hosts on"
     );
 }
 
 const MS: Duration = Duration::from_millis(1);
 
-/// A network without chance: every packet takes a millisecond.
+/// A network with a constant latency of one millisecond.
 fn exact(faults: Faults) -> Network {
     Network::new(Faults {
         latency: (MS..MS).into(),
@@ -91,7 +91,7 @@ fn exact(faults: Faults) -> Network {
     })
 }
 
-/// How many of `count` datagrams sent at once arrive.
+/// Sends `count` datagrams at once, and returns how many arrive.
 fn arrive(network: &mut Network, count: usize, from: u8, to: u8) -> usize {
     let mut dice = Dice::new(1);
     let mut once = || {
@@ -140,7 +140,10 @@ fn a_host_can_lose_what_it_hears_or_what_it_says() {
     }
     network.lose(host(1), 1.0, 0.0);
     assert_eq!(counts(&mut network), [1000, 0, 1000, 1000]);
-    assert!(!network.is_open(host(2), host(1)), "nor do streams pass");
+    assert!(
+        !network.is_open(host(2), host(1)),
+        "streams are blocked too"
+    );
     network.lose(host(1), 0.0, 1.0);
     assert!(!network.is_open(host(1), host(2)));
     assert!(network.is_open(host(2), host(1)));
@@ -205,7 +208,10 @@ fn bursts_lose_packets_in_a_row_on_each_link_by_itself() {
             .map(|pair| pair[1])
             .collect();
         let goes_on = share(&after_a_loss);
-        assert!(goes_on > 0.97, "a burst goes on: {goes_on}");
+        assert!(
+            goes_on > 0.97,
+            "a loss is usually followed by another: {goes_on}"
+        );
     }
     let both: Vec<bool> = lost[0]
         .iter()
@@ -214,7 +220,7 @@ fn bursts_lose_packets_in_a_row_on_each_link_by_itself() {
         .collect();
     assert!(
         share(&both) < 0.03,
-        "the ways are hurt apart: {}",
+        "the two directions are independent: {}",
         share(&both)
     );
 }
@@ -238,7 +244,7 @@ fn what_a_segment_meets_later_is_not_todays_weather() {
     }
 }
 
-/// 1,000 packets of 1,000 bytes in a second, and five of them may wait.
+/// An uplink for 1,000 packets of 1,000 bytes a second, with a queue of five packets.
 const NARROW: Bandwidth = Bandwidth {
     bytes_per_s: 1_000_000,
     queue_bytes: 5000,
@@ -259,15 +265,19 @@ fn datagrams_wait_behind_each_other_and_what_does_not_fit_is_dropped() {
         let packet = packet(from, to, 1000 - UDP_HEADERS, Time::ZERO + at);
         network.datagram(packet, &mut dice).first().copied()
     };
-    // Whomever they go to, they leave through one uplink.
+    // Packets to all destinations share one uplink.
     let delays: Vec<_> = (0..7).map(|to| send(Duration::ZERO, 1, 2 + to)).collect();
     let fits: Vec<_> = (2..7).map(|ms| Some(ms * MS)).collect();
     assert_eq!(delays[..5], fits[..]);
     assert_eq!(delays[5..], [None, None]);
     assert_eq!(send(Duration::ZERO, 3, 1), Some(2 * MS), "another host");
     assert_eq!(send(Duration::ZERO, 1, 1), Some(MS), "itself");
-    assert_eq!(send(MS, 1, 2), Some(6 * MS), "one has left");
-    assert_eq!(send(20 * MS, 1, 2), Some(2 * MS), "all have left");
+    assert_eq!(
+        send(MS, 1, 2),
+        Some(6 * MS),
+        "one packet has left the queue"
+    );
+    assert_eq!(send(20 * MS, 1, 2), Some(2 * MS), "the queue is empty");
 }
 
 #[test]
@@ -281,14 +291,14 @@ fn segments_wait_without_end_and_leave_room_for_datagrams() {
     for count in 1..=20 {
         assert_eq!(segment(&mut network, &mut dice), (count + 1) * MS);
     }
-    // Half of the queue is theirs: 2.5 packets.
+    // Segments occupy half of the queue: 2.5 packets.
     let datagram = packet(1, 2, 1000 - UDP_HEADERS, Time::ZERO);
     let mut delays = || network.datagram(datagram, &mut dice).first().copied();
     let half = Duration::from_micros(2500);
     assert_eq!(delays(), Some(half + 2 * MS));
     assert_eq!(delays(), Some(half + 3 * MS));
     assert_eq!(delays(), None);
-    // Nothing is sent twice as fast: what came between is paid for.
+    // The datagrams in between used bandwidth too, so they delay the next segment.
     assert_eq!(segment(&mut network, &mut dice), (20 + 2 + 1 + 1) * MS);
 }
 
@@ -401,17 +411,17 @@ fn every_fault_out_of_its_range_is_named() {
     assert_eq!(
         words,
         [
-            "latency.max is 1ms, allowed is 2ms to 60s",
-            "loss is -0.1, allowed is 0 to 1",
-            "datagram_loss is NaN, allowed is 0 to 1",
-            "burst.loss is 1.5, allowed is 0 to 1",
-            "burst.every is 10ms, allowed is 11ms to 86400s",
-            "duplicate is 2, allowed is 0 to 1",
-            "reorder is inf, allowed is 0 to 1",
-            "reorder_by is 100s, allowed is 0ns to 60s",
-            "bandwidth.bytes_per_s is 0, allowed is 1000 to 100000000000",
-            "bandwidth.queue_bytes is 1, allowed is 1500 to 1073741824",
-            "mtu is 67, allowed is 68 to 65535",
+            "latency.max is 1ms, but must be 2ms to 60s",
+            "loss is -0.1, but must be 0 to 1",
+            "datagram_loss is NaN, but must be 0 to 1",
+            "burst.loss is 1.5, but must be 0 to 1",
+            "burst.every is 10ms, but must be 11ms to 86400s",
+            "duplicate is 2, but must be 0 to 1",
+            "reorder is inf, but must be 0 to 1",
+            "reorder_by is 100s, but must be 0ns to 60s",
+            "bandwidth.bytes_per_s is 0, but must be 1000 to 100000000000",
+            "bandwidth.queue_bytes is 1, but must be 1500 to 1073741824",
+            "mtu is 67, but must be 68 to 65535",
         ]
     );
     let unsorted = Faults {
@@ -425,5 +435,5 @@ fn every_fault_out_of_its_range_is_named() {
         ..Faults::default()
     };
     let words: Vec<String> = unsorted.check().iter().map(FaultError::to_string).collect();
-    assert_eq!(words, ["latency.p90 is 2ms, allowed is 3ms to 60s"]);
+    assert_eq!(words, ["latency.p90 is 2ms, but must be 3ms to 60s"]);
 }

@@ -1,22 +1,23 @@
-//! The one queue through which a host sends.
+//! A host's send queue.
 
 use std::time::Duration;
 
 use super::faults::Bandwidth;
 use crate::time::Time;
 
-/// When what was handed over is out. Streams fill at most half of the queue, as Linux's small
-/// queues have it: the rest waits in the kernels' socket buffers, so that datagrams find room.
+/// Tracks when queued data will have been sent. As with Linux's TCP Small Queues, streams fill at
+/// most half of the queue. The rest of their data waits in socket buffers, which leaves room for
+/// datagrams.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Uplink {
-    /// When the queue is empty.
+    /// When the queue will be empty.
     queue: Time,
-    /// When all is out, with what streams hold back.
+    /// When the socket buffers will be empty too.
     all: Time,
 }
 
 impl Uplink {
-    /// How long a datagram of `bytes` takes to leave; `None`: it does not fit and is dropped.
+    /// How long a datagram takes to leave the host, or `None` if the queue is full.
     pub(super) fn datagram(
         &mut self,
         bytes: usize,
@@ -34,7 +35,7 @@ impl Uplink {
         Some(waits + takes)
     }
 
-    /// How long a segment of `bytes` takes to leave.
+    /// How long a segment takes to leave the host.
     pub(super) fn segment(&mut self, bytes: usize, bandwidth: &Bandwidth, now: Time) -> Duration {
         self.all = self.all.max(self.queue).max(now) + bandwidth.time(bytes as u64);
         let leaves = self.all.since(now);

@@ -1,4 +1,4 @@
-//! Who is apart from whom by a partition: a death across it is neither true nor false.
+//! Tracks partitions, because a death reported across one is neither a true nor a false positive.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::agreement::{Evidence, Finding};
 use crate::time::Time;
 
-/// Members that a partition keeps from all others.
+/// The members that a partition separates from all others.
 #[derive(Debug, Default)]
 pub(super) struct Apart {
     members: BTreeSet<usize>,
@@ -21,23 +21,23 @@ impl Apart {
         }
     }
 
-    /// The partition is over; what it has caused comes out until then.
+    /// Ends the partition. Its effects are still expected for the `recovery` time.
     pub(super) fn end(&mut self, now: Time, recovery: Duration) {
         self.until = Some(now + recovery);
     }
 
-    /// Whether there is one, or was until lately.
+    /// Whether a partition is active or has ended recently.
     pub(super) fn is_any(&self, at: Time) -> bool {
         !self.members.is_empty() && self.until.is_none_or(|until| at <= until)
     }
 
-    /// Whether it keeps, or kept until lately, one from the other.
+    /// Whether an active or recent partition separates two members.
     pub(super) fn is_between(&self, one: usize, other: usize, at: Time) -> bool {
         self.members.contains(&one) != self.members.contains(&other) && self.is_any(at)
     }
 
-    /// Whether it keeps, or kept until lately, the subject of a case from all who did not reach it.
-    /// The removed side of a partition hears of its own verdicts when that is over.
+    /// Whether an active or recent partition separates `subject` from every witness that failed to
+    /// reach it. The removed side only learns of its own verdicts after the partition ends.
     pub(super) fn explains(
         &self,
         evidence: &Evidence,

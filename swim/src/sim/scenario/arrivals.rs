@@ -1,21 +1,21 @@
-//! Who is there when: what a step says of members must be so when it happens.
+//! Computes when members start, to validate that a step's members exist when it runs.
 
 use std::time::Duration;
 
 use super::{Fault, Scenario, Step, Whom};
 use crate::limits;
 
-/// When members start, from the start of the measured part.
+/// The start times of members, relative to the start of the measured phase.
 #[derive(Debug)]
 pub(super) struct Arrivals {
-    /// Those that are there before it begins.
+    /// The number of members that start before the measured phase.
     before: usize,
-    /// The starts of all others, in order; names go by it.
+    /// The start times of the other members, sorted. Names are assigned in this order.
     starts: Vec<Duration>,
 }
 
 impl Arrivals {
-    /// Of a scenario, as far as its steps are in their ranges.
+    /// Computes the start times. Tolerates steps that are out of range.
     pub(super) fn of(scenario: &Scenario) -> Arrivals {
         let others = scenario.members.saturating_sub(1).min(limits::MEMBERS);
         let start = &scenario.start;
@@ -35,8 +35,7 @@ impl Arrivals {
             let each = step.spans(scenario.duration).flat_map(|(from, _)| {
                 let spacing = step.spacing;
                 let nth = move |place| from.saturating_add(spacing.saturating_mul(place));
-                // All that follow one that comes too late do so as well: nobody counts to four
-                // billion.
+                // Stop at the first start after the end, because `count` may be in the billions.
                 (0..count).map(nth).take_while(|at| *at < scenario.duration)
             });
             let room = limits::MEMBERS.saturating_sub(starts.len());
@@ -46,27 +45,27 @@ impl Arrivals {
         Arrivals { before, starts }
     }
 
-    /// How many there are at last.
+    /// The total number of members.
     pub(super) fn all(&self) -> usize {
         self.before + self.starts.len()
     }
 
-    /// How many are there when something happens at `at`.
+    /// The number of members that have started before `at`.
     pub(super) fn at(&self, at: Duration) -> usize {
         self.before + self.starts.partition_point(|start| *start < at)
     }
 
-    /// When the member with this number starts, if that is in the measured part.
+    /// When a member starts, or `None` if that is not during the measured phase.
     pub(super) fn start_of(&self, number: usize) -> Option<Duration> {
         self.starts.get(number.checked_sub(self.before)?).copied()
     }
 }
 
-/// Occurrences of a step that are looked at before it is run.
+/// The most occurrences of a step that validation examines.
 const OCCURRENCES: u32 = 10_000;
 
 impl Step {
-    /// How often it begins in a measured part of this length.
+    /// How many times the step begins in a measured phase of this length.
     pub(super) fn occurrences(&self, duration: Duration) -> u128 {
         let Some(every) = self.every.filter(|every| !every.is_zero()) else {
             return 1;
@@ -77,7 +76,7 @@ impl Step {
             .map_or(fitting, |times| fitting.min(u128::from(times)))
     }
 
-    /// From when until when it lasts, each time.
+    /// The start and end of each occurrence.
     pub(super) fn spans(&self, duration: Duration) -> impl Iterator<Item = (Duration, Duration)> {
         let times = self.occurrences(duration).min(u128::from(OCCURRENCES)) as u32;
         let every = self.every.unwrap_or(Duration::ZERO);

@@ -1,4 +1,4 @@
-//! Scenarios with names: what an operator wants to know before anything else.
+//! Built-in scenarios, which answer an operator's most common questions.
 
 use std::time::Duration;
 
@@ -6,45 +6,45 @@ use super::{Fault, Scenario, Start, Step, Whom};
 use crate::config::Config;
 use crate::sim::network::{Burst, Faults};
 
-/// A scenario that is made for any number of members and any settings.
+/// A scenario that adapts to any number of members and any settings.
 #[derive(Debug)]
 pub struct BuiltIn {
-    /// The word for it.
+    /// The name used on the command line and in scenario files.
     pub name: &'static str,
-    /// One sentence for listings, without a full stop.
+    /// A one-line description for listings, without a full stop.
     pub about: &'static str,
-    /// Members when nothing else is asked for.
+    /// The default number of members.
     pub members: usize,
-    /// Fewer members have no such scenario.
+    /// The minimum number of members.
     pub least: usize,
     build: fn(&Surroundings<'_>) -> Plan,
 }
 
-/// What one is made for.
+/// The parameters that a scenario adapts to.
 struct Surroundings<'a> {
     members: usize,
     config: &'a Config,
     network: &'a Faults,
 }
 
-/// What makes one differ from [`Scenario::quiet`].
+/// How a scenario differs from [`Scenario::quiet`].
 struct Plan {
     duration: Duration,
     steps: Vec<Step>,
 }
 
-/// All of them, in the order of listings.
+/// All built-in scenarios, in listing order.
 pub static ALL: [BuiltIn; 10] = [
     BuiltIn {
         name: "quiet",
-        about: "Nothing happens: what does watching cost?",
+        about: "No faults: the cost of an idle cluster",
         members: 50,
         least: 1,
         build: |_| Plan::of(SECOND * 60, []),
     },
     BuiltIn {
         name: "bootstrap",
-        about: "One seed, 10 s later all others at once: when do all know all?",
+        about: "All members join one seed at once, 10 s after it starts",
         members: 100,
         least: 2,
         build: |_| Plan::of(SECOND * 120, []),
@@ -58,49 +58,49 @@ pub static ALL: [BuiltIn; 10] = [
     },
     BuiltIn {
         name: "mass-crash",
-        about: "A third of all hosts is switched off at once",
+        about: "A third of the hosts lose power at once",
         members: 60,
         least: 2,
         build: mass_crash,
     },
     BuiltIn {
         name: "partition",
-        about: "Half cannot reach the other half for 60 s",
+        about: "The cluster is split in half for 60 s",
         members: 50,
         least: 2,
         build: partition,
     },
     BuiltIn {
         name: "flip-flop",
-        about: "A tenth receives nothing for 20 s of every 40 s",
+        about: "10% of the members receive nothing for 20 s of every 40 s",
         members: 50,
         least: 2,
         build: flip_flop,
     },
     BuiltIn {
         name: "lossy",
-        about: "60 s without 25 % of all datagrams, then 60 s of loss in bursts",
+        about: "25% datagram loss for 60 s, then bursts of loss for 60 s",
         members: 50,
         least: 2,
         build: lossy,
     },
     BuiltIn {
         name: "slow-members",
-        about: "A tenth runs late, a tenth is stopped 2 s of every 2.5 s",
+        about: "10% are starved of CPU, and 10% pause for 2 s of every 2.5 s",
         members: 50,
         least: 2,
         build: slow_members,
     },
     BuiltIn {
         name: "rolling-restart",
-        about: "Everybody is restarted once, one by one, within two minutes",
+        about: "Every member restarts once, in turn, within two minutes",
         members: 50,
         least: 2,
         build: rolling_restart,
     },
     BuiltIn {
         name: "churn",
-        about: "Members join, leave, crash and come back for three minutes",
+        about: "Members join, leave, crash and restart for three minutes",
         members: 50,
         least: 2,
         build: churn,
@@ -109,16 +109,16 @@ pub static ALL: [BuiltIn; 10] = [
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// When the first thing happens.
+/// When the first fault begins.
 const ONSET: Duration = Duration::from_secs(5);
 
 impl BuiltIn {
-    /// The one with this name.
+    /// Finds a built-in scenario by name.
     pub fn named(name: &str) -> Option<&'static BuiltIn> {
         ALL.iter().find(|built_in| built_in.name == name)
     }
 
-    /// The scenario for so many members with these settings on such a network.
+    /// Builds the scenario for this cluster size, these settings and this network.
     pub fn scenario(&self, members: usize, config: &Config, network: &Faults) -> Scenario {
         let Plan { duration, steps } = (self.build)(&Surroundings {
             members,
@@ -179,7 +179,7 @@ fn partition(around: &Surroundings<'_>) -> Plan {
     Plan::of(duration, [apart])
 }
 
-/// Rapid (USENIX ATC 2018, section 7.2): iptables rules for INPUT that come and go.
+/// From Rapid (USENIX ATC 2018, section 7.2), which toggles iptables rules on the INPUT chain.
 fn flip_flop(around: &Surroundings<'_>) -> Plan {
     let deaf = Fault::Loss {
         incoming: 1.0,
@@ -218,7 +218,7 @@ fn slow_members(around: &Surroundings<'_>) -> Plan {
     Plan::of(SECOND * 65 + around.patience(), [starved, stopped])
 }
 
-/// Two minutes for all, whatever their number: that is how often something restarts.
+/// The restarts take two minutes in total, so their rate grows with the number of members.
 fn rolling_restart(around: &Surroundings<'_>) -> Plan {
     let count = u32::try_from(around.members.max(1)).unwrap_or(u32::MAX);
     let restarts = Step {
@@ -248,18 +248,19 @@ impl Surroundings<'_> {
     }
 }
 
-/// How long members with these settings may take to agree once nothing is wrong any more: lost
-/// ones are contacted now and then, and those that are gone are noticed. At least two minutes.
+/// The time that members with these settings may need to agree after all faults have ended. It
+/// allows for reconnecting to lost members and detecting dead ones, and is at least two minutes.
 pub fn time_to_agree(members: usize, config: &Config) -> Duration {
     let contacts = config.reconnect_interval.saturating_mul(4);
     let all = contacts.saturating_add(patience(members, config));
     all.clamp(SECOND * 120, PATIENCE_MAX)
 }
 
-/// Long enough for all to learn of a host that says nothing any more: a probe to it comes, fails,
-/// is repeated through relays, and the suspicion that follows runs to its end.
+/// Enough time for all members to detect a silent host: the wait for its next probe, the direct and
+/// indirect probe timeouts, and the longest suspicion.
 fn patience(members: usize, config: &Config) -> Duration {
-    // More than log10(members), by which suspicions grow, and the same on every machine.
+    // Suspicions grow with log10(members). The digit count is an upper bound that is the same on
+    // every machine.
     let digits = members.max(10).to_string().len() as u32;
     let suspicion = config.suspicion;
     let suspicion = suspicion.saturating_mul(config.suspicion_max_factor.max(1));
@@ -272,7 +273,7 @@ fn patience(members: usize, config: &Config) -> Duration {
     Duration::from_secs(all.as_secs()) + ONSET * 2
 }
 
-/// Longer than any settings in their ranges ask for.
+/// Longer than any valid settings require.
 const PATIENCE_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What makes a scenario one that cannot be run: everything at once.
+//! Validation of scenarios. All errors are reported together.
 
 mod step;
 
@@ -9,35 +9,43 @@ use super::arrivals::Arrivals;
 use super::{Fault, Scenario, ScenarioError, Whom};
 use crate::limits;
 
-/// Longest measured part.
+/// The maximum length of the measured phase.
 const DURATION_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
-/// Longest time from one start to the next, and of settling and quiet.
+/// The upper limit for each duration in `Start`.
 const START_MAX: Duration = Duration::from_secs(3600);
 
 impl Scenario {
-    /// Everything that is wrong, in the order of the fields. An empty list: it can be run.
+    /// Returns all errors, in field order. If there are none, the scenario can be run.
     pub fn check(&self) -> Vec<ScenarioError> {
         let mut found = Findings(Vec::new());
         found.number("members", self.members, 1, limits::MEMBERS);
         let end = self.members_in_the_end();
         if self.members <= limits::MEMBERS && end > limits::MEMBERS {
-            let given = format!("{} with those who join", end);
-            let allowed = format!("allowed are {} with them", limits::MEMBERS);
+            let given = format!("{} including those that join later", end);
+            let allowed = format!("but must be at most {} in total", limits::MEMBERS);
             found.push("members", given, allowed);
         }
         let expected = self.config.expect;
         if self.config.parts.verdicts && (1..expected).contains(&end) {
-            let allowed = format!("allowed is {expected} or more, so many are expected (`expect`)");
+            let allowed = format!("but must be at least {expected}, the value of `expect`");
             found.push("members", end.to_string(), allowed);
         }
         for error in self.config.check() {
             let field = format!("settings.{}", error.setting);
-            found.push(&field, error.given, format!("allowed is {}", error.allowed));
+            found.push(
+                &field,
+                error.given,
+                format!("but must be {}", error.allowed),
+            );
         }
         for error in self.network.check() {
             let field = format!("network.{}", error.field);
-            found.push(&field, error.given, format!("allowed is {}", error.allowed));
+            found.push(
+                &field,
+                error.given,
+                format!("but must be {}", error.allowed),
+            );
         }
         let start = &self.start;
         let zero = Duration::ZERO;
@@ -65,14 +73,13 @@ impl Scenario {
             check.all();
         }
         self.check_overlaps("partition", &mut found, |fault| *fault == Fault::Partition);
-        self.check_overlaps("change of the network", &mut found, |fault| {
+        self.check_overlaps("network change", &mut found, |fault| {
             matches!(fault, Fault::Network(_))
         });
         found.0
     }
 
-    /// Members that may be there in the end: those at the start and all that join, also when others
-    /// leave.
+    /// The initial members plus all that join later. Members that leave are not subtracted.
     pub fn members_in_the_end(&self) -> usize {
         let joins = self.steps.iter().filter(|step| step.what == Fault::Join);
         let joining = joins.map(|step| match step.whom {
@@ -85,7 +92,8 @@ impl Scenario {
         joining.fold(self.members, usize::saturating_add)
     }
 
-    /// There is one partition at a time, and one change of the network.
+    /// Checks that no two steps of one kind overlap. Only one partition and one network change can
+    /// be active at a time.
     fn check_overlaps(&self, noun: &str, found: &mut Findings, of: fn(&Fault) -> bool) {
         let steps = self.steps.iter().enumerate();
         let mut spans: Vec<(Duration, Duration, usize)> = steps
@@ -101,27 +109,28 @@ impl Scenario {
         if let Some((&(_, until, before), &(from, _, after))) = pairs.next() {
             let (until, before) = (written(until), before + 1);
             let allowed = format!(
-                "when the {noun} of step {before}, until {until}, is not over: only one at a time"
+                "which overlaps the {noun} of step {before}: that lasts until {until} and only \
+                 one can be active at a time"
             );
             found.push(&format!("steps[{after}].at"), written(from), allowed);
         }
     }
 }
 
-/// What is wrong so far.
+/// The errors found so far.
 struct Findings(Vec<ScenarioError>);
 
 impl Findings {
     fn number(&mut self, field: &str, value: usize, low: usize, high: usize) {
         if !(low..=high).contains(&value) {
-            let allowed = format!("allowed is {low} to {high}");
+            let allowed = format!("but must be {low} to {high}");
             self.push(field, value.to_string(), allowed);
         }
     }
 
     fn duration(&mut self, field: &str, value: Duration, low: Duration, high: Duration) {
         if !(low..=high).contains(&value) {
-            let allowed = format!("allowed is {} to {}", written(low), written(high));
+            let allowed = format!("but must be {} to {}", written(low), written(high));
             self.push(field, written(value), allowed);
         }
     }
@@ -135,7 +144,7 @@ impl Findings {
     }
 }
 
-/// A duration for messages.
+/// Formats a duration for an error message.
 fn written(duration: Duration) -> String {
     format!("{duration:?}")
 }

@@ -1,4 +1,4 @@
-//! Cuts between some members and some others, of which several may last at once.
+//! Cuts between two groups of members. Several can be active at a time.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use super::faults::Lasting;
 use super::run::{Due, Run};
 use super::{Fault, Whom};
 
-/// What a step keeps apart.
+/// An active cut, and the step that caused it.
 #[derive(Clone, Debug)]
 pub(super) struct Severed {
     step: usize,
@@ -16,7 +16,7 @@ pub(super) struct Severed {
     both_ways: bool,
 }
 
-/// Whom a step concerns, and the other side where it has one.
+/// The members that a step affects, and the other side if it has one.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Sides {
     pub(super) these: Vec<usize>,
@@ -24,7 +24,8 @@ pub(super) struct Sides {
 }
 
 impl Run {
-    /// Draws both sides; nobody is on both. Names go first: they are meant as they stand.
+    /// Chooses two disjoint sides. Named members are assigned first, so that a random choice cannot
+    /// take them.
     pub(super) fn sides(&mut self, whom: &Whom, others: Option<&Whom>) -> Sides {
         let Some(others) = others else {
             let these = self.chosen(whom, &[]);
@@ -43,11 +44,11 @@ impl Run {
         Sides { these, others }
     }
 
-    /// The step cuts its sides off from each other.
+    /// Begins a step's cut.
     pub(super) fn sever(&mut self, step: usize, sides: &Sides, lasts: Option<Duration>) {
         let now = self.cluster.now();
         let fault = self.scenario.steps[step].what.clone();
-        // Between some and all others nothing is wrong with the others.
+        // If some members are cut off from all others, the others still count as healthy.
         let all = fault.others() == Some(&Whom::All);
         let others = sides.others.iter().filter(|_| !all);
         for member in sides.these.iter().chain(others) {
@@ -66,7 +67,7 @@ impl Run {
         }
     }
 
-    /// What the step kept apart is so no more.
+    /// Ends a step's cut.
     pub(super) fn mend(&mut self, step: usize) {
         self.severed.retain(|severed| severed.step != step);
         self.cut_as_severed();

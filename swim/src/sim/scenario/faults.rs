@@ -1,7 +1,7 @@
-//! What is done to members, and how what lasts at once goes together.
+//! Applies the faults of steps to members.
 //!
-//! Of each member the faults that last are kept; how its process stands follows from all of them.
-//! So any may begin and end while others last.
+//! Each member has a list of active faults, and the state of its process is derived from the whole
+//! list. Faults can therefore overlap in any way.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::Fault;
 use super::run::{Due, Run};
 use crate::sim::{Condition, Pid};
 
-/// A fault that lasts, and the step it is of.
+/// An active fault, and the step that caused it.
 #[derive(Clone, Debug)]
 pub(super) struct Lasting {
     step: usize,
@@ -22,7 +22,7 @@ impl Lasting {
     }
 }
 
-/// How often it is looked whether one that says goodbye is gone, so that it can start again.
+/// The interval for polling whether a leaving member has exited and can be restarted.
 const GOODBYE: Duration = Duration::from_millis(100);
 
 impl Run {
@@ -46,7 +46,7 @@ impl Run {
         let now = self.cluster.now();
         let step = &self.scenario.steps[number];
         let (fault, lasts) = (step.what.clone(), step.lasts);
-        // Whoever is down cannot be hurt, and whoever is stopped cannot say goodbye.
+        // Faults do not affect a member that is down, and a paused member cannot leave.
         let goodbye = fault == Fault::Leave;
         if !self.is_up(member) || (goodbye && !self.is_running(member)) {
             return;
@@ -76,7 +76,7 @@ impl Run {
             | Fault::PartialPartition(_)
             | Fault::Join
             | Fault::Network(_) => {
-                unreachable!("these do not happen to one member: `occur` has done them")
+                unreachable!("`occur` handles the faults that do not apply to a single member")
             }
         }
         self.lasting[member].push(Lasting {
@@ -102,7 +102,7 @@ impl Run {
             }
             Fault::Cut(_) | Fault::PartialPartition(_) => self.mend(number),
             Fault::Leave if self.is_up(member) && self.has(member, number) => {
-                // It still says goodbye.
+                // The member is still leaving.
                 self.plan(now + GOODBYE, Due::End(number, member));
             }
             Fault::Crash
@@ -127,7 +127,7 @@ impl Run {
             .any(|lasting| lasting.step == step)
     }
 
-    /// The fault of this step is over for a member, if it had it.
+    /// Ends a step's fault for a member, if the member has it.
     pub(super) fn let_go(&mut self, member: usize, step: usize) {
         if !self.has(member, step) {
             return;
@@ -147,7 +147,7 @@ impl Run {
         let pid = self.cluster.restart(self.members[member]);
         self.members[member] = pid;
         self.measure.restarted(member, pid, now);
-        // What was done to the process ended with it; what was done to its host goes on.
+        // Faults of the process end with it, but faults of its host remain.
         self.lasting[member].retain(|lasting| {
             let fault = &lasting.fault;
             let of_process = matches!(fault, Fault::Pause | Fault::Block | Fault::BlockProber);
@@ -164,7 +164,7 @@ impl Run {
         }
     }
 
-    /// Ends all that lasts, but that the dead stay dead.
+    /// Ends all faults. Dead members stay dead.
     pub(super) fn end_all(&mut self) {
         for member in 0..self.members.len() {
             self.lasting[member].retain(|lasting| ends(&lasting.fault));
@@ -176,13 +176,13 @@ impl Run {
         *self.cluster.network().faults() = links;
     }
 
-    /// Whether nothing lasts but death, and what does no harm.
+    /// Whether the only active faults are dead members and harmless ones.
     pub(super) fn is_calm(&self) -> bool {
         let mut lasting = self.lasting.iter().flatten();
         lasting.all(|lasting| ends(&lasting.fault) || lasting.fault.is_harmless())
     }
 
-    /// Makes a process stand as all that lasts says.
+    /// Brings a member's process into the state that its active faults require.
     fn shape(&mut self, member: usize) {
         if !self.is_up(member) {
             return;
@@ -233,7 +233,7 @@ impl Run {
     }
 }
 
-/// Whether the process is gone while it lasts.
+/// Whether the process is down during this fault.
 fn ends(fault: &Fault) -> bool {
     matches!(fault, Fault::Crash | Fault::CrashHost | Fault::Leave)
 }

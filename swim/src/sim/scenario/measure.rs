@@ -1,4 +1,4 @@
-//! What is measured of a run: who told what about whom, who was well then, what it cost.
+//! Measures a run: detection times, false positives and traffic.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +14,7 @@ use crate::sim::checks::{self, Gone, Property, Violation};
 use crate::sim::{Cluster, Condition, Pid, Traffic};
 use crate::time::Time;
 
-/// Follows a run.
+/// Collects the measurements of a run.
 #[derive(Debug)]
 pub(super) struct Measure {
     began: Option<Time>,
@@ -24,48 +24,48 @@ pub(super) struct Measure {
     by_name: HashMap<String, usize>,
     by_pid: Vec<usize>,
     fates: Vec<Open>,
-    /// Deaths told by one that was well, by subject and teller.
+    /// How often a healthy observer has reported a subject dead, by `(subject, observer)`.
     deaths: BTreeMap<(usize, usize), u32>,
-    /// Whom each member suspects, by teller and subject.
+    /// The current suspicions, as `(observer, subject)`.
     suspected: BTreeSet<(usize, usize)>,
     apart: Apart,
-    /// Of each process: at the start of the measured part, and a second ago.
+    /// Each process's counters at the start of the measured phase, and one second ago.
     before: Vec<Traffic>,
     second: Vec<Traffic>,
     keep_series: bool,
-    /// Whether the network is without fault throughout.
+    /// Whether the network only ever delays packets.
     clean: bool,
-    /// Whether nothing happens: there are no steps.
+    /// Whether the scenario has no steps.
     quiet: bool,
-    /// Whether a death is a verdict; else it is what one member believes.
+    /// Whether deaths are verdicts. Otherwise, an `unreachable` hint counts as a death.
     verdicts: bool,
-    /// Members that were up, summed over the whole seconds of the measured part.
+    /// The number of running members, summed over each whole second of the measured phase.
     up_seconds: u64,
-    /// The first death of one that was well told by one that was well.
+    /// The first false positive reported by a healthy member, as `(observer, subject, time)`.
     wrong: Option<(usize, usize, Time)>,
     out: Outcome,
 }
 
-/// What is known of a member from outside.
+/// The true state of a member, and its statistics.
 #[derive(Debug)]
 struct Watched {
     name: String,
     pid: Pid,
-    /// When its process started: it need not know who was gone by then.
+    /// When its process started. It is not expected to report members that failed earlier.
     started: Time,
     hurt: bool,
     well_since: Option<Time>,
     down: bool,
-    /// The last of its fates, while it may still be told.
+    /// Its latest fault, as an index into `fates`, while detections still count for it.
     fate: Option<usize>,
     changed: Option<Time>,
     changes: u32,
-    /// How often it was removed, and in which view last.
+    /// How often it was removed, and the view of the latest removal.
     removals: u8,
     removed_in: View,
 }
 
-/// A fate that is still to be told.
+/// A member's fault, and who has detected it so far.
 #[derive(Debug)]
 struct Open {
     subject: usize,
@@ -77,12 +77,12 @@ struct Open {
     everywhere: bool,
 }
 
-/// So long after it was hurt a member still counts as such: what was begun then comes out later
-/// (a suspicion of Lifeguard lasts up to a minute).
+/// How long a member still counts as faulty after its fault ends. The effects can be delayed: a
+/// Lifeguard suspicion lasts up to a minute.
 const RECOVERY: Duration = Duration::from_secs(60);
 
 impl Measure {
-    /// `clean`: whether the network is without fault throughout.
+    /// `clean` is whether the network only ever delays packets.
     pub(super) fn new(seed: u64, keep_series: bool, clean: bool, scenario: &Scenario) -> Measure {
         Measure {
             began: None,
@@ -107,7 +107,7 @@ impl Measure {
         }
     }
 
-    // What the run says
+    // Notifications from the run
 
     pub(super) fn others_start(&mut self, at: Time) {
         self.others_start = at;
@@ -158,8 +158,8 @@ impl Measure {
         self.second.push(Traffic::default());
     }
 
-    /// A fault begins. While another lasts, what is told of the member is told of that one, unless
-    /// this one ends it.
+    /// Records the start of a fault. If another fault is active, detections keep counting for that
+    /// one, unless the new fault kills the member.
     pub(super) fn hurt(&mut self, number: usize, fault: &'static str, at: Time) {
         let ends = matches!(fault, "crash" | "crash-host");
         let member = &self.members[number];
@@ -198,7 +198,7 @@ impl Measure {
         self.apart.end(at, RECOVERY);
     }
 
-    // The measured part
+    // The measured phase
 
     pub(super) fn begin(&mut self, cluster: &Cluster) {
         self.began = Some(cluster.now());
@@ -208,7 +208,7 @@ impl Measure {
         self.second.clone_from(&self.before);
     }
 
-    /// Takes what was told since the last time.
+    /// Processes the events emitted since the last call.
     pub(super) fn read(&mut self, cluster: &mut Cluster) {
         let news = cluster.take_news();
         if self.began.is_none() || self.ended.is_some() {
@@ -277,7 +277,7 @@ impl Measure {
                 self.change_of(teller, subject, event.time);
             }
             EventKind::Reachable => {
-                // One that was suspected was there all the time.
+                // A suspected member never left the membership, so its return is not a change.
                 if !self.suspected.remove(&pair) && !self.verdicts {
                     self.change(teller, event.time);
                     self.change_of(teller, subject, event.time);
@@ -296,7 +296,7 @@ impl Measure {
         }
     }
 
-    /// A member holds another one for unreachable, by itself.
+    /// Counts an `unreachable` hint if it is false.
     fn on_hint(&mut self, teller: usize, subject: usize, lost: bool, at: Time) {
         let well = self.is_well(subject, at) && !self.apart.is_between(teller, subject, at);
         if lost && well && !self.members[subject].down {
@@ -312,7 +312,7 @@ impl Measure {
         }
     }
 
-    /// How often any member was removed, most.
+    /// The most removals of any one member.
     pub(super) fn most_removals(&self) -> u8 {
         let each = self.members.iter().map(|member| member.removals);
         each.max().unwrap_or(0)
@@ -322,7 +322,7 @@ impl Measure {
         let (teller, subject) = pair;
         let teller_is_well = self.is_well(teller, at);
         if self.members[subject].down || former {
-            // True.
+            // A true positive.
         } else if !self.is_well(subject, at) {
             self.out.deaths_of_hurt += 1;
         } else if !apart {
@@ -351,7 +351,7 @@ impl Measure {
         }
     }
 
-    /// Whoever is removed twice should be left alone from then on.
+    /// Counts flapping: after its second removal, a member should cause no more changes.
     fn change_of(&mut self, teller: usize, subject: usize, at: Time) {
         let deaths = self.deaths.get(&(subject, teller));
         if deaths.is_some_and(|deaths| *deaths >= 2) && self.is_well(teller, at) {
@@ -365,7 +365,7 @@ impl Measure {
         !member.hurt && recovered
     }
 
-    /// A second has passed.
+    /// Takes the per-second measurements.
     pub(super) fn second(&mut self, cluster: &Cluster) {
         let mut all = 0;
         for pid in 0..self.by_pid.len() {
@@ -390,7 +390,7 @@ impl Measure {
         }
     }
 
-    /// Takes one sample if samples are kept.
+    /// Adds a sample to the series. Returns false if no series is kept.
     pub(super) fn sample(&mut self, cluster: &Cluster, step: Duration) -> bool {
         if !self.keep_series {
             return false;
@@ -462,7 +462,7 @@ impl Measure {
         self.check(cluster);
     }
 
-    /// What must hold of the measured part, as far as it can be said of this one.
+    /// Checks the whole-run properties that apply to this measured phase.
     fn check(&mut self, cluster: &Cluster) {
         let began = self.began.unwrap_or_default();
         let never_hurt = |member: &&Watched| !member.hurt && member.well_since.is_none();
@@ -481,11 +481,12 @@ impl Measure {
                 at,
                 process: self.members[teller].name.clone(),
                 text: format!(
-                    "told the death of {subject}, which is well; {count} such deaths in all"
+                    "reported the healthy member {subject} as dead; false positives in total: \
+                     {count}"
                 ),
             });
         }
-        // Nothing happened, and the members knew each other before.
+        // The cluster was idle if there were no steps, and it had converged before the phase.
         let calm = self.quiet && well.len() == self.by_pid.len() && self.before_all_knew_all(began);
         if self.clean && calm {
             let before: Vec<(Pid, Traffic)> = well
@@ -506,7 +507,8 @@ impl Measure {
         settled.is_some_and(|settled| settled <= began)
     }
 
-    /// Nobody can tell of it any more, or it does not count from here on.
+    /// Stops counting detections of a member's latest fault, and records whether every healthy
+    /// member detected it.
     fn close_fate(&mut self, number: usize) {
         let Some(fate) = self.members[number].fate.take() else {
             return;
@@ -522,7 +524,7 @@ impl Measure {
         self.fates[fate].everywhere = everywhere;
     }
 
-    /// All faults have ended and the time for it has passed, or all agree.
+    /// Ends the recovery phase, because all members agree or the time is up.
     pub(super) fn afterwards(&mut self, agreed: bool, cluster: &Cluster) {
         let since = self.ended.unwrap_or_default();
         let took = cluster.now().since(since);
@@ -581,7 +583,7 @@ impl Measure {
     }
 }
 
-/// How many members a process knows: of the view, or, without one, by itself.
+/// The cluster size that a process sees: in its view, or in its member table if it has no view.
 fn size(cluster: &Cluster, pid: Pid) -> usize {
     let node = cluster.node(pid);
     match node.mark() {

@@ -1,7 +1,7 @@
-//! Scenarios: who is there, what happens to whom and when, and what comes of it.
+//! Scenarios: a cluster, a schedule of faults, and the measured results.
 //!
-//! A [`Scenario`] is plain data. [`Run::new`] gives one run of it from one seed; [`Summary`] brings
-//! the [`Outcome`]s of many runs together.
+//! A [`Scenario`] is plain data. [`Run::new`] starts one run of it from a seed, and [`Summary`]
+//! aggregates the [`Outcome`]s of many runs.
 
 mod apart;
 mod arrivals;
@@ -28,142 +28,141 @@ use super::cluster::ClockJump;
 use super::network::Faults;
 use crate::config::Config;
 
-/// What is simulated.
+/// A description of what to simulate.
 ///
-/// A run has three parts. *Start*: the members join. *Measured*: the steps happen; everything in an
-/// [`Outcome`] is of this part. *Afterwards*: what must hold when the faults have ended is looked
-/// at.
+/// A run has three phases. In the *start* phase, the members join. In the *measured* phase, the
+/// steps run and the [`Outcome`] is measured. In the *recovery* phase, all faults have ended and
+/// the members must agree again.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Scenario {
-    /// The word for it.
+    /// The name shown in reports.
     pub name: String,
-    /// One sentence for listings.
+    /// A one-line description.
     pub about: String,
-    /// Members at the start, `n0` to the last; `n0` is the seed of all others.
+    /// The initial number of members, named `n0`, `n1` and so on. All join through `n0`.
     pub members: usize,
     /// The settings of every agent.
     pub config: Config,
-    /// Every link, from the start.
+    /// The initial properties of every link.
     pub network: Faults,
-    /// How the members come together.
+    /// How the members start.
     pub start: Start,
-    /// How long the measured part is.
+    /// The length of the measured phase.
     pub duration: Duration,
-    /// Whether the measured part ends as soon as every step is over and all agree.
+    /// Whether to end the measured phase as soon as all steps are finished and all members agree.
     pub end_when_agreed: bool,
-    /// How long the members may take to agree once all faults have ended, after the measured part;
-    /// `None`: that is not looked at.
+    /// The time allowed for the members to agree in the recovery phase. `None` skips that phase.
     pub agree_within: Option<Duration>,
-    /// What happens in the measured part, in any order.
+    /// The steps of the measured phase, in any order.
     pub steps: Vec<Step>,
 }
 
-/// How the members come together.
+/// How the members start.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Start {
-    /// Time from the seed to the first other.
+    /// The time between the start of the seed and the start of the next member.
     pub head_start: Duration,
-    /// Time between one start and the next; zero: all others together.
+    /// The time between the starts of the other members. With zero, they start together.
     pub spacing: Duration,
-    /// How long all may take to find each other before the measured part begins, and how long it is
-    /// quiet after that; `None`: it begins with the first start.
+    /// What to wait for before the measured phase. With `None`, the phase begins when the first
+    /// member starts.
     pub settle: Option<Settle>,
 }
 
-/// From the last start to the measured part.
+/// The wait between the last member's start and the measured phase.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Settle {
-    /// All must agree within this time.
+    /// The longest time to wait for all members to agree.
     pub within: Duration,
-    /// Then it is quiet for so long.
+    /// The idle time after that.
     pub quiet: Duration,
 }
 
-/// Something that happens to some members.
+/// A scheduled fault or other action.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Step {
-    /// When, from the start of the measured part.
+    /// When the step begins, relative to the start of the measured phase.
     pub at: Duration,
-    /// To whom.
+    /// The affected members.
     pub whom: Whom,
-    /// What.
+    /// The action.
     pub what: Fault,
-    /// How long it lasts; `None`: to the end. A crash that ends is a restart.
+    /// The duration of the fault, or `None` for until the end. A crashed member restarts after it.
     pub lasts: Option<Duration>,
-    /// Time from one start to the next; `None`: it happens once.
+    /// The time between the starts of two repetitions, or `None` to run once.
     pub every: Option<Duration>,
-    /// How often it happens at most; `None`: to the end of the measured part.
+    /// The maximum number of occurrences, or `None` to repeat until the end.
     pub times: Option<u32>,
-    /// Whether `whom` is drawn anew each time. Otherwise it is the same members.
+    /// Whether to choose the members again for each repetition.
     pub redraw: bool,
-    /// Time from one member to the next within one occurrence; zero: all at once.
+    /// The time between one affected member and the next. With zero, all are affected at once.
     pub spacing: Duration,
 }
 
-/// Whom a step concerns.
+/// The members that a step affects.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Whom {
-    /// Everybody.
+    /// All members.
     All,
-    /// These, by name.
+    /// The members with these names.
     Named(Vec<String>),
-    /// So many, drawn from the seed; never `n0`, through which others join.
+    /// This many members, chosen at random. Never `n0`, through which the others join.
     Some(usize),
-    /// Such a part of all (0 to 1), rounded up; never `n0`.
+    /// This fraction (0 to 1) of the members, rounded up and chosen at random. Never `n0`.
     Share(f64),
 }
 
-/// What happens to a member.
+/// What a step does to each affected member.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Fault {
     /// The process is killed.
     Crash,
-    /// The host is switched off.
+    /// The host is powered off.
     CrashHost,
-    /// The process is stopped, as by SIGSTOP.
+    /// The process is suspended, as by SIGSTOP.
     Pause,
-    /// Its messages are held before they are sent and after they are received; its timers run.
+    /// Messages are held back before they are sent and after they are received, while timers run.
     Block,
-    /// The same, and its prober waits until its ping is out (as a thread of memberlist's does).
+    /// Like `Block`, but the prober also waits until its ping is sent, as in memberlist.
     BlockProber,
-    /// Its wake-ups and what arrives are late by a draw up to this.
+    /// CPU starvation: wakeups and inputs are delayed by a random time up to this limit.
     Starve(Duration),
-    /// Packets from and to its host are lost with these probabilities; 1 is a cut.
+    /// Packets to and from the host are lost. A probability of 1 is a cut.
     Loss {
-        /// Of what it should receive.
+        /// The loss probability for incoming packets.
         incoming: f64,
-        /// Of what it sends.
+        /// The loss probability for outgoing packets.
         outgoing: f64,
     },
-    /// Nothing gets from these members to all others or back.
+    /// No traffic passes between these members and all the others.
     Partition,
-    /// Nothing gets from these members to others; the other way stays open.
+    /// No traffic passes from these members to the given ones, but the reverse direction works.
     Cut(Whom),
-    /// Nothing gets between these members and others, while everybody else reaches both.
+    /// No traffic passes between these members and the given ones, but all others can reach both.
     PartialPartition(Whom),
-    /// A middlebox on the way forgets their streams: all that stand are reset.
+    /// A middlebox drops its connection state, so all established streams are reset.
     ResetStreams,
-    /// Their clocks run so many millionths too fast; negative: too slow. At most 1 % either way.
+    /// Clocks run fast by this many parts per million, or slow if it is negative. At most 1%.
     ClockRate(i32),
-    /// The wall clock of the host jumps; the next process that starts there makes its instance
-    /// from it.
+    /// The host's wall clock jumps. The next process that starts there derives its instance number
+    /// from that clock.
     ClockJump(ClockJump),
-    /// It says goodbye and ends.
+    /// The member leaves gracefully and exits.
     Leave,
-    /// It is killed and starts again at once.
+    /// The process is killed and restarted immediately.
     Restart,
-    /// Another member joins: `whom` says how many; names go on after the last.
+    /// New members join. `whom` is their number, and their names continue the sequence.
     Join,
-    /// Everybody's links (`whom` does not matter) are like this.
+    /// All links take these properties. `whom` is ignored.
     Network(Faults),
 }
 
 impl Scenario {
-    /// So many members that find each other and are then left alone.
+    /// A scenario without steps: the members join and then stay idle.
     pub fn quiet(members: usize, config: Config) -> Scenario {
         Scenario {
             name: "quiet".to_owned(),
-            about: "nothing happens: what does watching cost?".to_owned(),
+            about: "no faults: the cost of an idle cluster".to_owned(),
             members,
             config,
             network: Faults::default(),
@@ -175,7 +174,7 @@ impl Scenario {
         }
     }
 
-    /// With one more step.
+    /// Adds a step.
     #[must_use]
     pub fn step(mut self, step: Step) -> Scenario {
         self.steps.push(step);
@@ -184,8 +183,8 @@ impl Scenario {
 }
 
 impl Default for Start {
-    /// The seed, all others together 1 s later; up to two minutes until all agree, then 15 s of
-    /// quiet (Lifeguard section V).
+    /// The seed starts, and all others start together 1 s later. They have up to two minutes to
+    /// agree, followed by 15 s of idle time (Lifeguard, section V).
     fn default() -> Start {
         Start {
             head_start: Duration::from_secs(1),
@@ -199,7 +198,7 @@ impl Default for Start {
 }
 
 impl Step {
-    /// Something that happens once and does not end.
+    /// A step that runs once and lasts until the end.
     pub fn once(at: Duration, whom: Whom, what: Fault) -> Step {
         Step {
             at,
@@ -213,14 +212,14 @@ impl Step {
         }
     }
 
-    /// That ends.
+    /// Sets the duration of the fault.
     #[must_use]
     pub fn lasting(mut self, lasts: Duration) -> Step {
         self.lasts = Some(lasts);
         self
     }
 
-    /// That comes again.
+    /// Makes the step repeat.
     #[must_use]
     pub fn repeated(mut self, every: Duration, times: Option<u32>) -> Step {
         self.every = Some(every);
@@ -230,7 +229,7 @@ impl Step {
 }
 
 impl Fault {
-    /// Whether it is over at once: it cannot last.
+    /// Whether the action is instantaneous, and so cannot have a duration.
     pub(super) fn is_over_at_once(&self) -> bool {
         matches!(
             self,
@@ -238,12 +237,12 @@ impl Fault {
         )
     }
 
-    /// Whether it happens to all of them together, not to one after the other.
+    /// Whether the fault affects all its members together, and so cannot have a spacing.
     pub(super) fn is_of_all_at_once(&self) -> bool {
         self.others().is_some() || matches!(self, Fault::Partition | Fault::Network(_))
     }
 
-    /// The other side of a fault between two.
+    /// The other side of a cut or a partial partition.
     pub(super) fn others(&self) -> Option<&Whom> {
         match self {
             Fault::Cut(others) | Fault::PartialPartition(others) => Some(others),
@@ -265,8 +264,8 @@ impl Fault {
         }
     }
 
-    /// Whether a member to which it happens is still well: clocks may be off by so much (guarantee
-    /// 1), and a stream may break without anybody's fault.
+    /// Whether an affected member still counts as healthy. The protocol tolerates these clock
+    /// errors (design: One decider), and streams can break on a healthy host.
     pub(super) fn is_harmless(&self) -> bool {
         matches!(
             self,
@@ -274,7 +273,7 @@ impl Fault {
         )
     }
 
-    /// The word of scenario files and reports.
+    /// The name used in scenario files and reports.
     pub fn as_str(&self) -> &'static str {
         match self {
             Fault::Crash => "crash",
@@ -298,14 +297,14 @@ impl Fault {
     }
 }
 
-/// Why a scenario cannot be run. Nothing was run; its author is at fault.
+/// The reason why a scenario is invalid. Nothing was run.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{field} is {given}, {allowed}")]
 pub struct ScenarioError {
-    /// Where, as in a scenario file: `members`, `steps[2].whom`.
+    /// The invalid field, such as `members` or `steps[2].whom`.
     pub field: String,
-    /// What is there.
+    /// Its value.
     pub given: String,
-    /// What could be there, with the nearest valid value where there is one.
+    /// What is wrong or what is allowed, including the nearest valid value if there is one.
     pub allowed: String,
 }

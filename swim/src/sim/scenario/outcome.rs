@@ -1,66 +1,67 @@
-//! What came of a run.
+//! The results of a run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::sim::checks::Violation;
 
-/// What came of one run. Times are from the start of the measured part unless said otherwise.
+/// The results of one run. Unless noted, times are relative to the start of the measured phase.
+///
+/// A member is *healthy* unless a step affects it now or did so in the last minute. A *death* is a
+/// `member-dead` event, or a `member-unreachable` event if verdicts are disabled. Events are
+/// counted at each member that emits them.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Outcome {
-    /// The seed it replays from.
+    /// The seed that replays this run.
     pub seed: u64,
-    /// The fingerprint of everything that happened.
+    /// A hash of everything that happened.
     pub trace_hash: u64,
-    /// How long it took from the first start of all others until all knew all; `None`: they did not
-    /// in the time they had.
+    /// The time from the start of the second member until all members knew each other, or `None` if
+    /// that took too long.
     pub settled_after: Option<Duration>,
-    /// How long the measured part was.
+    /// The length of the measured phase.
     pub measured: Duration,
-    /// One for each time that a member was hurt, in order.
+    /// One entry for each fault of each member, in order.
     pub fates: Vec<Fate>,
-    /// Verdicts `member-dead` on members that were well, counted at each member that told it;
-    /// without verdicts, events `member-unreachable`. A member is well unless a step concerns it
-    /// now or did in the last minute; members that a partition keeps apart do not count.
+    /// False positives: deaths of healthy members, excluding those reported across a partition.
     pub false_deaths: u64,
-    /// Those told by a member that was itself well.
+    /// The false positives that were reported by healthy members.
     pub false_deaths_at_healthy: u64,
-    /// The same of members that were hurt and yet alive.
+    /// Deaths of members that were faulty but alive.
     pub deaths_of_hurt: u64,
-    /// With verdicts: events `member-unreachable` about members that were well.
+    /// `member-unreachable` events about healthy members, if verdicts are enabled.
     pub false_hints: u64,
-    /// Changes of the membership that members which were well saw of a hurt one after they had told
-    /// its death twice.
+    /// Membership changes of a faulty member that healthy members saw after they had reported its
+    /// death twice.
     pub changes_after_second_death: u64,
-    /// Events `member-suspect` about members that were well, at each member that told it.
+    /// `member-suspect` events about healthy members.
     pub false_suspicions: u64,
-    /// Sizes of the membership that anybody held when it was looked at, once a second, and how
-    /// often, over all members.
+    /// A histogram of the cluster sizes that members saw, sampled once a second.
     pub sizes: BTreeMap<usize, u64>,
-    /// Sizes of the membership held at the end: least, median, most.
+    /// The minimum, median and maximum cluster size that members saw at the end.
     pub sizes_at_end: [usize; 3],
-    /// Changes of the membership (members coming and going) that one member saw: median and worst.
+    /// The median and maximum number of membership changes that a member saw.
     pub changes: (u32, u32),
-    /// Datagrams and stream messages sent by all together.
+    /// The total number of datagrams and stream messages sent.
     pub messages: u64,
-    /// What a member sent and received.
+    /// The traffic per member.
     pub traffic: TrafficRates,
-    /// Local health scores at the end: mean and worst.
+    /// The mean and the worst local health score at the end.
     pub health: (f64, u8),
-    /// After the measured part with all faults ended: how long until all that were up agreed;
-    /// `None`: they did not within the time allowed, or a fault could not be ended.
+    /// The time until all running members agreed in the recovery phase. `None` if they did not
+    /// agree in time, or if the phase was skipped.
     pub agreed_after: Option<Duration>,
-    /// Whether too few voters were left at the end to decide anything: then nobody is removed any
-    /// more, and all that is asked for is that all hold the same.
+    /// Whether the quorum was lost at the end. No member can be removed then, so the members only
+    /// have to agree on the same view.
     pub without_quorum: bool,
-    /// Members present, as each member saw it over time; kept when asked for.
+    /// The cluster size that each member saw over time, if requested.
     pub series: Option<Series>,
-    /// Properties that did not hold.
+    /// The violated properties.
     pub violations: Vec<Violation>,
 }
 
 impl Outcome {
-    /// Of a run that has not begun.
+    /// An empty outcome.
     pub(super) fn of_seed(seed: u64) -> Outcome {
         Outcome {
             seed,
@@ -88,45 +89,46 @@ impl Outcome {
     }
 }
 
-/// What became of a member that was hurt.
+/// One fault of one member, and how quickly it was detected.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Fate {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// What was done to it: [`Fault::as_str`](super::Fault::as_str).
+    /// The kind of fault, from [`Fault::as_str`](super::Fault::as_str).
     pub fault: &'static str,
-    /// When.
+    /// When the fault began.
     pub onset: Duration,
-    /// From then until the first well member told its death.
+    /// The time from `onset` until the first healthy member reported the death.
     pub first: Option<Duration>,
-    /// Until the last well member had; `None`: not all did before it was well again, or the end.
+    /// The time from `onset` until all healthy members had reported it. `None` if some had not by
+    /// the member's next fault or the end of the measured phase.
     pub everywhere: Option<Duration>,
-    /// How often the well member that did so most told its death.
+    /// The most times that any one healthy member reported this member dead.
     pub deaths: u32,
 }
 
-/// What a member sends and receives in a second, headers and sealing counted.
+/// Traffic per member and second, including headers and encryption overhead.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TrafficRates {
-    /// Datagrams and segments of streams sent, mean of all members.
+    /// The mean number of datagrams and stream segments sent.
     pub packets_sent: f64,
-    /// Bytes sent, mean of all members.
+    /// The mean number of bytes sent.
     pub bytes_sent: f64,
-    /// Bytes received, mean of all members.
+    /// The mean number of bytes received.
     pub bytes_received: f64,
-    /// Most bytes that any member sent in any second.
+    /// The most bytes that any member sent in any second.
     pub bytes_sent_max: u64,
-    /// Most bytes that any member received in any second.
+    /// The most bytes that any member received in any second.
     pub bytes_received_max: u64,
-    /// Bytes sent by all in each second.
+    /// The total bytes sent by all members, for each second.
     pub each_second: Vec<u64>,
 }
 
-/// How many members each member held for present, sampled.
+/// Samples of the cluster size that each member sees.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Series {
-    /// Time between samples.
+    /// The time between samples.
     pub step: Duration,
-    /// For each member, by name: a number for each sample; `None` while it is not up.
+    /// Each member's name and samples. A sample is `None` while the member is down.
     pub present: Vec<(String, Vec<Option<u32>>)>,
 }

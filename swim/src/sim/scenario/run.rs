@@ -1,4 +1,4 @@
-//! One run of a scenario: its parts one after the other, its steps when they are due.
+//! Runs a scenario: advances through its phases, and executes its steps when they are due.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +14,15 @@ use crate::sim::network::Faults;
 use crate::sim::{Cluster, Condition, Launch, Options, Pid};
 use crate::time::Time;
 
-/// What a run keeps beside its outcome.
+/// What a run records in addition to its outcome.
 #[derive(Clone, Copy, Debug)]
 pub struct RunOptions {
-    /// Whether members present are sampled for [`Series`](super::Series).
+    /// Whether to record a [`Series`](super::Series).
     pub series: bool,
-    /// Whether every node is held against what it tells. Costs memory: members squared.
+    /// Whether to check the per-step properties. Memory use then grows with the square of the
+    /// number of members.
     pub watch: bool,
-    /// Lines of the trace kept.
+    /// The number of trace lines to keep.
     pub trace_lines: usize,
 }
 
@@ -35,38 +36,38 @@ impl Default for RunOptions {
     }
 }
 
-/// A run under way. Drive it with [`Run::advance`] until that gives false, then [`Run::finish`].
+/// A run in progress. Call [`Run::advance`] until it returns false, and then [`Run::finish`].
 #[derive(Debug)]
 pub struct Run {
     pub(super) scenario: Scenario,
     pub(super) cluster: Cluster,
     part: Part,
-    /// What is still to be done, in order.
+    /// The scheduled actions, ordered by time and then by insertion.
     plan: BTreeMap<(Time, u64), Due>,
     planned: u64,
-    /// Members drawn for steps that keep theirs.
+    /// The members that each step chose, which its repetitions reuse.
     drawn: Vec<Option<Sides>>,
-    /// The process of each member, by number.
+    /// The current process of each member, by member number.
     pub(super) members: Vec<Pid>,
-    /// What lasts now, by member, so that each fault is ended once.
+    /// The active faults of each member, which ensures that each fault is ended once.
     pub(super) lasting: Vec<Vec<Lasting>>,
-    /// Who is cut off from whom now.
+    /// The active cuts.
     pub(super) severed: Vec<Severed>,
     pub(super) measure: Measure,
 }
 
-/// The part of a run.
+/// A phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Part {
-    /// Members join; all must agree by then.
+    /// The members are joining, and have until this time to agree.
     Settling {
         until: Time,
     },
-    /// They agree, or did not in time.
+    /// The idle time after the members agreed or ran out of time.
     Quiet {
         until: Time,
     },
-    /// Steps happen.
+    /// The steps are running.
     Measured {
         from: Time,
         until: Time,
@@ -80,42 +81,42 @@ enum Part {
 
 #[derive(Clone, Debug)]
 pub(super) enum Due {
-    /// Another member starts.
+    /// Start the next member.
     Launch,
-    /// The step with this number happens for the time with this number.
+    /// Run a step. The fields are the step's index and the number of the occurrence.
     Step(usize, u32),
-    /// The step begins, or ends, for one member.
+    /// Begin or end a fault. The fields are the step's index and the member's number.
     Begin(usize, usize),
     End(usize, usize),
-    /// A whole second has passed.
+    /// Take the per-second measurements.
     Second,
-    /// Members present are sampled.
+    /// Add a sample to the series.
     Sample,
 }
 
 /// Virtual time that passes in one call of [`Run::advance`].
 const SLICE: Duration = Duration::from_millis(100);
 
-/// How often it is looked whether all agree.
+/// The interval for checking whether all members agree.
 const LOOK: Duration = Duration::from_millis(10);
 
-/// Whom a member is told of that joins when the seed of all is gone.
+/// The number of seeds that a joining member gets while `n0` is down.
 const SEEDS: usize = 3;
 
-/// Samples of the members present.
+/// The number of samples in a series.
 const SAMPLES: u32 = 200;
 
 impl Run {
-    /// A run of `scenario` from `seed`. Refuses the first thing that is wrong
-    /// ([`Scenario::check`] names all).
+    /// Starts a run of `scenario` from `seed`. For an invalid scenario, returns the first error.
+    /// [`Scenario::check`] returns all of them.
     pub fn new(scenario: &Scenario, seed: u64, options: RunOptions) -> Result<Run, ScenarioError> {
         let mut run = Run::empty(scenario, seed, options, scenario.members)?;
         run.begin();
         Ok(run)
     }
 
-    /// The same with members that are one cluster from the start ([`Cluster::form`]). Nodes are not
-    /// held against what they tell, whatever [`RunOptions::watch`] says.
+    /// Like [`Run::new`], but starts with a formed cluster ([`Cluster::form`]). The per-step
+    /// properties are not checked, regardless of [`RunOptions::watch`].
     pub fn formed(
         scenario: &Scenario,
         seed: u64,
@@ -132,7 +133,7 @@ impl Run {
         Ok(run)
     }
 
-    /// A run without members yet, each of which will have room for so many.
+    /// A run without members. Each node will reserve space for `expected` members.
     fn empty(
         scenario: &Scenario,
         seed: u64,
@@ -169,7 +170,7 @@ impl Run {
         })
     }
 
-    /// Lets a little virtual time pass; false when the run is over.
+    /// Advances the run by a slice of virtual time. Returns false when the run is over.
     pub fn advance(&mut self) -> bool {
         let end = self.cluster.now() + SLICE;
         while self.part != Part::Over {
@@ -191,7 +192,7 @@ impl Run {
         self.part != Part::Over
     }
 
-    /// How much of the run is done, 0 to 1: virtual time of its longest course.
+    /// The progress from 0 to 1, in virtual time, assuming that the run does not end early.
     pub fn progress(&self) -> f64 {
         let start = &self.scenario.start;
         let others = self.scenario.members.saturating_sub(1) as u32;
@@ -208,7 +209,7 @@ impl Run {
         (done.as_secs_f64() / whole.max(1e-9)).min(1.0)
     }
 
-    /// What came of it; of a run that is not over, what came so far.
+    /// Returns the outcome. If the run is not over, it covers the run so far.
     pub fn finish(self) -> Outcome {
         self.measure.finish(&self.cluster)
     }
@@ -218,7 +219,7 @@ impl Run {
         self.cluster.last_lines()
     }
 
-    // Parts
+    // Phases
 
     fn begin(&mut self) {
         let start = self.scenario.start.clone();
@@ -233,7 +234,7 @@ impl Run {
         self.settle_from(last);
     }
 
-    /// The last member starts then.
+    /// Enters the first phase. `last` is when the last member starts.
     fn settle_from(&mut self, last: Time) {
         match &self.scenario.start.settle {
             Some(settle) => {
@@ -294,9 +295,9 @@ impl Run {
         }
     }
 
-    /// Whether all that are up hold each other for present, and no other; with verdicts, in one
-    /// and the same view. Without a quorum that view stays what it was, and who is degraded in it
-    /// stays so.
+    /// Whether the running members agree that exactly they are present. With verdicts, they must
+    /// also have the same view. Without a quorum the view is frozen, so a degraded member stays
+    /// degraded.
     fn agrees(&self) -> bool {
         let cluster = &self.cluster;
         let mut members = self.members.iter().map(|pid| cluster.condition(*pid));
@@ -346,7 +347,7 @@ impl Run {
         self.end_all();
         let config = &self.scenario.config;
         let readmission = match self.measure.most_removals() {
-            // That is a part of the time that all have.
+            // `agree_within` already allows for the first readmission delay.
             0 | 1 => Duration::ZERO,
             removals => readmission_wait(config.readmission, removals),
         };
@@ -354,7 +355,7 @@ impl Run {
         self.part = Part::Afterwards { until };
     }
 
-    // What is due
+    // Scheduled actions
 
     pub(super) fn plan(&mut self, at: Time, due: Due) {
         self.planned += 1;
@@ -373,7 +374,7 @@ impl Run {
                 self.plan(now + Duration::from_secs(1), Due::Second);
             }
             Due::Sample => {
-                // Its end is open: it may be over long before.
+                // A run that ends on agreement may end very early, so sample it more often.
                 let open = self.scenario.end_when_agreed;
                 let samples = if open { SAMPLES * 20 } else { SAMPLES };
                 let step = (self.scenario.duration / samples).max(SLICE);
@@ -397,7 +398,7 @@ impl Run {
         self.measure.member(name.as_str(), pid, self.cluster.now());
     }
 
-    /// The members that the next one is told of: the first, or, while that is gone, others.
+    /// The seeds for a new member: `n0`, or other running members while `n0` is down.
     fn seeds_of(&self, number: usize) -> Vec<usize> {
         let up = (1..number).filter(|other| self.is_up(*other));
         let others: Vec<usize> = up.take(SEEDS).collect();
@@ -410,7 +411,7 @@ impl Run {
         }
     }
 
-    /// A step happens: to whom, and when again.
+    /// Runs one occurrence of a step, and schedules the next.
     fn occur(&mut self, number: usize, time: u32) {
         let now = self.cluster.now();
         let step = self.scenario.steps[number].clone();
@@ -455,11 +456,11 @@ impl Run {
         }
     }
 
-    /// The members a step concerns but those, drawn from the seed where that is asked for.
+    /// The members that `whom` selects, excluding those in `but`.
     pub(super) fn chosen(&mut self, whom: &Whom, but: &[usize]) -> Vec<usize> {
         let all = self.members.len();
         let fits = |at: &usize| !but.contains(at);
-        // Not the seed of all, and only those that can be hurt now.
+        // A random choice excludes `n0`, and members that are down or paused.
         let able = (1..all).filter(|at| self.is_running(*at) && fits(at));
         match whom {
             Whom::All => (0..all).filter(fits).collect(),
@@ -480,7 +481,7 @@ impl Run {
         }
     }
 
-    /// Whether its process has not ended; it may be paused.
+    /// Whether a member's process is running or paused.
     pub(super) fn is_up(&self, member: usize) -> bool {
         match self.cluster.condition(self.members[member]) {
             Condition::Running | Condition::Paused => true,
@@ -493,7 +494,7 @@ impl Run {
     }
 }
 
-/// Whether the network never does anything but delay.
+/// Whether the network only ever delays packets.
 fn is_clean(scenario: &Scenario) -> bool {
     let clean = Faults {
         latency: scenario.network.latency.clone(),

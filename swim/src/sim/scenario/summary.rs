@@ -1,34 +1,33 @@
-//! What came of many runs.
+//! Aggregated results of many runs.
 
 use std::time::Duration;
 
 use super::outcome::{Outcome, Series, TrafficRates};
 use crate::sim::checks::Violation;
 
-/// Violations that a [`Summary`] keeps whole; all are counted.
+/// The most violations that a [`Summary`] keeps. All of them are counted.
 const VIOLATIONS_KEPT: usize = 100;
 
-/// Median, high percentiles and worst of durations.
+/// A distribution of durations.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spread {
-    /// All of them, sorted.
     sorted: Vec<Duration>,
 }
 
 impl Spread {
-    /// Of these.
+    /// Collects the durations.
     pub fn of(durations: impl IntoIterator<Item = Duration>) -> Spread {
         let mut sorted: Vec<Duration> = durations.into_iter().collect();
         sorted.sort();
         Spread { sorted }
     }
 
-    /// How many there are.
+    /// The number of durations.
     pub fn count(&self) -> usize {
         self.sorted.len()
     }
 
-    /// The smallest that at least this part (0 to 1) does not exceed (nearest rank).
+    /// The quantile for `part` (0 to 1), by the nearest-rank method.
     pub fn quantile(&self, part: f64) -> Option<Duration> {
         let rank = (part * self.sorted.len() as f64).ceil() as usize;
         self.sorted
@@ -41,70 +40,70 @@ impl Spread {
         self.quantile(0.5)
     }
 
-    /// The worst.
+    /// The maximum.
     pub fn worst(&self) -> Option<Duration> {
         self.sorted.last().copied()
     }
 
-    /// All of them, shortest first.
+    /// All durations, shortest first.
     pub fn sorted(&self) -> &[Duration] {
         &self.sorted
     }
 }
 
-/// Many runs of one scenario together.
+/// The aggregated [`Outcome`]s of many runs of one scenario.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Summary {
-    /// How many runs.
+    /// The number of runs.
     pub runs: usize,
-    /// Runs in which all found each other before the measured part.
+    /// The number of runs in which the members converged at startup.
     pub settled: usize,
-    /// How long that took.
+    /// The times that they took to converge.
     pub settling: Spread,
-    /// How many members were hurt, over all runs.
+    /// The total number of member faults.
     pub hurt: usize,
-    /// From onset to the first that knew.
+    /// The times from a fault until the first member detected it.
     pub first: Spread,
-    /// From onset to the last that knew.
+    /// The times from a fault until all members had detected it.
     pub everywhere: Spread,
-    /// Sums over all runs.
+    /// The total of [`Outcome::false_deaths`].
     pub false_deaths: u64,
-    /// Sums over all runs.
+    /// The total of [`Outcome::false_deaths_at_healthy`].
     pub false_deaths_at_healthy: u64,
-    /// Sums over all runs.
+    /// The total of [`Outcome::deaths_of_hurt`].
     pub deaths_of_hurt: u64,
-    /// Sums over all runs.
+    /// The total of [`Outcome::false_suspicions`].
     pub false_suspicions: u64,
-    /// Sums over all runs.
+    /// The total of [`Outcome::false_hints`].
     pub false_hints: u64,
-    /// Most deaths of one hurt member told by one well member.
+    /// The most times that one healthy member reported the same faulty member dead.
     pub deaths_worst: u32,
-    /// Different sizes of the membership that anybody saw; worst of all runs.
+    /// The most distinct cluster sizes seen in any run.
     pub sizes: usize,
-    /// Changes that one member saw: median of the medians, and worst.
+    /// The membership changes that a member saw: the median of the medians, and the maximum.
     pub changes: (u32, u32),
-    /// Messages in a run, mean.
+    /// The mean number of messages per run.
     pub messages: f64,
-    /// Means over the runs; worst of the maxima. Each second: of the first run.
+    /// The means of the means and the maxima of the maxima. `each_second` is from the first run.
     pub traffic: TrafficRates,
-    /// Mean of the means, and worst.
+    /// The local health scores: the mean of the means, and the worst.
     pub health: (f64, u8),
-    /// Until all agreed after the faults ended.
+    /// The times until all members agreed after the faults ended.
     pub agreed_after: Spread,
-    /// Runs that did not come to agree.
+    /// The number of runs in which the members did not agree in the end.
     pub disagreeing: usize,
-    /// Runs that were left without a quorum.
+    /// The number of runs that ended without a quorum.
     pub without_quorum: usize,
-    /// Of the first run that kept one.
+    /// The first series that any run recorded.
     pub series: Option<Series>,
-    /// Seed and property of each violation, at most a hundred; `violated` has the number.
+    /// The first hundred violations, each with the seed of its run.
     pub violations: Vec<(u64, Violation)>,
-    /// Violations of all runs.
+    /// The total number of violations.
     pub violated: usize,
 }
 
 impl Summary {
-    /// Of these, in their order.
+    /// Aggregates these outcomes, in the given order.
     pub fn of(outcomes: &[Outcome]) -> Summary {
         let fates = || outcomes.iter().flat_map(|outcome| &outcome.fates);
         let sum = |number: fn(&Outcome) -> u64| outcomes.iter().map(number).sum::<u64>();
@@ -169,12 +168,12 @@ fn traffic(outcomes: &[Outcome]) -> TrafficRates {
     }
 }
 
-/// The mean over the runs; of no run 0.
+/// The mean over the runs, or 0 if there are none.
 fn mean(outcomes: &[Outcome], number: fn(&Outcome) -> f64) -> f64 {
     outcomes.iter().map(number).sum::<f64>() / outcomes.len().max(1) as f64
 }
 
-/// The lower of the middle ones; of none 0.
+/// The lower median, or 0 if there are no numbers.
 fn median(numbers: impl Iterator<Item = u32>) -> u32 {
     let mut sorted: Vec<u32> = numbers.collect();
     sorted.sort_unstable();

@@ -1,4 +1,4 @@
-//! Cuts between some and wrong clocks, as the network and the nodes have them while a run goes on.
+//! Tests that cuts and clock faults reach the network and the nodes during a run.
 
 use std::net::IpAddr;
 
@@ -13,12 +13,12 @@ fn named(names: &[&str]) -> Whom {
 }
 
 fn outcome(scenario: &Scenario, seed: u64) -> Outcome {
-    let mut run = Run::new(scenario, seed, RunOptions::default()).expect("it can be run");
+    let mut run = Run::new(scenario, seed, RunOptions::default()).expect("a valid scenario");
     while run.advance() {}
     run.finish()
 }
 
-/// A run of ten after so many seconds of its measured part.
+/// A run with ten members, `seconds` into its measured phase.
 fn run_at(steps: Vec<Step>, seconds: u64) -> Run {
     let mut scenario = Scenario::quiet(10, Config::lan());
     scenario.start.settle = Some(Settle {
@@ -26,10 +26,10 @@ fn run_at(steps: Vec<Step>, seconds: u64) -> Run {
         quiet: Duration::ZERO,
     });
     scenario.steps = steps;
-    let mut run = Run::new(&scenario, 1, RunOptions::default()).expect("it can be run");
+    let mut run = Run::new(&scenario, 1, RunOptions::default()).expect("a valid scenario");
     let mut began = None;
     while began.is_none_or(|began| run.cluster.now().since(began) < secs(seconds)) {
-        assert!(run.advance(), "it is not over yet");
+        assert!(run.advance(), "the run is not over yet");
         if began.is_none() && run.measure.has_settled() {
             began = Some(run.cluster.now());
         }
@@ -53,7 +53,7 @@ fn a_cut_closes_one_way_until_it_ends() {
         let cut = Fault::Cut(named(&["n4"]));
         Step::once(secs(at), named(&["n3"]), cut).lasting(secs(lasts))
     };
-    // The second one lasts when the first one ends.
+    // The second cut is still active when the first one ends.
     let steps = || vec![cut(5, 10), cut(10, 10)];
     for (seconds, open) in [(4, true), (7, false), (17, false), (21, true)] {
         let mut run = run_at(steps(), seconds);
@@ -80,7 +80,7 @@ fn a_partial_partition_closes_both_ways_and_leaves_a_way_round() {
     }
     assert_eq!(cut_off(&mut run_at(vec![step.clone()], 16)), [0; 0]);
     let outcome = outcome(&Scenario::quiet(10, Config::lan()).step(step), 1);
-    assert_eq!(outcome.fates.len(), 5, "both sides are hurt");
+    assert_eq!(outcome.fates.len(), 5, "both sides count as faulty");
     assert!(outcome.agreed_after.is_some());
     assert_eq!(outcome.violations, []);
 }
@@ -90,10 +90,10 @@ fn clocks_may_be_off_by_a_hundredth_and_nobody_dies() {
     let fast = Step::once(secs(5), named(&["n3"]), Fault::ClockRate(10_000));
     let run = run_at(vec![fast.clone().lasting(secs(20))], 45);
     let ahead = run.cluster.clock(run.members[3]).since(run.cluster.now());
-    assert_eq!(ahead, Duration::from_millis(200), "1 % of 20 s");
+    assert_eq!(ahead, Duration::from_millis(200), "1% of 20 s");
     let slow = Step::once(secs(5), Whom::Some(4), Fault::ClockRate(-10_000));
     let outcome = outcome(&Scenario::quiet(10, Config::lan()).step(fast).step(slow), 2);
-    assert_eq!(outcome.fates, [], "nobody is hurt");
+    assert_eq!(outcome.fates, [], "no member counts as faulty");
     assert_eq!((outcome.false_deaths, outcome.false_suspicions), (0, 0));
     assert_eq!(outcome.violations, []);
 }
@@ -105,7 +105,7 @@ fn an_instance_is_made_from_the_wall_clock_as_it_stands() {
         let jump = jump.map(|jump| Step::once(secs(5), named(&["n3"]), Fault::ClockJump(jump)));
         let run = run_at(jump.into_iter().chain([restart]).collect(), 20);
         let seen = run.cluster.node(run.members[5]).member("n3");
-        seen.expect("it is there").instance.0
+        seen.expect("n3 is a member").instance.0
     };
     let hour_us = 3_600_000_000;
     let usual = instance(None);
@@ -113,7 +113,7 @@ fn an_instance_is_made_from_the_wall_clock_as_it_stands() {
         instance(Some(ClockJump::Ahead(secs(3600)))),
         usual + hour_us
     );
-    // Its former life stands in the way: it goes past that by a step.
+    // The previous instance has a higher number, so the new one moves just past it.
     let back = instance(Some(ClockJump::Back(secs(3600))));
     assert!(
         back > usual - 30_000_000 && back < usual + hour_us,

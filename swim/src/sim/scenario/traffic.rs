@@ -1,20 +1,20 @@
-//! What traffic costs on the wire, headers and sealing counted.
+//! Estimates traffic on the wire, including headers and encryption overhead.
 
 use crate::agreement::SHORTEST_LEASE;
 use crate::config::Config;
 use crate::sim::Traffic;
 use crate::sim::checks::Budget;
 
-/// IPv4 and UDP headers, and the sealing that every datagram has room for.
+/// The IPv4 and UDP headers, and the encryption overhead that every datagram reserves room for.
 const DATAGRAM_OVERHEAD: u64 = 28 + 41;
 
 /// IPv4 and TCP headers with timestamps.
 const SEGMENT_OVERHEAD: u64 = 52;
 
-/// Bytes of a stream in one segment.
+/// The payload of one full segment.
 const SEGMENT_BYTES: u64 = 1448;
 
-/// Segments that open and close a stream, half of them from each side.
+/// The segments that open and close a stream, half of them from each side.
 const STREAM_SEGMENTS: u64 = 6;
 
 fn segments(traffic: &Traffic) -> u64 {
@@ -48,12 +48,13 @@ pub(super) fn bytes_received(traffic: &Traffic) -> u64 {
         + SEGMENT_OVERHEAD * streams
 }
 
-/// A ping to each successor and one random member in a period, each with its ack, a tenth more for
-/// what is left of the joining, and what the voters of the whole cluster may cost (design:
-/// Watching, 30 packets a second); bytes depend on the lengths of names.
+/// The traffic budget of an idle member. In each period, it pings each successor and one random
+/// member, and sends as many acks. 10% is added for traffic left over from joining, and the
+/// member's share of 30 packets a second for the voters (design: Watching). Bytes are not limited,
+/// because they depend on the lengths of names.
 pub(super) fn quiet_budget(config: &Config, members: usize) -> Budget {
     let pings = (config.rings as f64 + 1.0) / config.period.as_secs_f64();
-    // Shorter leases cost accordingly.
+    // Shorter leases are renewed proportionally more often.
     let leases = SHORTEST_LEASE.as_secs_f64() / config.lease.min(SHORTEST_LEASE).as_secs_f64();
     let voting = if config.parts.verdicts {
         30.0 * leases

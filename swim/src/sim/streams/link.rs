@@ -1,4 +1,4 @@
-//! One connection: its ends, and what is on its way.
+//! One connection: its two ends and the segments in flight.
 
 use std::collections::VecDeque;
 use std::net::{IpAddr, SocketAddr};
@@ -22,11 +22,11 @@ pub(super) struct Link {
 #[derive(Debug)]
 pub(super) struct End {
     pub(super) pid: Option<Pid>,
-    /// Whether its process still holds it.
+    /// Whether the process still has this end open.
     pub(super) held: bool,
 }
 
-/// Segments under way from one side to the other.
+/// The segments in flight in one direction.
 #[derive(Debug, Default)]
 pub(super) struct Way {
     pub(super) segments: VecDeque<(Time, Segment)>,
@@ -42,7 +42,7 @@ pub(super) enum Segment {
     Close,
 }
 
-/// What a shell reads at most at once.
+/// The most bytes that a process reads at once.
 const READ_BYTES: usize = 64 * 1024;
 
 impl Link {
@@ -66,7 +66,7 @@ impl Link {
         }
     }
 
-    /// What the process at `side` hears of the end, if it still holds its own.
+    /// Closes one end. Returns the notification for its process, unless that had already closed it.
     pub(super) fn told(
         &mut self,
         id: Connection,
@@ -85,7 +85,7 @@ impl Link {
         }
         let (from, to) = (self.host(side), self.host(side.other()));
         let most = medium.network.segment_bytes(from, to).unwrap_or(READ_BYTES);
-        // Bytes that still wait for delivery may come together with the ones before them.
+        // Like TCP, sometimes coalesce the bytes with an earlier segment that is still in flight.
         let way = &mut self.ways[side.index()];
         if let Some((ready, Segment::Data(waiting))) = way.segments.back_mut()
             && waiting.len() + bytes.len() <= most
@@ -122,7 +122,7 @@ impl Link {
         way.segments.push_back((ready.max(after), segment));
     }
 
-    /// Sets the segments of a side in motion.
+    /// Schedules the arrival of the next segment from `side`, unless one is already scheduled.
     pub(super) fn start(&mut self, id: Connection, side: Side, medium: &mut Medium<'_>) {
         let way = &mut self.ways[side.index()];
         if !self.established || way.moving {
@@ -136,7 +136,7 @@ impl Link {
         }
     }
 
-    /// A segment is at the kernel of `side`.
+    /// Handles a segment that arrives at the kernel of `side`.
     pub(super) fn receive(
         &mut self,
         id: Connection,
@@ -146,7 +146,7 @@ impl Link {
     ) -> Option<(Pid, Input)> {
         let own = &self.ends[side.index()];
         let Some(pid) = own.pid.filter(|_| own.held) else {
-            // Nobody there any more: reset, unless that is on its way.
+            // This end is closed, so close the connection, unless the peer has closed its end too.
             if !matches!(segment, Segment::Close) && self.ends[side.other().index()].held {
                 self.push_close(side, medium);
                 self.start(id, side, medium);

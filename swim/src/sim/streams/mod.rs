@@ -1,5 +1,5 @@
-//! Streams that behave like TCP between kernels: ordered, chunked at random, refused by a host
-//! whose process is gone, silent while a path is cut.
+//! Simulated TCP streams. Data arrives in order and in random chunks, a host refuses connections if
+//! no process listens, and a cut path stays silent.
 
 mod link;
 
@@ -15,29 +15,29 @@ use super::process::{Input, Pid};
 use crate::node::StreamEnd;
 use link::{Link, Segment};
 
-/// The number of a connection in the whole simulation.
+/// Identifies a connection in the whole simulation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Connection(u64);
 
-/// One of its ends.
+/// One end of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Side {
     Caller,
     Callee,
 }
 
-/// What a packet of a connection does on arrival.
+/// The arrival of a packet of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Arrival {
-    /// The caller's SYN is at the callee's host.
+    /// The caller's SYN arrives at the callee's host.
     Knock(Connection),
-    /// The callee's SYN-ACK (or RST) is at the caller's host.
+    /// The callee's SYN-ACK (true) or RST (false) arrives at the caller's host.
     Answer(Connection, bool),
-    /// The next segment of this side is at the other.
+    /// The next segment from this side arrives at the other side.
     Segment(Connection, Side),
 }
 
-/// What streams need of the world.
+/// The parts of the simulation that streams use.
 pub(super) struct Medium<'a> {
     pub(super) agenda: &'a mut Agenda<SimEvent>,
     pub(super) network: &'a mut Network,
@@ -45,12 +45,12 @@ pub(super) struct Medium<'a> {
 }
 
 impl Medium<'_> {
-    /// The delay of a segment with so many bytes.
+    /// The delay of a segment of this size.
     fn segment(&mut self, from: IpAddr, to: IpAddr, bytes: usize) -> Duration {
         self.send(from, to, bytes, RETRANSMIT_MIN)
     }
 
-    /// The delay of a packet that opens a connection.
+    /// The delay of a handshake packet.
     fn opening(&mut self, from: IpAddr, to: IpAddr) -> Duration {
         self.send(from, to, 0, RETRANSMIT_FIRST)
     }
@@ -74,17 +74,17 @@ pub(super) struct Streams {
     links: BTreeMap<Connection, Link>,
 }
 
-/// Tries of Linux to open a connection (`tcp_syn_retries`): 127 s.
+/// Linux's attempts to open a connection (`tcp_syn_retries`). The last one is made after 63 s.
 const KNOCKS: u32 = 7;
 
-/// Tries to deliver a segment before a kernel gives a connection up (`tcp_retries2`).
+/// The attempts to deliver a segment before the kernel drops the connection (`tcp_retries2`).
 const RETRANSMITS: u32 = 15;
 
-/// The same when its process is gone (`tcp_orphan_retries`): what it had sent is at most a minute
-/// old when it arrives.
+/// The attempts after the process has exited (`tcp_orphan_retries`). Its data is therefore at most
+/// a minute old when it arrives.
 const ORPHAN_RETRANSMITS: u32 = 8;
 
-/// Most chunks into which what is sent at once is broken.
+/// The most chunks that one write is split into.
 const CHUNKS: usize = 4;
 
 impl Side {
@@ -104,7 +104,7 @@ impl Side {
 }
 
 impl Streams {
-    /// A process opens a stream.
+    /// Opens a stream.
     pub(super) fn connect(
         &mut self,
         pid: Pid,
@@ -125,7 +125,7 @@ impl Streams {
         id
     }
 
-    /// A process sends; what is sent before the stream stands waits for it.
+    /// Sends data. It is buffered until the connection is established.
     pub(super) fn send(
         &mut self,
         id: Connection,
@@ -152,7 +152,7 @@ impl Streams {
         link.start(id, side, medium);
     }
 
-    /// A process closes its end; the other end hears of it after what was sent.
+    /// Closes one end. The other end is notified after it has received all data.
     pub(super) fn close(&mut self, id: Connection, side: Side, medium: &mut Medium<'_>) {
         let Some(link) = self.links.get_mut(&id) else {
             return;
@@ -166,14 +166,14 @@ impl Streams {
         link.start(id, side, medium);
     }
 
-    /// The process is gone: its kernel closes all it held.
+    /// Closes all streams of a process that has exited, as its kernel would.
     pub(super) fn end_process(&mut self, pid: Pid, medium: &mut Medium<'_>) {
         for (id, side) in self.held_by(|link, side| link.ends[side.index()].pid == Some(pid)) {
             self.close(id, side, medium);
         }
     }
 
-    /// What stands of a process's streams is reset on the way; gives what both ends hear.
+    /// Resets all established streams of a process. Returns the notifications for both ends.
     pub(super) fn reset(&mut self, pid: Pid) -> Vec<(Pid, Input)> {
         let standing =
             |link: &Link, side: Side| link.established && link.ends[side.index()].pid == Some(pid);
@@ -187,7 +187,7 @@ impl Streams {
         told.into_iter().flatten().collect()
     }
 
-    /// The host is gone, and with it what it had not sent yet.
+    /// Drops the streams and unsent data of a host that was powered off, without notifying peers.
     pub(super) fn end_host(&mut self, host: IpAddr) {
         for (id, side) in self.held_by(|link, side| link.host(side) == host) {
             let Some(link) = self.links.get_mut(&id) else {
@@ -212,19 +212,19 @@ impl Streams {
             .collect()
     }
 
-    /// Both ends of a connection, the caller's first.
+    /// The addresses of a connection's caller and callee.
     pub(super) fn ends(&self, id: Connection) -> Option<(SocketAddr, SocketAddr)> {
         let link = self.links.get(&id)?;
         Some((link.caller, link.callee))
     }
 
-    /// Where a connection goes.
+    /// A connection's destination address.
     pub(super) fn callee(&self, id: Connection) -> Option<SocketAddr> {
         self.links.get(&id).map(|link| link.callee)
     }
 
-    /// A packet arrives; gives what processes get of it. `listener` is the process that now has the
-    /// callee's address.
+    /// Handles an arriving packet, and returns the resulting inputs for processes. `listener` is
+    /// the process that currently has the callee's address.
     pub(super) fn arrive(
         &mut self,
         arrival: Arrival,

@@ -12,12 +12,14 @@ use crate::verdicts::agreed;
 fn pool(seed: u64) -> (Cluster, Vec<Pid>) {
     let (mut cluster, pids) = agreed(seed, 4);
     for worker in &pids[1..] {
-        cluster.set_tag(*worker, "role", "worker").expect("it fits");
+        cluster
+            .set_tag(*worker, "role", "worker")
+            .expect("within the limits");
         cluster.attend(*worker, &topic(), 1);
     }
     let mut long = to(&cluster, pids[1], b"long");
     long.deadline = secs(600);
-    cluster.call(pids[0], long).expect("it is known");
+    cluster.call(pids[0], long).expect("the target is known");
     cluster.run_for(secs(2));
     (cluster, pids)
 }
@@ -36,12 +38,14 @@ fn milliseconds_for(cluster: &mut Cluster, pids: &[Pid], calls: usize, job_ms: u
         for (_, worker, offer) in running.extract_if(.., |(ends, ..)| *ends <= now) {
             cluster
                 .answer_call(worker, offer, 0, b"")
-                .expect("it has begun");
+                .expect("the call has begun");
         }
         for pid in [pids[0], pids[2], pids[3]] {
             for news in cluster.take_calls(pid) {
                 if let CallNews::Offered { offer, .. } = &news {
-                    cluster.begin_call(pid, offer.id).expect("it waits");
+                    cluster
+                        .begin_call(pid, offer.id)
+                        .expect("the call is pending");
                     running.push((now + job_ms, pid, offer.id));
                 }
                 if let CallNews::Told { outcome, .. } = news {

@@ -1,5 +1,5 @@
-//! Members that call each other while they are killed, stopped and cut off: each outcome is held
-//! against what really ran.
+//! Members call each other while they are killed and paused, and packets are lost. Each reported
+//! outcome is compared with what actually ran.
 
 use std::collections::BTreeMap;
 
@@ -10,18 +10,18 @@ use super::{to, topic};
 use crate::support::*;
 use crate::verdicts::agreed;
 
-/// What a consumer has to do, and when.
+/// A consumer's next action on a call.
 enum Task {
     Begin,
     Answer,
 }
 
-/// Members that call each other while they are hurt, and a book of what really ran.
+/// A cluster under random calls and faults, and a record of which calls ran.
 struct Busy {
     cluster: Cluster,
     pids: Vec<Pid>,
     dice: Dice,
-    /// By process and number: when the consumer does what, with which body.
+    /// For each offered call: when its consumer acts next, the action, and the call's body.
     tasks: BTreeMap<(Pid, OfferId), (Time, Task, Vec<u8>)>,
     runs: BTreeMap<Vec<u8>, usize>,
     calls: BTreeMap<(Pid, CallId), Vec<u8>>,
@@ -101,7 +101,7 @@ impl Busy {
             if !goes_on {
                 self.tasks.remove(&(pid, offer));
             } else if let Some(task) = self.tasks.get_mut(&(pid, offer)) {
-                // Until it hears whether it may.
+                // Wait for the permission to begin.
                 task.0 = Time::from_nanos(u64::MAX);
             }
         }
@@ -169,7 +169,7 @@ fn outcomes_are_true_whatever_is_hurt() {
             };
             assert!(
                 holds,
-                "seed {seed}: {outcome:?}, and it ran {runs} times: {body:?}"
+                "seed {seed}: {outcome:?}, but the call ran {runs} times: {body:?}"
             );
             *kinds.entry(kind).or_insert(0) += 1;
         }

@@ -1,6 +1,6 @@
-//! Members write ledgers as fast as they can, on a network that loses and delays. Then a writer and
-//! all but one of those that hold its ledger are killed, stopped or cut off at the same time: what
-//! was said to be written is read whole, and nothing is said to be written after that.
+//! Members write ledgers rapidly on a lossy network. Then the writer and all but one of the holders
+//! are killed, paused or cut off together. A read must return the last acknowledged write or a
+//! later one, and no newer write may be acknowledged after that read.
 
 use std::collections::BTreeMap;
 
@@ -13,15 +13,15 @@ use crate::verdicts::agreed_with;
 
 #[derive(Default)]
 struct Book {
-    /// Writes without an answer, and what each says.
+    /// The pending writes, and the number that each one writes.
     open: BTreeMap<(Pid, LedgerTicket), u32>,
-    /// The last that was said to be written, of each life.
+    /// The last acknowledged number of each ledger.
     written: BTreeMap<LedgerId, u32>,
-    /// So many others are to hold it, at least.
+    /// The number of copies at each ledger's last acknowledged write.
     copies: BTreeMap<LedgerId, usize>,
-    /// So many were hurt at once since it was last written, at most.
+    /// The most members that failed together since each ledger's last write.
     hurt: BTreeMap<LedgerId, usize>,
-    /// What was read of it, after which nothing may be written.
+    /// The number that was read from each ledger. No higher one may be acknowledged afterwards.
     read: BTreeMap<LedgerId, u32>,
     last: u32,
 }
@@ -60,13 +60,15 @@ impl Book {
 }
 
 fn number(body: &[u8]) -> u32 {
-    let (first, _) = body.split_first_chunk().expect("it is a number");
+    let (first, _) = body
+        .split_first_chunk()
+        .expect("the body starts with a number");
     let number = u32::from_le_bytes(*first);
-    assert_eq!(body, number.to_le_bytes().repeat(50), "it is whole");
+    assert_eq!(body, number.to_le_bytes().repeat(50), "the body is intact");
     number
 }
 
-/// How the writer and those that hold its ledger are hurt.
+/// The fault of the writer and the holders.
 #[derive(Clone, Copy, Debug)]
 enum Blow {
     Kill,
@@ -79,7 +81,7 @@ enum Blow {
 fn what_was_written_is_read_after_all_but_one_are_gone() {
     let mut counts = (0, 0);
     for seed in seeds(0..25) {
-        // Any three may go, and four of seven voters stay.
+        // With seven voters, any three members can fail without losing the quorum.
         let (mut cluster, mut pids) = agreed_with(seed, 12, |at| {
             let mut launch = Launch::numbered(at);
             launch.config.voters = 7;
@@ -121,7 +123,7 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
                 .collect();
             let reader = others[cluster.dice().number(0..others.len())];
             let name = cluster.launched(writer).name.clone();
-            // It goes on writing where it can.
+            // The writer keeps writing if it can.
             for _ in 0..600 {
                 if matches!(blow, Blow::CutOff) {
                     book.write(&mut cluster, writer, copies);
@@ -157,7 +159,7 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
                         );
                         counts.0 += 1;
                     }
-                    // What its former lives left behind may have had fewer copies than were hurt.
+                    // An earlier instance's ledger may have lost all its copies in a later round.
                     Err(LedgerError::Lost { .. })
                         if id.instance != life && book.copies[&id] <= book.hurt[&id] =>
                     {
@@ -173,7 +175,7 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
                 match blow {
                     Blow::Kill | Blow::SwitchOff => {
                         let place = pids.iter().position(|known| *known == pid);
-                        pids[place.expect("it is one of them")] = cluster.restart(pid);
+                        pids[place.expect("a known process")] = cluster.restart(pid);
                     }
                     Blow::Stop => cluster.resume(pid),
                     Blow::CutOff => {}

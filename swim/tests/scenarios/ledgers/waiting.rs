@@ -1,4 +1,4 @@
-//! Ledgers of members that are just coming or going: nobody is told what is not so.
+//! Ledger requests get no wrong answers while members are joining, failing or cut off.
 
 use muster_swim::Config;
 use muster_swim::sim::Launch;
@@ -6,14 +6,13 @@ use muster_swim::sim::Launch;
 use super::*;
 use crate::verdicts::agreed_with;
 
-/// A writer that was cut off, alone or with all who hold its ledger, says of nothing that it is
-/// written once others may have read it.
-/// While its writer is not known to be gone, others take a ledger for its own.
+/// Before the verdict on a failed writer, a list must either contain its ledger or name it as
+/// silent.
 #[test]
 fn who_asks_at_once_when_a_host_is_off_hears_what_it_left_behind() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 6);
-        write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all are there");
+        write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
         cluster.crash_host(pids[2]);
         cluster.run_for(ms(100 * seed));
         let list = cluster.list_ledgers(pids[0]);
@@ -25,7 +24,7 @@ fn who_asks_at_once_when_a_host_is_off_hears_what_it_left_behind() {
     }
 }
 
-/// It waits before it is taken back.
+/// The removed member is still waiting for readmission.
 #[test]
 fn who_was_removed_hears_so() {
     let config = Config {
@@ -45,7 +44,7 @@ fn who_was_removed_hears_so() {
     assert!(took < secs(6), "{took:?}");
 }
 
-/// It knows the cluster from before, and is not back yet.
+/// The restarted member remembers the cluster, but has not rejoined yet.
 #[test]
 fn who_was_restarted_writes_as_soon_as_it_is_a_member() {
     for seed in seeds(0..40) {
@@ -65,7 +64,7 @@ fn who_was_restarted_writes_as_soon_as_it_is_a_member() {
 fn who_has_just_been_started_may_write_and_read() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 3);
-        write(&mut cluster, pids[1], new(b"old", 2)).expect("all are there");
+        write(&mut cluster, pids[1], new(b"old", 2)).expect("all members are up");
         let old = of(&cluster, pids[1]);
         let newcomer = cluster.launch(Launch::numbered(3).seed(Launch::numbered(0).addr));
         let all = cluster.list_ledgers(newcomer);
@@ -85,12 +84,12 @@ fn who_has_just_been_started_may_write_and_read() {
     }
 }
 
-/// What was left behind is not passed over because nobody could be asked for a while.
+/// A ledger must not be missing from the list because no other member could be asked.
 #[test]
 fn who_asks_while_it_is_cut_off_for_a_moment_gets_the_whole_answer() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 6);
-        write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all are there");
+        write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
         cluster.crash(pids[2]);
         cluster.run_for(secs(2));
         cluster.partition(&pids[1..2]);
@@ -110,11 +109,11 @@ fn who_asks_while_it_is_cut_off_for_a_moment_gets_the_whole_answer() {
     }
 }
 
-/// Who hears no majority says so after some seconds, and does not say that nothing was left behind.
+/// Without a quorum, a list fails after a few seconds instead of being empty.
 #[test]
 fn who_hears_no_majority_says_so() {
     let (mut cluster, pids) = agreed(3, 6);
-    write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all are there");
+    write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
     cluster.crash(pids[2]);
     cluster.partition(&pids[1..2]);
     let since = cluster.now();

@@ -1,30 +1,30 @@
-//! A virtual machine is copied while a program on it holds a lock.
+//! A virtual machine is cloned while a program on it holds a lock.
 
 use muster_swim::sim::{Condition, Options};
 
 use super::*;
 use crate::verdicts::agree;
 
-/// Both machines run, the copy of a state of so many milliseconds ago at another address. Gives
-/// whether either still has the lock after two seconds: the lease is three.
+/// Restores a snapshot that is `ago_ms` old at another address, while the original keeps running.
+/// Returns whether the original and the copy still hold the lock after 2 s of the 3 s lease.
 fn copied(seed: u64, ago_ms: u64) -> [bool; 2] {
     let options = Options {
-        // What the copy tells is not true any more.
+        // The copy's events do not start from an empty table, so the per-step checks would fail.
         watch: false,
         ..options()
     };
     let mut cluster = Cluster::new(seed, options);
     cluster.keep_twins();
     let pids = agree(&mut cluster, 5, Launch::numbered);
-    let lock = cluster.lock(pids[4], new(None)).expect("it may");
-    until_held(&mut cluster, pids[4], lock, 100).expect("nobody has it");
+    let lock = cluster.lock(pids[4], new(None)).expect("a valid request");
+    until_held(&mut cluster, pids[4], lock, 100).expect("the lock is free");
     read_for(&mut cluster, &pids, 3000);
     let snapshot = cluster.snapshot(pids[4]);
     read_for(&mut cluster, &pids, ago_ms);
     let copy = cluster.restore(snapshot, Launch::numbered(40).addr);
     let both = [pids[4], copy];
     for pid in both {
-        // No two machines do the same in the same microsecond.
+        // Add jitter, because real machines never act in the same microsecond.
         cluster.starve(pid, ms(0)..ms(2));
     }
     let lost = read_for(&mut cluster, &both, 2000);
@@ -37,7 +37,7 @@ fn copied(seed: u64, ago_ms: u64) -> [bool; 2] {
 #[test]
 fn of_a_machine_and_its_copy_one_keeps_a_lock() {
     for seed in seeds(0..5) {
-        // Two copies that are started at once are alike.
+        // With a fresh snapshot the two are identical, so either may keep the lock.
         let have = copied(seed, 0);
         assert!(have[0] != have[1], "seed {seed}: {have:?}");
         for ago_ms in [10, 100, 1000, 10_000] {

@@ -1,33 +1,33 @@
-//! Judges by what programs wrote down whether at most one of them ever had a lock. It knows nothing
-//! of Muster: only names, numbers, and times of one clock.
+//! Checks mutual exclusion from the histories that programs recorded. The checker is independent of
+//! Muster: it only uses names, numbers, and times from one clock.
 
 use std::collections::BTreeMap;
 
-/// Two that came within this time came together.
+/// Requests within this many nanoseconds of each other count as simultaneous.
 const NEARLY: u64 = 100_000_000;
 
-/// What a program wrote down.
+/// An entry in a program's history.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Note {
-    /// It was told that it waits.
+    /// The program was notified that it is waiting.
     Waits,
-    /// It was told that it has the lock, with this token, until then.
+    /// The program was granted the lock with this token, until this time.
     Held { token: u64, until: u64 },
-    /// Nobody tells it anything any more. It acts on, as long as it was told.
+    /// The program's agent is gone. It keeps using the lock until its lease expires.
     Alone,
-    /// It acts on the lock no more: it let go, or read that it lost it.
+    /// The program has stopped using the lock, because it released it or learned of its loss.
     Over,
 }
 
-/// What all programs wrote down about all locks.
+/// The entries of all programs for all locks.
 #[derive(Debug, Default)]
 pub(crate) struct Histories {
     notes: Vec<(u64, u64, String, Note)>,
 }
 
-/// For how long one program believed that it had a lock.
+/// An interval during which a program believed that it held a lock.
 #[derive(Clone, Debug)]
-#[allow(dead_code, reason = "what is wrong is told with it")]
+#[allow(dead_code, reason = "failure messages print the fields")]
 struct Belief {
     program: u64,
     token: u64,
@@ -36,17 +36,16 @@ struct Belief {
 }
 
 impl Histories {
-    /// A program writes something down.
     pub(crate) fn note(&mut self, at: u64, program: u64, lock: &str, note: Note) {
         self.notes.push((at, program, lock.to_owned(), note));
     }
 
-    /// How often a program got a lock.
+    /// The number of acquisitions.
     pub(crate) fn count(&self) -> usize {
         self.beliefs().values().map(Vec::len).sum()
     }
 
-    /// By lock, in the order in which they began.
+    /// The intervals of each lock, ordered by their start.
     fn beliefs(&self) -> BTreeMap<&str, Vec<Belief>> {
         let mut notes: Vec<_> = self.notes.iter().collect();
         notes.sort_by_key(|(at, ..)| *at);
@@ -82,7 +81,7 @@ impl Histories {
         all
     }
 
-    /// What is wrong with them.
+    /// Describes each overlap of two holders, and each token that did not increase.
     pub(crate) fn faults(&self) -> Vec<String> {
         let mut faults = Vec::new();
         for (lock, beliefs) in self.beliefs() {
@@ -90,7 +89,7 @@ impl Histories {
             for belief in &beliefs {
                 if let Some(last) = last {
                     if belief.from < last.to {
-                        faults.push(format!("two hold {lock:?}: {last:?} and {belief:?}"));
+                        faults.push(format!("{lock:?} had two holders: {last:?} and {belief:?}"));
                     }
                     if belief.token <= last.token {
                         faults.push(format!(
@@ -106,14 +105,14 @@ impl Histories {
         faults
     }
 
-    /// Who was passed over by somebody that came later. Only of a calm time.
+    /// Describes each waiter that a later one overtook. Only meaningful for runs without faults.
     pub(crate) fn passed_over(&self) -> Vec<String> {
         let mut waits: BTreeMap<(&str, u64), u64> = BTreeMap::new();
         let mut faults = Vec::new();
         let mut notes: Vec<_> = self.notes.iter().collect();
         notes.sort_by_key(|(at, ..)| *at);
         for (at, program, lock, note) in notes {
-            // Who waits does not know in which history it will have it.
+            // Ignore the history suffix: a waiter does not know which history will grant the lock.
             let name = lock.split(' ').next().unwrap_or_default();
             let key = (name, *program);
             match note {

@@ -1,7 +1,7 @@
-//! Programs that take and release locks all the time, and write down what they believe.
+//! Simulated programs that constantly acquire and release locks, and record what they believe.
 //!
-//! Each is the worst that a program may be: it acts on a lock until the last moment that it was
-//! told, also when the member beside it is gone. Most resume their lock when that restarts.
+//! Each behaves as badly as is allowed: it uses a lock until the last moment of its lease, even if
+//! its agent is gone. Most of them resume their lock when the agent restarts.
 
 use std::collections::BTreeMap;
 
@@ -13,11 +13,11 @@ use crate::support::ms;
 
 pub(crate) struct Programs {
     dice: Dice,
-    /// Of their own, so that the other draws stay what they were.
+    /// A separate generator, so that drawing nonces does not change the other draws.
     nonces: Dice,
     resumed: usize,
     most: usize,
-    /// Whether some are stopped now and then.
+    /// Whether programs are occasionally suspended.
     some_stop: bool,
     running: BTreeMap<(Pid, LockId), Program>,
     last: u64,
@@ -27,19 +27,19 @@ pub(crate) struct Programs {
 struct Program {
     number: u64,
     lock: Name,
-    /// When it wants the lock no more, if nothing happens.
+    /// When the program releases the lock or stops waiting.
     ends: Time,
     has_it: bool,
-    /// With what it would resume the lock, and the end of the lease.
+    /// The secret for resuming the lock, and the end of the lease.
     resumes: Option<(LockSecret, Time)>,
-    /// Whether it waits for the answer to that.
+    /// Whether a request to resume the lock is pending.
     is_resuming: bool,
-    /// Whether it is stopped, and reads nothing.
+    /// Whether the program is suspended, and reads nothing.
     is_stopped: bool,
-    /// What it was told and did not read.
+    /// The notifications that it has not read yet.
     unread: Vec<(Time, LockNews)>,
-    /// As it is called in the history in which it was told of it last: whoever lost all memories
-    /// began another cluster.
+    /// The lock's name, followed by the history that granted it. Members that lost all their
+    /// storage form a new cluster, whose locks are unrelated.
     called: String,
 }
 
@@ -57,7 +57,7 @@ impl Programs {
         }
     }
 
-    /// How often a lock was resumed.
+    /// How many locks were resumed.
     pub(crate) fn resumed(&self) -> usize {
         self.resumed
     }
@@ -66,7 +66,7 @@ impl Programs {
         *cluster.condition(pid) == Condition::Running
     }
 
-    /// Some begin, some read what they were told, some end.
+    /// Lets programs read their notifications and exit, and may start a new one.
     pub(crate) fn step(&mut self, cluster: &mut Cluster, pids: &[Pid]) {
         for pid in pids {
             for (at, of, news) in cluster.take_lock_news(*pid) {
@@ -106,7 +106,7 @@ impl Programs {
 
     fn begin(&mut self, pid: Pid, cluster: &mut Cluster) {
         let lock = *self.dice.pick(&["a", "b", "c"]);
-        let lock = Name::new(lock).expect("a name");
+        let lock = Name::new(lock).expect("a valid name");
         let timeout = self
             .dice
             .chance(0.2)
@@ -182,7 +182,7 @@ impl Programs {
             }
             is_over |= program.ends <= now;
         }
-        // Beside a member that is gone it acts on, as long as it was told.
+        // If its agent is gone, the program keeps using the lock until the lease expires.
         let gone = !cluster.up().contains(&pid);
         let can_resume = program
             .resumes
@@ -193,11 +193,11 @@ impl Programs {
                 self.resume((pid, id), cluster);
             }
         } else if is_over && !up && !gone {
-            // Its member hears of nothing now.
+            // Its agent is paused, so release the lock later.
             program.ends = now;
         } else if is_over || gone {
             let program = self.running.remove(&(pid, id));
-            let program = program.expect("it runs");
+            let program = program.expect("the program is running");
             let note = if up { Note::Over } else { Note::Alone };
             if up {
                 cluster.unlock(pid, id);
@@ -207,7 +207,7 @@ impl Programs {
         }
     }
 
-    /// Resumes the lock if another process runs in the place of the one that is gone.
+    /// Resumes the lock if the agent has been restarted under the same name and address.
     fn resume(&mut self, (gone, id): (Pid, LockId), cluster: &mut Cluster) {
         let place = |pid| (&cluster.launched(pid).name, cluster.launched(pid).addr);
         let is_next = |pid: &Pid| Self::runs(cluster, *pid) && place(*pid) == place(gone);
@@ -223,13 +223,16 @@ impl Programs {
             timeout: None,
         };
         if let Ok(resumed) = cluster.resume_lock(pid, new, secret, *until) {
-            let mut program = self.running.remove(&(gone, id)).expect("it runs");
+            let mut program = self
+                .running
+                .remove(&(gone, id))
+                .expect("the program is running");
             program.is_resuming = true;
             self.running.insert((pid, resumed), program);
         }
     }
 
-    /// All end; gives what they wrote down.
+    /// Ends all programs, and returns their histories.
     pub(crate) fn end(&mut self, cluster: &mut Cluster) -> Histories {
         for ((pid, id), program) in std::mem::take(&mut self.running) {
             if Self::runs(cluster, pid) {
@@ -238,7 +241,7 @@ impl Programs {
                 self.histories
                     .note(at, program.number, &program.called, Note::Over);
             } else {
-                // A member that is stopped hears of it when it goes on.
+                // Its agent is not running, so a later call has to release the lock.
                 self.running.insert((pid, id), program);
             }
         }

@@ -19,12 +19,12 @@ struct Holder {
 fn acquire(cluster: &mut Cluster, pid: Pid) -> Holder {
     let id = cluster
         .lock_resumably(pid, new(None), 0x5ec2e7)
-        .expect("it may");
-    until_held(cluster, pid, id, 5000).expect("it is free");
+        .expect("a valid request");
+    until_held(cluster, pid, id, 5000).expect("the lock is free");
     let Some(LockNews::Held { token, until, .. }) = hear(cluster, pid, id, 300) else {
-        panic!("it is renewed");
+        panic!("the lock was not renewed");
     };
-    let secret = cluster.node(pid).lock_secret(id).expect("it is held");
+    let secret = cluster.node(pid).lock_secret(id).expect("the lock is held");
     let until = cluster.world_time(pid, until);
     Holder {
         id,
@@ -41,7 +41,7 @@ fn stop(cluster: &mut Cluster, pid: Pid, gracefully: bool) {
         must(
             cluster,
             ms(500),
-            "it stops without waiting for the holder",
+            "the agent stops without waiting for the holder",
             has_stopped,
         );
     } else {
@@ -51,13 +51,13 @@ fn stop(cluster: &mut Cluster, pid: Pid, gracefully: bool) {
 
 fn resume(cluster: &mut Cluster, pid: Pid, holder: &Holder) -> Option<LockNews> {
     let id = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
-    hear(cluster, pid, id.expect("it is in time"), 3000)
+    hear(cluster, pid, id.expect("the lease has not expired"), 3000)
 }
 
 fn follower(cluster: &Cluster, pids: &[Pid]) -> Pid {
     let mut pids = pids.iter().copied();
     pids.rfind(|pid| coordinator(cluster) != Some(*pid))
-        .expect("there are several")
+        .expect("there are several members")
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
     for seed in seeds(0..24) {
         let (mut cluster, pids) = agreed(seed, [3, 5, 6][seed as usize % 3]);
         let (gracefully, at_coordinator) = (seed / 3 % 2 == 0, seed / 6 % 2 == 0);
-        let leader = coordinator(&cluster).expect("one decides");
+        let leader = coordinator(&cluster).expect("there is a coordinator");
         let at = if at_coordinator {
             leader
         } else {
@@ -74,9 +74,9 @@ fn a_lock_survives_a_restart_of_any_agent_and_nobody_else_gets_it() {
         let other = *pids
             .iter()
             .find(|pid| **pid != at)
-            .expect("there are several");
+            .expect("there are several members");
         let holder = acquire(&mut cluster, at);
-        let waiter = cluster.lock(other, new(None)).expect("it may");
+        let waiter = cluster.lock(other, new(None)).expect("a valid request");
         let stopped = cluster.now();
         stop(&mut cluster, at, gracefully);
         cluster.run_for(ms(if seed < 12 { 100 } else { 900 }));
@@ -107,7 +107,10 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
     let at = follower(&cluster, &pids);
     let holder = acquire(&mut cluster, at);
     let stale = Err(LockError::Stale(super::leads()));
-    for (pid, what) in [(at, "it is in use"), (pids[0], "it is another member's")] {
+    for (pid, what) in [
+        (at, "the lock is in use"),
+        (pids[0], "the lock belongs to another member"),
+    ] {
         let resumed = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
         assert_eq!(resumed, stale, "{what}");
     }
@@ -119,7 +122,7 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
         cluster.resume_lock(again, new(None), &holder.secret, now),
         stale
     );
-    // The random number comes first.
+    // The secret starts with the random number, so change that part.
     let mut guessed = holder.secret.to_string();
     let other = if guessed[3..].starts_with('A') {
         "B"
@@ -127,19 +130,19 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
         "A"
     };
     guessed.replace_range(3..4, other);
-    let secret = guessed.parse().expect("it is well-formed");
+    let secret = guessed.parse().expect("a well-formed secret");
     let news = resume(&mut cluster, again, &Holder { secret, ..holder });
     assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
 
     let Some(LockNews::Held { lock, .. }) = resume(&mut cluster, again, &holder) else {
-        panic!("the guess changed nothing");
+        panic!("the wrong guess cost the holder its lock");
     };
     cluster.unlock(again, lock);
     cluster.run_for(ms(10));
     let news = resume(&mut cluster, again, &holder);
     assert!(
         matches!(news, Some(LockNews::Lost { .. })),
-        "it was released: {news:?}"
+        "a released lock cannot be resumed: {news:?}"
     );
 }
 
@@ -170,8 +173,8 @@ fn with_a_voter_of_release_0_2_the_lock_is_lost() {
     assert!(matches!(news, Some(LockNews::Lost { .. })), "{news:?}");
 }
 
-/// The judge watches while an agent restarts at every point of a renewal, before, during and after
-/// a change of coordinator.
+/// Checks mutual exclusion while agents restart at every point of a renewal, and before, during and
+/// after a change of coordinator.
 #[test]
 fn one_program_has_each_lock_wherever_a_restart_falls() {
     let mut resumed = 0;
@@ -186,7 +189,7 @@ fn one_program_has_each_lock_wherever_a_restart_falls() {
             }
         };
         pass(&mut cluster, 1000 + seed * 5);
-        let leader = coordinator(&cluster).expect("one decides");
+        let leader = coordinator(&cluster).expect("there is a coordinator");
         match seed % 4 {
             0 => cluster.crash(leader),
             1 => cluster.leave(leader),

@@ -1,4 +1,4 @@
-//! Runs in which something happens and nothing is wrong: no violation, no false death.
+//! Runs with faults that must cause no violation and no false positive.
 
 use std::time::Duration;
 
@@ -7,12 +7,12 @@ use muster_swim::sim::scenario::{Fault, Scenario, Step, Whom, builtin};
 
 use super::{outcome, quiet, secs};
 
-/// Runs a scenario with the time to agree that it has when it says none.
+/// Runs a scenario with the default time to agree, and expects no false positives.
 fn assert_sound(scenario: Scenario, seed: u64) {
     assert_eq!(false_deaths(scenario, seed), 0, "seed {seed}");
 }
 
-/// The same, of a network in which members may be held for dead that are not.
+/// Like `assert_sound`, but returns the number of false positives.
 fn false_deaths(mut scenario: Scenario, seed: u64) -> u64 {
     scenario.agree_within = Some(builtin::time_to_agree(scenario.members, &scenario.config));
     let outcome = outcome(&scenario, seed);
@@ -27,7 +27,7 @@ fn named(name: &str) -> Whom {
     Whom::Named(vec![name.to_owned()])
 }
 
-/// The removed half hears of its own verdicts when the partition is over.
+/// The removed half learns of its own verdicts after the partition ends.
 #[test]
 fn nobody_is_wronged_by_a_partition() {
     for seed in 1..=6 {
@@ -38,7 +38,7 @@ fn nobody_is_wronged_by_a_partition() {
     }
 }
 
-/// Farther than a round of the election, and than the patience with a voter that is behind.
+/// The latency exceeds an election round, and the time that a lagging voter is given.
 #[test]
 fn hosts_far_apart_have_a_coordinator_and_another_after_it() {
     for way in [80, 150, 300] {
@@ -101,7 +101,7 @@ fn who_comes_when_the_seed_of_all_is_gone_gets_in() {
     assert_sound(scenario, 1);
 }
 
-/// It founds no cluster of its own, as one would that was told of nobody.
+/// The new member must not form its own cluster, as one without seeds would.
 #[test]
 fn who_comes_while_all_are_away_waits_for_them() {
     let crash = Step::once(secs(5), Whom::All, Fault::Crash).lasting(secs(20));

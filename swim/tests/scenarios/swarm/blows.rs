@@ -1,4 +1,4 @@
-//! What happens to a swarm, and when.
+//! The random actions of a swarm run: faults, repairs and commands.
 
 use std::time::Duration;
 
@@ -8,21 +8,21 @@ use muster_swim::{AppHealth, Ending};
 use super::{ANCHORS, Swarm, draws, late, strangers};
 use crate::support::*;
 
-/// Something that happens once.
+/// One scheduled action.
 pub(super) struct Blow {
-    /// When, from the start of the safety phase.
+    /// The time since the start of the safety phase.
     pub(super) at: Duration,
     kind: &'static Kind,
     dice: Dice,
 }
 
-/// Something that can happen. Its word is the topic of its dice.
+/// A kind of action. Its name is the topic of its generator, so it must not change.
 struct Kind {
     word: &'static str,
     strike: fn(&mut Swarm, &mut Dice),
 }
 
-/// New ones come last: at one instant things happen in this order.
+/// Add new kinds at the end: simultaneous actions run in this order.
 static KINDS: [Kind; 56] = [
     kind("crash", crash),
     kind("crash host", crash_host),
@@ -90,11 +90,11 @@ const fn kind(word: &'static str, strike: fn(&mut Swarm, &mut Dice)) -> Kind {
     Kind { word, strike }
 }
 
-/// Most times that one kind happens in a run.
+/// The most times that one kind occurs in a run.
 const TIMES: usize = 4;
 
-/// What happens in so much time. Half of the kinds do not happen at all, so that what the others
-/// do is not drowned.
+/// Draws the actions for a safety phase of this length. Each run omits about half of the kinds, so
+/// that they do not mask the effects of the others.
 pub(super) fn draw_blows(seed: u64, length: Duration) -> Vec<Blow> {
     let mut blows = Vec::new();
     for kind in &KINDS {
@@ -147,7 +147,7 @@ fn crash_host(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// Starts a member that is down, perhaps elsewhere or under a clock that was set back.
+/// Starts a member that is down, possibly at a new address or with its clock set back.
 fn start(swarm: &mut Swarm, dice: &mut Dice) {
     let down: Vec<usize> = (0..swarm.size).filter(|at| !swarm.is_up(*at)).collect();
     let set_back = dice.chance(0.3);
@@ -269,16 +269,16 @@ fn tag(swarm: &mut Swarm, dice: &mut Dice) {
         return;
     }
     let set = swarm.cluster.set_tag(pid, "tag", &value);
-    set.expect("it fits");
+    set.expect("within the limits");
 }
 
-/// Starts another member with the name of one that is up.
+/// Starts a second process with the name of a running member.
 fn namesake(swarm: &mut Swarm, dice: &mut Dice) {
     let Some(of) = victim(swarm, dice) else {
         return;
     };
     let mut launch = swarm.cluster.launched(of).clone();
-    // It has not the other one's disk.
+    // It does not share the original's disk.
     launch.keeping = Keeping::Process;
     let anchor = (0..ANCHORS).any(|at| launch.name == Launch::numbered(at).name);
     if !anchor {
@@ -287,7 +287,7 @@ fn namesake(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// What runs beside some goes on until it ends, or its member does.
+/// The apps that are attached. Each stays up until it is ended or its member is gone.
 const APPS: [&str; 3] = ["web", "db", "batch"];
 
 fn attach(swarm: &mut Swarm, dice: &mut Dice) {
@@ -295,7 +295,7 @@ fn attach(swarm: &mut Swarm, dice: &mut Dice) {
     let count = dice.number(0..running.len() + 1);
     let app = *dice.pick(&APPS);
     for pid in dice.sample(&running, count) {
-        // It may run already, or its member be about to leave.
+        // This fails if the app is already attached, or if the member is leaving.
         let _ = swarm.cluster.attach(pid, app);
     }
 }
@@ -326,7 +326,7 @@ fn leave(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// Holds the messages of some, or lets them go.
+/// Blocks some members, or unblocks them if they are already blocked.
 fn block(swarm: &mut Swarm, dice: &mut Dice) {
     let running = running(swarm);
     let count = dice.number(0..running.len() / 2 + 2);
@@ -375,7 +375,7 @@ pub(super) fn start_again(swarm: &mut Swarm, pid: Pid) {
     }
 }
 
-/// One starts again with an empty data directory.
+/// Restarts a member with an empty data directory.
 fn forget(swarm: &mut Swarm, dice: &mut Dice) {
     if let Some(pid) = victim(swarm, dice) {
         swarm.cluster.crash(pid);
@@ -405,7 +405,7 @@ fn disk_free(swarm: &mut Swarm, _: &mut Dice) {
     }
 }
 
-/// A voter that cannot save is replaced; so the others may decide without it.
+/// The voter should be replaced, so that the others can decide without it.
 fn disk_hangs(swarm: &mut Swarm, dice: &mut Dice) {
     if let Some(pid) = voter(swarm, dice) {
         swarm.cluster.hang_disk(pid, true);
@@ -433,8 +433,8 @@ fn retire(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// Two start again, the second at the address of the first: that one gets the other's, or a new
-/// one.
+/// Restarts two members, the second at the address of the first. The first gets the second's
+/// address or a new one.
 fn change_hands(swarm: &mut Swarm, dice: &mut Dice) {
     let swap = dice.chance(0.5);
     let moves = |pid: &Pid| {
@@ -461,13 +461,13 @@ fn change_hands(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// The process that decides now, or one that did last.
+/// The running process that is acting as coordinator, if there is one.
 fn coordinator(swarm: &Swarm) -> Option<Pid> {
     let decides = |pid: &Pid| swarm.cluster.node(*pid).decides(swarm.cluster.clock(*pid));
     running(swarm).into_iter().find(decides)
 }
 
-/// All that run and vote, as the one among them sees it that knows most.
+/// The running voters, according to the running member with the latest view.
 pub(super) fn voters(swarm: &Swarm) -> Vec<Pid> {
     let running = running(swarm);
     let mark = |pid: &Pid| swarm.cluster.node(*pid).mark();
@@ -515,7 +515,7 @@ fn leave_coordinator(swarm: &mut Swarm, _: &mut Dice) {
     }
 }
 
-/// All voters at once; perhaps they come back.
+/// Kills all voters at once, and usually restarts them.
 fn kill_voters(swarm: &mut Swarm, dice: &mut Dice) {
     let again = dice.chance(0.7);
     let voters = voters(swarm);
@@ -542,8 +542,8 @@ fn cut_between(swarm: &mut Swarm, one: Pid, other: Pid) {
     }
 }
 
-/// Only one voter reaches all others; the coordinator is another one (Ng, Haridi, Carbone, EuroSys
-/// 2023, section 2).
+/// Only one voter can reach all others. This is the quorum-loss scenario of Ng, Haridi and Carbone
+/// (EuroSys 2023, section 2).
 fn quorum_loss(swarm: &mut Swarm, dice: &mut Dice) {
     let voters = voters(swarm);
     let Some(hub) = one_of(&voters, dice) else {
@@ -558,7 +558,7 @@ fn quorum_loss(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// The coordinator is cut off from all voters, and only one of those reaches the others.
+/// The coordinator is cut off from all voters, and only one of those can reach the others.
 fn constrained(swarm: &mut Swarm, dice: &mut Dice) {
     quorum_loss(swarm, dice);
     if let Some(coordinator) = coordinator(swarm) {
@@ -568,7 +568,7 @@ fn constrained(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// Voters stand in a row; each reaches its neighbours only.
+/// The voters form a chain, in which each can only reach its neighbours.
 fn chained(swarm: &mut Swarm, dice: &mut Dice) {
     let voters = voters(swarm);
     let row = dice.sample(&voters, voters.len());
@@ -579,7 +579,7 @@ fn chained(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// An operator removes one that may well answer.
+/// An operator removes a member, which may still be alive.
 fn remove(swarm: &mut Swarm, dice: &mut Dice) {
     let force = dice.chance(0.5);
     let of = dice.number(0..swarm.size);
@@ -589,7 +589,7 @@ fn remove(swarm: &mut Swarm, dice: &mut Dice) {
     }
 }
 
-/// Members ask which view is the last, and see it then.
+/// Members start consistent reads.
 fn read(swarm: &mut Swarm, dice: &mut Dice) {
     for _ in 0..4 {
         if let Some(pid) = victim(swarm, dice) {

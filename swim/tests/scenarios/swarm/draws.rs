@@ -1,4 +1,4 @@
-//! What a run is like from its start: settings and network.
+//! The random initial conditions of a swarm run: settings and network.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use super::kept::{KEPT, KEPT_OF_ONE_RELEASE};
 use crate::locks::programs::Programs;
 use crate::support::*;
 
-/// What says who speaks the protocol of the first release, where some do.
+/// For a mixed cluster, the generator that decides which processes use the protocol of release 0.1.
 pub(super) fn earlier(seed: u64) -> Option<Dice> {
     let mut kept = KEPT[..KEPT_OF_ONE_RELEASE].iter();
     let mut dice = Dice::of_topic(seed, "releases");
@@ -17,7 +17,7 @@ pub(super) fn earlier(seed: u64) -> Option<Dice> {
     mixed.then_some(dice)
 }
 
-/// The faults of every link. Each field is drawn whatever the others are, in this order.
+/// Draws link faults. Every field is always drawn, in this order, so that seeds keep their meaning.
 pub(super) fn faults(dice: &mut Dice) -> Faults {
     let slowest = *dice.pick(&[ms(1), ms(5), ms(60), ms(300)]);
     let tail = dice.chance(0.25);
@@ -51,7 +51,7 @@ pub(super) fn faults(dice: &mut Dice) -> Faults {
     }
 }
 
-/// In some runs datagrams are late by seconds, and so overtaken by many others.
+/// In some runs, delays datagrams by seconds, so that many others overtake them.
 pub(super) fn late(mut faults: Faults, dice: &mut Dice) -> Faults {
     faults.reorder_by = *dice.pick(&[ms(50), ms(50), secs(1), secs(3)]);
     let often = *dice.pick(&[0.0, 0.01, 0.1]);
@@ -84,7 +84,7 @@ pub(super) fn config(seed: u64, size: usize) -> Config {
     config.confirmations = *dice.pick(&[3, 3, 3, 0, 10]);
     config.gossip_fanout = *dice.pick(&[1, 1, 0, 4]);
     config.gossip_multiplier = *dice.pick(&[3, 3, 1]);
-    // What the papers ran passes the checks, too, and heals where it contacts those it lost.
+    // The papers' protocols must pass too. They only heal if they contact lost members.
     let mut dice = Dice::of_topic(seed, "papers");
     if dice.chance(0.1) {
         config = dice.pick(&[Config::swim(), Config::lifeguard()]).clone();
@@ -95,13 +95,14 @@ pub(super) fn config(seed: u64, size: usize) -> Config {
     config.lease = *dice.pick(&[config.lease, config.lease, ms(500), secs(1), secs(5)]);
     config.readmission = *dice.pick(&[secs(5), secs(1), ms(500)]);
     config.stall_timeout = *dice.pick(&[config.stall_timeout, secs(1)]);
-    // More than half of all: fewer could form two clusters.
+    // Expect a majority, because fewer members could form two clusters.
     let most = size / 2 + 1;
     config.expect = *dice.pick(&[1, 1, most]);
     config
 }
 
-/// What each member has to remember what a voter must. More than half can vote, the first always.
+/// Where each member stores its voter state. A majority can vote, always including the first
+/// member.
 pub(super) fn keeping(seed: u64, size: usize) -> Vec<Keeping> {
     let mut dice = Dice::of_topic(seed, "keeping");
     let all = *dice.pick(&[Some(Keeping::Disk), Some(Keeping::Process), None, None]);
@@ -127,8 +128,8 @@ pub(super) fn keeping(seed: u64, size: usize) -> Vec<Keeping> {
         .collect()
 }
 
-/// Programs that want locks, in half of the runs. Seeds that are kept say what they said before
-/// there were any.
+/// The lock programs, in half of the runs. Regression seeds have none, so that they keep
+/// reproducing their original runs.
 pub(super) fn programs(seed: u64) -> Option<Programs> {
     let kept = KEPT.iter().any(|(kept, _)| *kept == seed);
     let are_there = !kept && Dice::of_topic(seed, "programs").chance(0.5);

@@ -1,62 +1,64 @@
-//! Seeds of the swarm that are never forgotten.
+//! Regression seeds of the swarm.
 
-/// Seeds that found something, each with what it was. What it says must stay fixed.
-/// New ones come last.
+/// Seeds that once found a bug, each with a description of it. Add new ones at the end.
 pub(super) const KEPT: &[(u64, &str)] = &[
     (
         0,
-        "newcomers were to be admitted while a cut was being saved: the coordinator span",
+        "admitting new members while a cut was being saved put the coordinator into a busy loop",
     ),
     (
         7,
-        "a voter that had promised a higher ballot than the coordinator's granted nothing ever again",
+        "a voter that had promised a higher ballot than the coordinator's never granted a lease \
+         again",
     ),
     (
         13,
-        "a newer life came and went unseen: the older one stayed in the view for ever",
+        "a newer instance came and went unnoticed, so the older one stayed in the view forever",
     ),
     (
         22,
-        "the first member lost its memory, began a history of its own and admitted those of the old",
+        "the first member lost its storage, formed a new cluster and admitted members of the old \
+         one",
     ),
     (
         31,
-        "under a clock that was set back a restart went on as a life that its disk condemned",
+        "with its clock set back, a restarted member continued as an instance that its disk \
+         recorded as removed",
     ),
     (
         36,
-        "a report about a removed member had it looked for every ten seconds for ever; a verdict \
-         'left' became 'dead' when a newer life was admitted",
+        "a report about a removed member caused a probe every ten seconds forever; a 'left' \
+         verdict became 'dead' when a newer instance was admitted",
     ),
     (
         44,
-        "a voter that could not save went on to count as one: no quorum, and none to be rebuilt",
+        "a voter with a failed disk still counted as one, so the quorum was lost but could not be \
+         recovered",
     ),
     (
         50,
-        "without rings (plain SWIM) the table was said to break its invariants: nobody stood on the \
-         rings that there were not",
+        "without rings (plain SWIM), the table's invariant check expected members to be on rings",
     ),
     (
         57,
-        "an 'accepted' that was lost left two logs of equal length undecided for ever",
+        "a lost 'accepted' message left two logs of equal length undecided forever",
     ),
     (
         59,
-        "a cluster of one voter took its quorum for lost when nothing happened",
+        "an idle cluster with one voter considered its quorum lost",
     ),
     (
         183,
-        "members that lost their memory began a history of their own while only each other were told",
+        "members that lost their storage and had only each other as seeds formed a new cluster",
     ),
     (
         243,
-        "a coordinator left as soon as it alone knew who votes in its place",
+        "a coordinator left while it was still the only member that knew the new voters",
     ),
     (
         280,
-        "the simulated kernel of a dead process went on to retransmit for minutes: a forgotten life \
-         joined again",
+        "the simulated kernel of a dead process retransmitted for minutes, so a forgotten \
+         instance joined again",
     ),
     (
         557,
@@ -64,37 +66,41 @@ pub(super) const KEPT: &[(u64, &str)] = &[
     ),
     (
         576,
-        "two that were alone gave up their histories for that of the other; one came back to its own \
-         and decided under numbers that were taken",
+        "two single-member clusters each adopted the other's history; one returned to its own and \
+         reused view numbers",
     ),
     (
         625,
-        "a member was found degraded in one term, that was committed in the next, and nobody took it \
-         back",
+        "a member was found degraded in one term, that was committed in the next, and it was \
+         never cleared",
     ),
     (
         720,
-        "whoever was started again late had been ended by its namesake: the simulation failed",
+        "the simulation failed when restarting a member that a duplicate of its name had \
+         terminated",
     ),
     (
         769,
-        "a life was removed right after its process had gone past it: its clients were told nothing",
+        "an instance was removed right after its process had moved to a newer one, and its \
+         clients were not notified",
     ),
     (
         887,
-        "the last one that knew the history was ended by a namesake that knew nothing",
+        "the last member that knew the history lost its name to a duplicate that knew none",
     ),
     (
         1296,
-        "the coordinator held an older life of a member that nobody had met, and looked for that one",
+        "the coordinator had an older instance of a member that nobody had met, and kept probing \
+         for it",
     ),
     (
         1325,
-        "two members that compare tables every 30 s open five streams in a minute, not four",
+        "two members that sync their tables every 30 s open five streams a minute, not four",
     ),
     (
         1603,
-        "who waited to be a member again was given up by its witnesses, and never looked at again",
+        "the witnesses gave up on a member that was waiting for readmission, and it was never \
+         probed again",
     ),
     (
         1717,
@@ -102,104 +108,117 @@ pub(super) const KEPT: &[(u64, &str)] = &[
     ),
     (
         1361,
-        "those that knew only voters that had lost their memory followed nobody any more",
+        "members whose known voters had all lost their storage followed no coordinator",
     ),
     (
         1854,
-        "a restarted member was forgotten, and a late word brought its former life back",
+        "a restarted member was forgotten, and a delayed message brought back its previous \
+         instance",
     ),
     (
         11277,
-        "a cut named a member twice, and a life of it that was never a member was told dead twice",
+        "a cut listed a member twice, and an instance that was never admitted was reported dead \
+         twice",
     ),
     (
         14090,
-        "two members that had never voted began another history while the only voter was away",
+        "two members that had never voted formed a new cluster while the only voter was down",
     ),
     (
         607,
-        "the only voter that a member knew was itself, with a memory that was gone: it caught up never",
+        "a member never caught up, because the only voter it knew was itself, with storage that \
+         it had lost",
     ),
     (
         721,
-        "two voters of the three that were left granted the lease by turns: nobody decided",
+        "two of the three remaining voters granted the lease alternately, so there was no \
+         coordinator",
     ),
     (
         3802,
-        "a voter that was removed and then decided was never a member again",
+        "a voter that was removed and then became coordinator was never readmitted",
     ),
     (
         6585,
-        "a quorum that was rebuilt from before the first office began anew with epoch 0",
+        "recovering a quorum from before the first term restarted at epoch 0",
     ),
     (
         5705,
-        "who was alone while its key was changed was never let in again: nobody could read the new one",
+        "a member that was alone during a key change could never join, because nobody had its new \
+         key",
     ),
     (
         184,
-        "four of one name took it by turns for ever, for their seeds could not tell whose it was",
+        "four processes with one name took it in turns forever, because their seeds could not \
+         identify the holder",
     ),
     (
         13238,
-        "the simulation put off a late wake-up with each message: a leader never asked for its lease",
+        "the simulator postponed a late wakeup with each message, so a leader never requested its \
+         lease",
     ),
     (
         12469,
-        "a member that had said goodbye told again that its apps were down, once another had its name",
+        "a member that had sent its leave message reported its apps as down again when its name \
+         was taken",
     ),
     (
         13866,
-        "what was written after a save that had failed left a hole in the log of the voters",
+        "a write after a failed save left a gap in a voter's log",
     ),
     (
         16653,
-        "the same as 12469, of a member whose name was taken while it left",
+        "like seed 12469, for a member whose name was taken while it was leaving",
     ),
     (
         2181,
-        "one that was started twice at one instant was taken for one process that lost its log",
+        "a member that started twice at the same time was mistaken for one process that lost its \
+         log",
     ),
     (
         2219,
-        "voters that had gone over to another history kept a lost quorum from being rebuilt",
+        "voters that had moved to another history blocked the recovery of a lost quorum",
     ),
     (
         19391,
-        "what the coordinator of one history had said confirmed a view of another one",
+        "a message from the coordinator of one history confirmed a view of another",
     ),
     (
         5906,
-        "a voter that had moved, and heard no majority, looked at its seeds each half minute only",
+        "a voter with a new address and no majority contacted its seeds only every 30 s",
     ),
     (
         2736,
-        "a voter came back under a clock that was set back: nobody heard its votes, or told it why",
+        "a voter restarted with its clock set back; its votes were ignored, and it never learned \
+         why",
     ),
     (
         17688,
-        "voters knew only each other, and those that were to vote next looked each half minute only",
+        "the voters knew only each other, and their successors looked for them only every 30 s",
     ),
     (
         16770,
-        "some sealed with a key that others lacked, and those that had it did not use it yet",
+        "some members encrypted with a key that others lacked, and the rest had it but did not \
+         use it yet",
     ),
     (
         7646,
-        "the only voter went past a later life of its name, and never decided as its next one",
+        "the only voter moved past a later instance of its name, and never became coordinator \
+         again",
     ),
     (
         13826,
-        "one that waited for its name heard of a member, and took itself for one, unknown to all",
+        "a process that was waiting for its name heard of a member, and wrongly considered itself \
+         one",
     ),
     (
         12625,
-        "a seed had lost its name, and the budget of a quiet cluster had no room to ask there",
+        "a seed had lost its name, and the idle traffic budget did not allow for contacting it",
     ),
 ];
 
-/// So many of them, from the first, were found before any swarm was sealed: those are not.
+/// The first this many seeds only reproduce their bugs without encryption.
 pub(super) const KEPT_UNSEALED: usize = 27;
 
-/// So many were found before any swarm was of two releases: those are not.
+/// The first this many seeds only reproduce their bugs without mixed releases.
 pub(super) const KEPT_OF_ONE_RELEASE: usize = 32;

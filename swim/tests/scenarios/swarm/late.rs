@@ -1,4 +1,4 @@
-//! Voters that hear each other late.
+//! Delayed and reordered messages between voters.
 
 use muster_swim::sim::{Dice, Pid};
 
@@ -6,8 +6,8 @@ use super::Swarm;
 use super::blows::{one_of, running, start_again, voters};
 use crate::support::*;
 
-/// What voters say to each other is lost, or comes seconds late and after what was said later.
-/// Meanwhile there is always something to decide.
+/// Makes messages between voters get lost, or arrive seconds late and out of order, while restarts
+/// keep giving the voters something to commit.
 pub(super) fn overtaken(swarm: &mut Swarm, dice: &mut Dice) {
     let voters = voters(swarm);
     let host = |pid: &Pid| swarm.cluster.host(*pid);
@@ -25,7 +25,7 @@ pub(super) fn overtaken(swarm: &mut Swarm, dice: &mut Dice) {
         let is_one = |pid: &Pid| voters.contains(pid) == of_voter;
         let some: Vec<Pid> = running(swarm).into_iter().filter(is_one).collect();
         if let Some(pid) = one_of(&some, dice) {
-            // They decide about each new life.
+            // Each new instance needs a cut.
             swarm.cluster.crash(pid);
             start_again(swarm, pid);
         }

@@ -1,4 +1,4 @@
-//! A swarm that is sealed, its keys, and who knocks at it without one of them.
+//! Encrypted swarm runs: key changes, and outsiders that try to join without the right key.
 
 use muster_swim::sim::{Cluster, Dice, Keeping, Launch, Pid};
 use muster_swim::{
@@ -10,7 +10,7 @@ use super::blows::victim;
 use super::kept::{KEPT, KEPT_UNSEALED};
 use crate::support::*;
 
-/// Numbers of keys: the first one is that of the cluster, until it has the second one instead.
+/// Key numbers. The cluster starts with `OLD` and rotates to `NEW`. Outsiders use `ANOTHER`.
 const OLD: u8 = 1;
 const NEW: u8 = 2;
 const ANOTHER: u8 = 3;
@@ -20,11 +20,10 @@ fn key(number: u8) -> Key {
 }
 
 fn ring(number: u8) -> Keyring {
-    Keyring::new(1, vec![(key(number), None)]).expect("it has a key")
+    Keyring::new(1, vec![(key(number), None)]).expect("a valid keyring")
 }
 
-/// With what a swarm is sealed: one in eight is. Seeds that found something
-/// before stay as they were.
+/// The cluster's keyring, in one run in eight. The early regression seeds stay unencrypted.
 pub(super) fn keys(seed: u64) -> Option<Keyring> {
     let mut kept = KEPT[..KEPT_UNSEALED].iter();
     let is_kept = kept.any(|(kept, _)| *kept == seed);
@@ -32,7 +31,7 @@ pub(super) fn keys(seed: u64) -> Option<Keyring> {
     (is_sealed && !is_kept).then(|| ring(OLD))
 }
 
-/// With the keys that the last process of this name left on its host, or those of the cluster.
+/// Adds the keys that the last process with this name saved, or else the cluster's initial keys.
 pub(super) fn with_keys(swarm: &Swarm, launch: Launch) -> Launch {
     let Some(first) = &swarm.keys else {
         return launch;
@@ -56,16 +55,15 @@ pub(super) fn no_key(swarm: &mut Swarm, dice: &mut Dice) {
     knock(swarm, dice, |launch, _| launch);
 }
 
-/// It has the keys that a member has, for another cluster.
+/// An outsider with a member's keys, but a different cluster name.
 pub(super) fn other_cluster(swarm: &mut Swarm, dice: &mut Dice) {
     knock(swarm, dice, |mut launch, keys| {
-        launch.cluster = Name::new("other").expect("it is a name");
+        launch.cluster = Name::new("other").expect("a valid name");
         launch.keys(keys, Plaintext::Refuse)
     });
 }
 
-/// A stranger begins to ask a member to be let in, and goes on until the end of the run. Perhaps it
-/// takes the name of one.
+/// Starts an outsider that keeps trying to join until the run ends, possibly under a member's name.
 fn knock(swarm: &mut Swarm, dice: &mut Dice, dress: impl Fn(Launch, Keyring) -> Launch) {
     let (poses, of) = (dice.chance(0.5), dice.number(0..swarm.size));
     let Some((door, keys)) = door(swarm, dice) else {
@@ -76,14 +74,14 @@ fn knock(swarm: &mut Swarm, dice: &mut Dice, dress: impl Fn(Launch, Keyring) -> 
     if !poses {
         launch.name = Launch::numbered(swarm.next_host).name;
     }
-    // It has not the disk of the one whose name it takes.
+    // It does not have the disk of the member whose name it uses.
     launch.keeping = Keeping::Process;
     launch.stranger = true;
     let seed = swarm.cluster.launched(door).addr;
     swarm.cluster.launch(dress(launch, keys).seed(seed));
 }
 
-/// A member of a sealed swarm that runs, and its keys.
+/// A random running member and its keys, if the cluster is encrypted.
 fn door(swarm: &Swarm, dice: &mut Dice) -> Option<(Pid, Keyring)> {
     let pid = victim(swarm, dice)?;
     let keys = swarm.cluster.launched(pid).keys.clone();
@@ -98,7 +96,7 @@ pub(super) fn use_key(swarm: &mut Swarm, dice: &mut Dice) {
     change(swarm, dice, KeyChange::Use(key(NEW).id()));
 }
 
-/// The grace is longer than a run: who is away now comes in with the old one.
+/// The grace period outlasts the run, so a member that is down can rejoin with the old key.
 pub(super) fn remove_key(swarm: &mut Swarm, dice: &mut Dice) {
     change(swarm, dice, remove_old());
 }
@@ -111,14 +109,15 @@ fn remove_old() -> KeyChange {
     }
 }
 
-/// What an operator asks of a member. It may well be refused.
+/// Requests a key change at a random member, which may refuse it.
 fn change(swarm: &mut Swarm, dice: &mut Dice, change: KeyChange) {
     if let Some((pid, _)) = door(swarm, dice) {
         swarm.cluster.change_keys(pid, change);
     }
 }
 
-/// Without faults a rotation goes through, however far another one came: all have the new key.
+/// Checks that a rotation succeeds without faults, even after an interrupted one, and that all
+/// members end up using the new key.
 pub(super) fn rotate(swarm: &mut Swarm) {
     if swarm.keys.is_none() {
         return;
@@ -132,7 +131,7 @@ pub(super) fn rotate(swarm: &mut Swarm) {
     for step in steps {
         let removes = step == remove_old();
         let report = ask(swarm, up[0], step);
-        // It was removed before.
+        // The old key may already have been removed.
         let is_gone = removes && matches!(&report.refused, Some(KeyRefusal::Key(_)));
         assert!(report.refused.is_none() || is_gone, "{report:?}");
     }
@@ -157,7 +156,7 @@ fn ask(swarm: &mut Swarm, at: Pid, change: KeyChange) -> KeyReport {
     must(
         &mut swarm.cluster,
         secs(60),
-        "the keys are told",
+        "the key request is answered",
         is_answered,
     );
     match answer(&swarm.cluster) {

@@ -165,13 +165,13 @@ fn everything_that_is_wrong_is_told_at_once_each_where_it_stands() {
     assert_eq!(
         first,
         [
-            "x.toml:4:16: agree_within is \"10ms\", allowed is 1s to 366days",
-            "x.toml:6:8: network.loss is \"120%\", allowed is 0 to 1",
-            "x.toml:8:6: at is \"40s\", allowed is before the end at 30s",
-            "x.toml:9:15: whom[1] is \"n10\", there is no such member, allowed is n0 to n9",
-            "x.toml:13:8: whom is 10, allowed is 1 to 9 (n0 is never drawn)",
-            "x.toml:16:9: every is \"1s\", allowed is 2s or longer, for it lasts so long",
-            "x.toml:20:23: network.latency.max is 2s, allowed is 3s to 1m",
+            "x.toml:4:16: agree_within is \"10ms\", but must be 1s to 366days",
+            "x.toml:6:8: network.loss is \"120%\", but must be 0 to 1",
+            "x.toml:8:6: at is \"40s\", but must be before the end at 30s",
+            "x.toml:9:15: whom[1] is \"n10\", which does not exist; the members are n0 to n9",
+            "x.toml:13:8: whom is 10, but must be 1 to 9 (n0 is never chosen)",
+            "x.toml:16:9: every is \"1s\", but must be 2s or longer, so that repetitions do not overlap",
+            "x.toml:20:23: network.latency.max is 2s, but must be 3s to 1m",
         ]
     );
     rest.retain(|line| !line.starts_with("--suspicion: suspicion is \"soon\", allowed is "));
@@ -222,10 +222,10 @@ by = \"-1us\"
     assert_eq!(
         plan_of(text, &[]).map(|_| ()),
         Err(refused(&[
-            "x.toml:10:15: whom[1] is \"n10\", which joins at 20s; allowed at 5s is n0 to n9",
-            "x.toml:17:18: others[1] is \"n15\", there is no such member, allowed is n0 to n14",
-            "x.toml:23:8: rate is \"+2%\", allowed is \"-1%\" to \"+1%\", but not 0",
-            "x.toml:29:6: by is \"-1us\", allowed is 1ms to 366days",
+            "x.toml:10:15: whom[1] is \"n10\", which joins at 20s; the members at 5s are n0 to n9",
+            "x.toml:17:18: others[1] is \"n15\", which does not exist; the members are n0 to n14",
+            "x.toml:23:8: rate is \"+2%\", but must be \"-1%\" to \"+1%\", and not 0",
+            "x.toml:29:6: by is \"-1us\", but must be 1ms to 366days",
         ]))
     );
 }
@@ -263,11 +263,11 @@ fn a_flag_that_does_not_fit_is_named() {
     let error = plan(&["quiet", "--members", "70000"]).expect_err("more than there can be");
     assert_eq!(
         error,
-        refused(&["--members: members is 70000, allowed is 1 to 65536"])
+        refused(&["--members: members is 70000, but must be 1 to 65536"])
     );
     let error = plan(&["crash", "--duration", "3s"]).expect_err("over before anything happens");
     assert!(
-        error.contains("scenario crash: at of step 1 is 5s, allowed is before the end at 3s"),
+        error.contains("scenario crash: at of step 1 is 5s, but must be before the end at 3s"),
         "{error}"
     );
     let error = plan_of(
@@ -276,7 +276,7 @@ fn a_flag_that_does_not_fit_is_named() {
     );
     assert_eq!(
         error.expect_err("more drawn than there are"),
-        refused(&["x.toml:4:6: whom is 5, allowed is 1 to 2 (n0 is never drawn)"])
+        refused(&["x.toml:4:6: whom is 5, but must be 1 to 2 (n0 is never chosen)"])
     );
 }
 
@@ -332,7 +332,7 @@ fn more_members_than_memory_allows_are_refused_with_the_nearest_number() {
 
 #[test]
 fn settings_that_expect_more_members_than_come_are_refused_also_beside_others() {
-    let too_few = "members is 10, allowed is 20 or more, so many are expected (`expect`)";
+    let too_few = "members is 10, but must be at least 20, the value of `expect`";
     let error = plan(&["quiet", "-n", "10", "--expect", "20"]).expect_err("they would wait");
     assert_eq!(error, refused(&[&format!("--members: {too_few}")]));
     let file = file_of("expect = 20");

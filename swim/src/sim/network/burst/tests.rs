@@ -15,7 +15,7 @@ fn the_power_is_the_power() {
     assert_eq!(e_to_minus(41.0), 0.0);
 }
 
-/// The weather at so many points of time, one every `step`.
+/// Samples a link `count` times, at intervals of `step`.
 fn weather(burst: &Burst, step: Duration, count: usize) -> Vec<bool> {
     let mut dice = Dice::new(7);
     let mut weather = Weather::default();
@@ -42,7 +42,7 @@ fn bursts_are_as_long_and_as_often_as_told_however_often_one_looks() {
         let stormy = seen.iter().filter(|stormy| **stormy).count();
         let every = 2_000_000.0 / starts as f64;
         let lasts = stormy as f64 * step_ms as f64 / starts as f64;
-        // Who looks seldom misses the shortest ones, and some breaks.
+        // Infrequent sampling misses the shortest bursts and gaps.
         let seldom = step_ms as f64;
         assert!((1900.0..2100.0 + 14.0 * seldom).contains(&every), "{every}");
         assert!((185.0..215.0 + 2.0 * seldom).contains(&lasts), "{lasts}");
@@ -51,12 +51,15 @@ fn bursts_are_as_long_and_as_often_as_told_however_often_one_looks() {
 
 #[test]
 fn the_weather_forgets() {
-    // Looked at every 20 s, each look is news: stormy as often as storms are.
+    // Samples 20 s apart are independent, so 10% of them fall into a burst.
     let seen = weather(&BURST, Duration::from_secs(20), 20_000);
     let stormy = seen.iter().filter(|stormy| **stormy).count();
     assert!((1800..2200).contains(&stormy), "{stormy} of 20,000");
     let again = seen.windows(2).filter(|pair| pair[0] && pair[1]).count();
-    assert!(again < stormy / 5, "{again} storms in a row of {stormy}");
+    assert!(
+        again < stormy / 5,
+        "{again} of {stormy} samples in a burst follow another one"
+    );
 }
 
 #[test]

@@ -35,7 +35,7 @@ fn names_are_words_and_differ() {
             Some(built_in.name)
         );
         assert!(!built_in.name.contains(['/', '.', '_', ' ']));
-        // A listing of 80 columns has a line for each.
+        // Each description must fit on one line of an 80-column listing.
         assert!(
             built_in.about.len() <= 80 - 17,
             "{}: {}",
@@ -59,7 +59,7 @@ fn settings_in_any_range_make_a_scenario() {
 
 #[test]
 fn patient_settings_make_longer_scenarios() {
-    let crash = BuiltIn::named("crash").expect("there is one");
+    let crash = BuiltIn::named("crash").expect("it exists");
     let [lan, wan, local] =
         configs().map(|config| crash.scenario(50, &config, &Faults::default()).duration);
     assert!(local < lan && lan < wan, "{local:?} {lan:?} {wan:?}");
@@ -72,13 +72,13 @@ fn what_the_network_is_like_stays_so_while_it_loses_packets() {
         latency: latency.clone(),
         ..Faults::default()
     };
-    let lossy = BuiltIn::named("lossy").expect("there is one");
+    let lossy = BuiltIn::named("lossy").expect("it exists");
     let scenario = lossy.scenario(50, &Config::lan(), &network);
     assert_eq!(scenario.network, network);
     assert_eq!(scenario.steps.len(), 2);
     for step in &scenario.steps {
         let Fault::Network(faults) = &step.what else {
-            panic!("it is about the network: {step:?}");
+            panic!("expected a network step: {step:?}");
         };
         assert_eq!(faults.latency, latency);
     }

@@ -1,4 +1,4 @@
-//! One step: whom it concerns, what it needs, how often it happens.
+//! Validation of one step: its members, its parameters and its timing.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,17 +10,16 @@ use crate::limits;
 use crate::sim::clock::PPM_MAX;
 use crate::sim::cluster::ClockJump;
 
-/// Shortest time from one occurrence of a step to the next.
+/// The minimum time between two occurrences of a step.
 const EVERY_MIN: Duration = Duration::from_millis(10);
 
-/// Longest that a starved process is late.
+/// The maximum delay of a starved process.
 const LATE_MAX: Duration = Duration::from_secs(60);
 
-/// The shortest and the longest jump of a wall clock.
+/// The limits for the jump of a wall clock.
 const JUMP_MIN: Duration = Duration::from_millis(1);
 const JUMP_MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
-/// One step under examination.
 pub(super) struct StepCheck<'a> {
     pub(super) scenario: &'a Scenario,
     pub(super) arrivals: &'a Arrivals,
@@ -34,7 +33,7 @@ impl StepCheck<'_> {
         let step = self.step;
         let end = self.scenario.duration;
         if step.at >= end {
-            let allowed = format!("allowed is before the end at {}", written(end));
+            let allowed = format!("but must be before the end at {}", written(end));
             self.push("at", written(step.at), allowed);
         }
         self.whom();
@@ -54,11 +53,11 @@ impl StepCheck<'_> {
             }
             (Whom::All | Whom::Named(_) | Whom::Share(_), Fault::Join) => {
                 let given = self.step.whom.written();
-                let allowed = "allowed is how many join, a number";
+                let allowed = "but must be the number of members that join";
                 self.push("whom", given, allowed.to_owned());
             }
             (Whom::All, what) if *what == Fault::Partition || what.others().is_some() => {
-                let allowed = "nobody would be on the other side; allowed is a part of all";
+                let allowed = "which leaves the other side empty; select only some members";
                 self.push("whom", "all".to_owned(), allowed.to_owned());
             }
             (whom, what) => {
@@ -73,7 +72,7 @@ impl StepCheck<'_> {
         }
     }
 
-    /// Members of whom something is said, while so many are spoken for.
+    /// Checks a selection of members, when `taken` members are unavailable for a random choice.
     fn some_of_all(&mut self, field: &str, whom: &Whom, taken: usize) {
         match whom {
             Whom::All => {}
@@ -83,7 +82,7 @@ impl StepCheck<'_> {
         }
     }
 
-    /// The other side of a cut: somebody, and nobody who is on this side.
+    /// Checks the other side of a cut. It must not be empty or overlap with `whom`.
     fn others(&mut self, others: &Whom) {
         let whom = &self.step.whom;
         match (whom, others) {
@@ -92,7 +91,7 @@ impl StepCheck<'_> {
                 for (place, name) in others.iter().enumerate() {
                     if names.contains(name) {
                         let field = format!("others[{place}]");
-                        let allowed = "it is on the other side already, in whom";
+                        let allowed = "which is also in whom; a member cannot be on both sides";
                         self.push(&field, format!("{name:?}"), allowed.to_owned());
                     }
                 }
@@ -105,12 +104,12 @@ impl StepCheck<'_> {
         }
     }
 
-    /// How many there are when the step happens first.
+    /// The number of members that exist when the step first runs.
     fn there(&self) -> usize {
         self.arrivals.at(self.step.at)
     }
 
-    /// How many it is about.
+    /// The number of members that `whom` selects.
     fn count(&self, whom: &Whom) -> usize {
         let there = self.there();
         match whom {
@@ -121,7 +120,7 @@ impl StepCheck<'_> {
         }
     }
 
-    /// ` at 5s` where it matters when it is: others join later.
+    /// Text such as ` at 5s` if more members join after the step, and empty otherwise.
     fn when(&self) -> String {
         if self.there() < self.arrivals.all() {
             format!(" at {}", written(self.step.at))
@@ -137,31 +136,31 @@ impl StepCheck<'_> {
             let number = number_of(name).filter(|number| *number < self.arrivals.all());
             let start = number.and_then(|number| self.arrivals.start_of(number));
             let wrong = if number.is_none() {
-                format!("there is no such member, allowed{when} is n0 to n{last}")
+                format!("which does not exist; the members{when} are n0 to n{last}")
             } else if let Some(start) = start.filter(|start| *start >= self.step.at) {
                 let start = written(start);
-                format!("which joins at {start}; allowed{when} is n0 to n{last}")
+                format!("which joins at {start}; the members{when} are n0 to n{last}")
             } else if names[..place].contains(name) {
-                "it is listed already".to_owned()
+                "which is listed twice".to_owned()
             } else {
                 continue;
             };
             self.push(&format!("{list}[{place}]"), format!("{name:?}"), wrong);
         }
         if names.is_empty() {
-            let allowed = "nobody; allowed is at least one name";
+            let allowed = "but must list at least one member";
             self.push(list, format!("{names:?}"), allowed.to_owned());
         }
     }
 
-    /// A partition by name leaves somebody out of those who are there.
+    /// Checks that a partition by name leaves at least one existing member on the other side.
     fn partition(&mut self, whom: &Whom) {
         let Whom::Named(names) = whom else {
             return;
         };
         let listed: BTreeSet<usize> = names.iter().filter_map(|name| number_of(name)).collect();
         if !names.is_empty() && (0..self.there()).all(|number| listed.contains(&number)) {
-            let allowed = "nobody would be on the other side; leave somebody out";
+            let allowed = "which leaves the other side empty; leave out at least one member";
             self.push("whom", whom.written(), allowed.to_owned());
         }
     }
@@ -172,7 +171,7 @@ impl StepCheck<'_> {
             self.nobody_to_draw(field, count.to_string());
         } else if count == 0 || count > drawable {
             let when = self.when();
-            let allowed = format!("allowed{when} is 1 to {drawable} (n0 is never drawn)");
+            let allowed = format!("but{when} must be 1 to {drawable} (n0 is never chosen)");
             self.push(field, count.to_string(), allowed);
         }
     }
@@ -185,11 +184,12 @@ impl StepCheck<'_> {
             self.nobody_to_draw(field, given);
         } else if !(part > 0.0 && (part * there as f64).ceil() <= drawable as f64) {
             let most = drawable as f64 / there as f64;
-            // Rounded down, so that what is said is allowed.
+            // Round down, so that the printed limit is itself allowed.
             let percent = (most * 1000.0).floor() / 10.0;
             let when = self.when();
             let allowed = format!(
-                "allowed{when} is more than 0% to {percent}%, {drawable} members (n0 is never drawn)"
+                "but{when} must be more than 0% and at most {percent}%, or {drawable} members (n0 \
+                 is never chosen)"
             );
             self.push(field, given, allowed);
         }
@@ -198,7 +198,7 @@ impl StepCheck<'_> {
     fn nobody_to_draw(&mut self, field: &str, given: String) {
         let when = self.when();
         let allowed =
-            format!("but there is nobody{when} but n0, which is never drawn; have more members");
+            format!("but no member can be chosen{when} (n0 is never chosen); increase members");
         self.push(field, given, allowed);
     }
 
@@ -211,24 +211,24 @@ impl StepCheck<'_> {
             Fault::Loss { incoming, outgoing } => {
                 for (field, part) in [("incoming", *incoming), ("outgoing", *outgoing)] {
                     if !(0.0..=1.0).contains(&part) {
-                        self.push(field, part.to_string(), "allowed is 0 to 1".to_owned());
+                        self.push(field, part.to_string(), "but must be 0 to 1".to_owned());
                     }
                 }
                 if *incoming == 0.0 && *outgoing == 0.0 {
-                    let allowed = "and so is outgoing: nothing would be lost";
+                    let allowed = "and so is outgoing; set at least one of them above 0";
                     self.push("incoming", "0".to_owned(), allowed.to_owned());
                 }
             }
             Fault::Network(faults) => {
                 for error in faults.check() {
-                    let allowed = format!("allowed is {}", error.allowed);
+                    let allowed = format!("but must be {}", error.allowed);
                     self.push(&format!("network.{}", error.field), error.given, allowed);
                 }
             }
             Fault::ClockRate(ppm) => {
                 if *ppm == 0 || ppm.unsigned_abs() > PPM_MAX.unsigned_abs() {
                     let given = format!("{}%", f64::from(*ppm) / 10_000.0);
-                    let allowed = "allowed is \"-1%\" to \"+1%\", but not 0";
+                    let allowed = "but must be \"-1%\" to \"+1%\", and not 0";
                     self.push("rate", given, allowed.to_owned());
                 }
             }
@@ -236,7 +236,7 @@ impl StepCheck<'_> {
                 let (ClockJump::Ahead(by) | ClockJump::Back(by)) = jump;
                 if *by < JUMP_MIN || *by > JUMP_MAX {
                     let (least, most) = (written(JUMP_MIN), written(JUMP_MAX));
-                    let allowed = format!("allowed is {least} to {most}");
+                    let allowed = format!("but must be {least} to {most}");
                     self.push("by", written(*by), allowed);
                 }
             }
@@ -260,10 +260,10 @@ impl StepCheck<'_> {
             return;
         };
         if self.step.what.is_over_at_once() {
-            let allowed = format!("but a {} is over at once; leave it out", self.word());
+            let allowed = format!("but {} is instantaneous; remove lasts", self.word());
             self.push("lasts", written(lasts), allowed);
         } else if lasts.is_zero() {
-            let allowed = "allowed is longer than 0s, or leave it out: to the end";
+            let allowed = "but must be longer than 0s; omit it to last until the end";
             self.push("lasts", written(lasts), allowed.to_owned());
         }
     }
@@ -271,19 +271,19 @@ impl StepCheck<'_> {
     fn every(&mut self) {
         let Some(every) = self.step.every else {
             if let Some(times) = self.step.times.filter(|times| *times != 1) {
-                let allowed = "but says nothing without every, the time from one to the next";
+                let allowed = "but has no effect without every; set every or remove times";
                 self.push("times", times.to_string(), allowed.to_owned());
             }
             if self.step.redraw {
-                let allowed = "but says nothing without every: there is one draw";
+                let allowed = "but has no effect without every; set every or remove redraw";
                 self.push("redraw", "true".to_owned(), allowed.to_owned());
             }
             return;
         };
         if self.step.times == Some(0) {
-            self.push("times", "0".to_owned(), "allowed is 1 or more".to_owned());
+            self.push("times", "0".to_owned(), "but must be 1 or more".to_owned());
         }
-        // What everybody shares cannot end and begin anew at one instant.
+        // A network-wide fault cannot end and begin again at the same time.
         let is_shared = matches!(self.step.what, Fault::Partition | Fault::Network(_));
         let lasts = self.step.lasts.unwrap_or(Duration::ZERO);
         let least = if is_shared && !lasts.is_zero() {
@@ -295,9 +295,9 @@ impl StepCheck<'_> {
             let why = if lasts.is_zero() {
                 ""
             } else {
-                ", for it lasts so long"
+                ", so that repetitions do not overlap"
             };
-            let allowed = format!("allowed is {} or longer{why}", written(least));
+            let allowed = format!("but must be {} or longer{why}", written(least));
             self.push("every", written(every), allowed);
         }
     }
@@ -308,7 +308,10 @@ impl StepCheck<'_> {
             return;
         }
         if step.what.is_of_all_at_once() {
-            let allowed = format!("but a {} is of all at once; leave it out", self.word());
+            let allowed = format!(
+                "but {} affects all its members at once; remove spacing",
+                self.word()
+            );
             self.push("spacing", written(spacing), allowed);
             return;
         }
@@ -316,10 +319,11 @@ impl StepCheck<'_> {
         let steps = u32::try_from(count.saturating_sub(1)).unwrap_or(u32::MAX);
         let room = self.scenario.duration.saturating_sub(step.at);
         if steps > 0 && !room.is_zero() && spacing.saturating_mul(steps) >= room {
-            // Whole milliseconds below it, so that the last one is before the end.
+            // Round down to milliseconds and subtract one, so that the last turn is before the end.
             let most = Duration::from_millis(((room / steps).as_millis() as u64).saturating_sub(1));
             let allowed = format!(
-                "and the last of {count} would come after the end at {}; allowed is up to {}",
+                "so the last of {count} members would have its turn after the end at {}; it must \
+                 be at most {}",
                 written(self.scenario.duration),
                 written(most)
             );
@@ -348,7 +352,7 @@ impl StepCheck<'_> {
 }
 
 impl Whom {
-    /// As a scenario file has it.
+    /// Formats the selection as in a scenario file.
     fn written(&self) -> String {
         match self {
             Whom::All => "all".to_owned(),
@@ -359,7 +363,7 @@ impl Whom {
     }
 }
 
-/// The number of a member by its name: 7 of `n7`.
+/// The number in a member's name, such as 7 for `n7`.
 fn number_of(name: &str) -> Option<usize> {
     let number: usize = name.strip_prefix('n')?.parse().ok()?;
     (name == format!("n{number}")).then_some(number)

@@ -47,7 +47,7 @@ fn what_can_be_run_is_not_refused() {
             .lasting(seconds(5))
             .repeated(seconds(5), None),
         once(Whom::Some(500), Fault::Join).repeated(seconds(20), Some(2)),
-        // A member that joins later, but before.
+        // These steps affect members that have joined by then.
         Step::once(seconds(40), named(&["n1009"]), Fault::Crash),
         Step::once(seconds(40), Whom::Some(1009), Fault::Crash),
         once(named(&["n1", "n2"]), Fault::Cut(named(&["n3"]))),
@@ -92,29 +92,32 @@ fn everything_that_is_wrong_is_told_at_once() {
 #[test]
 fn whom_must_be_somebody_and_not_more_than_there_are() {
     let cases = [
-        (named(&[]), "[] nobody; allowed is at least one name"),
+        (named(&[]), "[] but must list at least one member"),
         (
             named(&["n3", "n10"]),
-            "[1] \"n10\" there is no such member, allowed is n0 to n9",
+            "[1] \"n10\" which does not exist; the members are n0 to n9",
         ),
         (
             named(&["n03"]),
-            "[0] \"n03\" there is no such member, allowed is n0 to n9",
+            "[0] \"n03\" which does not exist; the members are n0 to n9",
         ),
-        (named(&["n3", "n3"]), "[1] \"n3\" it is listed already"),
-        (Whom::Some(0), " 0 allowed is 1 to 9 (n0 is never drawn)"),
-        (Whom::Some(10), " 10 allowed is 1 to 9 (n0 is never drawn)"),
+        (named(&["n3", "n3"]), "[1] \"n3\" which is listed twice"),
+        (Whom::Some(0), " 0 but must be 1 to 9 (n0 is never chosen)"),
+        (
+            Whom::Some(10),
+            " 10 but must be 1 to 9 (n0 is never chosen)",
+        ),
         (
             Whom::Share(1.0),
-            " 100% allowed is more than 0% to 90%, 9 members (n0 is never drawn)",
+            " 100% but must be more than 0% and at most 90%, or 9 members (n0 is never chosen)",
         ),
         (
             Whom::Share(0.0),
-            " 0% allowed is more than 0% to 90%, 9 members (n0 is never drawn)",
+            " 0% but must be more than 0% and at most 90%, or 9 members (n0 is never chosen)",
         ),
         (
             Whom::Share(f64::NAN),
-            " NaN% allowed is more than 0% to 90%, 9 members (n0 is never drawn)",
+            " NaN% but must be more than 0% and at most 90%, or 9 members (n0 is never chosen)",
         ),
     ];
     for (whom, expected) in cases {
@@ -130,7 +133,7 @@ fn whom_must_be_somebody_and_not_more_than_there_are() {
     let alone = Scenario::quiet(1, Config::lan()).step(once(Whom::Some(1), Fault::Crash));
     assert_eq!(
         found(&alone),
-        ["steps[0].whom is 1, but there is nobody but n0, which is never drawn; have more members"]
+        ["steps[0].whom is 1, but no member can be chosen (n0 is never chosen); increase members"]
     );
 }
 
@@ -141,27 +144,27 @@ fn whom_a_step_names_is_there_when_it_happens() {
     for (step, expected) in [
         (
             once(named(&["n10"]), Fault::Crash),
-            "whom[0] is \"n10\", which joins at 20s; allowed at 5s is n0 to n9",
+            "whom[0] is \"n10\", which joins at 20s; the members at 5s are n0 to n9",
         ),
         (
             Step::once(seconds(20), named(&["n14"]), Fault::Crash),
-            "whom[0] is \"n14\", which joins at 20s; allowed at 20s is n0 to n9",
+            "whom[0] is \"n14\", which joins at 20s; the members at 20s are n0 to n9",
         ),
         (
             Step::once(seconds(30), named(&["n15"]), Fault::Crash),
-            "whom[0] is \"n15\", there is no such member, allowed is n0 to n14",
+            "whom[0] is \"n15\", which does not exist; the members are n0 to n14",
         ),
         (
             once(Whom::Some(10), Fault::Crash),
-            "whom is 10, allowed at 5s is 1 to 9 (n0 is never drawn)",
+            "whom is 10, but at 5s must be 1 to 9 (n0 is never chosen)",
         ),
         (
             once(Whom::Share(0.95), Fault::Crash),
-            "whom is 95%, allowed at 5s is more than 0% to 90%, 9 members (n0 is never drawn)",
+            "whom is 95%, but at 5s must be more than 0% and at most 90%, or 9 members (n0 is never chosen)",
         ),
         (
             once(Whom::Some(1), Fault::Cut(named(&["n11"]))),
-            "others[0] is \"n11\", which joins at 20s; allowed at 5s is n0 to n9",
+            "others[0] is \"n11\", which joins at 20s; the members at 5s are n0 to n9",
         ),
     ] {
         assert_eq!(of(step), [format!("steps[1].{expected}")]);
@@ -169,8 +172,8 @@ fn whom_a_step_names_is_there_when_it_happens() {
     let all: Vec<String> = (0..10).map(|number| format!("n{number}")).collect();
     let errors = of(once(Whom::Named(all), Fault::Partition));
     assert!(
-        errors.len() == 1 && errors[0].contains("nobody would be on the other side"),
-        "of those who are there: {errors:?}"
+        errors.len() == 1 && errors[0].contains("leaves the other side empty"),
+        "only existing members count: {errors:?}"
     );
     let later = Step::once(seconds(21), named(&["n14"]), Fault::Crash);
     assert_eq!(of(later), [""; 0]);
@@ -181,11 +184,11 @@ fn who_still_starts_is_not_there_yet() {
     let mut scenario = ten();
     scenario.start.settle = None;
     scenario.start.spacing = seconds(2);
-    // n0 at 0 s, n1 after a second, n2 after three.
+    // n0 starts at 0 s, n1 at 1 s and n2 at 3 s.
     let at = |second: u64, name: &str| Step::once(seconds(second), named(&[name]), Fault::Pause);
     assert_eq!(
         found(&scenario.clone().step(at(3, "n2"))),
-        ["steps[0].whom[0] is \"n2\", which joins at 3s; allowed at 3s is n0 to n1"]
+        ["steps[0].whom[0] is \"n2\", which joins at 3s; the members at 3s are n0 to n1"]
     );
     assert_eq!(found(&scenario.step(at(4, "n2"))), [""; 0]);
 }
@@ -197,27 +200,27 @@ fn a_cut_has_two_sides_and_nobody_is_on_both() {
         (
             Whom::All,
             Whom::Some(1),
-            "whom is all, nobody would be on the other side; allowed is a part of all",
+            "whom is all, which leaves the other side empty; select only some members",
         ),
         (
             named(&["n1", "n2"]),
             named(&["n3", "n2"]),
-            "others[1] is \"n2\", it is on the other side already, in whom",
+            "others[1] is \"n2\", which is also in whom; a member cannot be on both sides",
         ),
         (
             Whom::Some(8),
             named(&["n3", "n4"]),
-            "whom is 8, allowed is 1 to 7 (n0 is never drawn)",
+            "whom is 8, but must be 1 to 7 (n0 is never chosen)",
         ),
         (
             Whom::Some(5),
             Whom::Some(5),
-            "others is 5, allowed is 1 to 4 (n0 is never drawn)",
+            "others is 5, but must be 1 to 4 (n0 is never chosen)",
         ),
         (
             Whom::Some(1),
             named(&[]),
-            "others is [], nobody; allowed is at least one name",
+            "others is [], but must list at least one member",
         ),
     ] {
         let errors = cut(whom, others);
@@ -233,12 +236,12 @@ fn a_cut_has_two_sides_and_nobody_is_on_both() {
 fn a_partition_has_two_sides() {
     assert_eq!(
         found_of(once(Whom::All, Fault::Partition)),
-        ["steps[0].whom is all, nobody would be on the other side; allowed is a part of all"]
+        ["steps[0].whom is all, which leaves the other side empty; select only some members"]
     );
     let all: Vec<String> = (0..10).map(|number| format!("n{number}")).collect();
     let errors = found_of(once(Whom::Named(all), Fault::Partition));
     assert!(
-        errors.len() == 1 && errors[0].contains("nobody would be on the other side"),
+        errors.len() == 1 && errors[0].contains("leaves the other side empty"),
         "{errors:?}"
     );
 }
@@ -252,8 +255,8 @@ fn two_partitions_do_not_overlap() {
     assert_eq!(
         found(&overlapping),
         [
-            "steps[0].at is 14s, when the partition of step 2, until 15s, is not over: only one at a \
-          time"
+            "steps[0].at is 14s, which overlaps the partition of step 2: that lasts until 15s and \
+             only one can be active at a time"
         ]
     );
     let repeated = ten()
@@ -265,7 +268,7 @@ fn two_partitions_do_not_overlap() {
     assert_eq!(
         found(&twice).len(),
         1,
-        "one without an end lasts to the end"
+        "a step without `lasts` lasts until the end"
     );
 }
 
@@ -278,7 +281,7 @@ fn a_step_is_in_time() {
     };
     assert_eq!(
         found_of(late),
-        ["steps[0].at is 60s, allowed is before the end at 60s"]
+        ["steps[0].at is 60s, but must be before the end at 60s"]
     );
     let slow = Step {
         spacing: seconds(10),
@@ -287,8 +290,8 @@ fn a_step_is_in_time() {
     assert_eq!(
         found_of(slow),
         [
-            "steps[0].spacing is 10s, and the last of 9 would come after the end at 60s; allowed is \
-          up to 6.874s"
+            "steps[0].spacing is 10s, so the last of 9 members would have its turn after the end \
+             at 60s; it must be at most 6.874s"
         ]
     );
     let allowed = Step {
@@ -303,20 +306,20 @@ fn repetitions_do_not_run_into_each_other() {
     let pause = || once(Whom::Some(1), Fault::Pause).lasting(seconds(20));
     assert_eq!(
         found_of(pause().repeated(seconds(10), None)),
-        ["steps[0].every is 10s, allowed is 20s or longer, for it lasts so long"]
+        ["steps[0].every is 10s, but must be 20s or longer, so that repetitions do not overlap"]
     );
     assert_eq!(found_of(pause().repeated(seconds(20), None)), [""; 0]);
     let part = once(Whom::Some(1), Fault::Partition).lasting(seconds(20));
     assert_eq!(
         found_of(part.repeated(seconds(20), None)),
-        ["steps[0].every is 20s, allowed is 20.01s or longer, for it lasts so long"]
+        ["steps[0].every is 20s, but must be 20.01s or longer, so that repetitions do not overlap"]
     );
     let busy = once(Whom::Some(1), Fault::Restart).repeated(Duration::ZERO, Some(0));
     assert_eq!(
         found_of(busy),
         [
-            "steps[0].times is 0, allowed is 1 or more",
-            "steps[0].every is 0ns, allowed is 10ms or longer",
+            "steps[0].times is 0, but must be 1 or more",
+            "steps[0].every is 0ns, but must be 10ms or longer",
         ]
     );
     let single = Step {
@@ -327,8 +330,8 @@ fn repetitions_do_not_run_into_each_other() {
     assert_eq!(
         found_of(single),
         [
-            "steps[0].times is 3, but says nothing without every, the time from one to the next",
-            "steps[0].redraw is true, but says nothing without every: there is one draw",
+            "steps[0].times is 3, but has no effect without every; set every or remove times",
+            "steps[0].redraw is true, but has no effect without every; set every or remove redraw",
         ]
     );
 }
@@ -349,55 +352,55 @@ fn parameters_belong_to_what_happens_and_are_in_their_ranges() {
     let cases = [
         (
             once(some(), Fault::Restart).lasting(seconds(1)),
-            "lasts is 1s, but a restart is over at once; leave it out",
+            "lasts is 1s, but restart is instantaneous; remove lasts",
         ),
         (
             once(some(), Fault::Pause).lasting(Duration::ZERO),
-            "lasts is 0ns, allowed is longer than 0s, or leave it out: to the end",
+            "lasts is 0ns, but must be longer than 0s; omit it to last until the end",
         ),
         (
             once(Whom::Share(0.5), Fault::Join),
-            "whom is 50%, allowed is how many join, a number",
+            "whom is 50%, but must be the number of members that join",
         ),
         (
             once(some(), Fault::Starve(Duration::ZERO)),
-            "late is 0ns, allowed is 1ms to 60s",
+            "late is 0ns, but must be 1ms to 60s",
         ),
         (
             once(some(), loss(2.0, 0.0)),
-            "incoming is 2, allowed is 0 to 1",
+            "incoming is 2, but must be 0 to 1",
         ),
         (
             once(some(), loss(0.0, 0.0)),
-            "incoming is 0, and so is outgoing: nothing would be lost",
+            "incoming is 0, and so is outgoing; set at least one of them above 0",
         ),
         (
             Step {
                 spacing: seconds(1),
                 ..once(some(), Fault::Partition)
             },
-            "spacing is 1s, but a partition is of all at once; leave it out",
+            "spacing is 1s, but partition affects all its members at once; remove spacing",
         ),
     ];
     let clocks = [
         (
             once(Whom::All, Fault::ClockRate(0)),
-            "rate is 0%, allowed is \"-1%\" to \"+1%\", but not 0",
+            "rate is 0%, but must be \"-1%\" to \"+1%\", and not 0",
         ),
         (
             once(Whom::All, Fault::ClockRate(-10_001)),
-            "rate is -1.0001%, allowed is \"-1%\" to \"+1%\", but not 0",
+            "rate is -1.0001%, but must be \"-1%\" to \"+1%\", and not 0",
         ),
         (
             once(
                 Whom::All,
                 Fault::ClockJump(ClockJump::Ahead(Duration::ZERO)),
             ),
-            "by is 0ns, allowed is 1ms to 31622400s",
+            "by is 0ns, but must be 1ms to 31622400s",
         ),
         (
             once(Whom::All, Fault::ResetStreams).lasting(seconds(5)),
-            "lasts is 5s, but a reset-streams is over at once; leave it out",
+            "lasts is 5s, but reset-streams is instantaneous; remove lasts",
         ),
     ];
     for (step, expected) in cases.into_iter().chain(clocks) {
@@ -406,8 +409,8 @@ fn parameters_belong_to_what_happens_and_are_in_their_ranges() {
     assert_eq!(
         found_of(once(Whom::All, Fault::Network(network))),
         [
-            "steps[0].network.latency.max is 1s, allowed is 2s to 60s",
-            "steps[0].network.burst.every is 1s, allowed is 2.001s to 86400s",
+            "steps[0].network.latency.max is 1s, but must be 2s to 60s",
+            "steps[0].network.burst.every is 1s, but must be 2.001s to 86400s",
         ]
     );
 }
@@ -440,8 +443,12 @@ fn who_would_wait_for_more_than_ever_come_is_refused() {
     scenario.config.expect = 20;
     assert_eq!(
         found(&scenario),
-        ["members is 10, allowed is 20 or more, so many are expected (`expect`)"]
+        ["members is 10, but must be at least 20, the value of `expect`"]
     );
     let join = once(Whom::Some(10), Fault::Join);
-    assert_eq!(found(&scenario.step(join)), [""; 0], "they come later");
+    assert_eq!(
+        found(&scenario.step(join)),
+        [""; 0],
+        "the other members join later"
+    );
 }

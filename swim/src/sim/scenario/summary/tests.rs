@@ -27,7 +27,7 @@ fn violation(property: Property) -> Violation {
     }
 }
 
-/// Every number differs from all others, so that none can stand for another.
+/// An outcome in which all numbers differ, so that a mix-up of fields is detected.
 fn outcome(seed: u64) -> Outcome {
     Outcome {
         seed,
