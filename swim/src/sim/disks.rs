@@ -60,7 +60,7 @@ fn new_key(number: u64) -> VoterKey {
 
 impl Cluster {
     /// The stored state that a new process with this name starts with.
-    pub(super) fn memory_of(&mut self, name: &str, keeping: Keeping) -> Memory {
+    pub(super) fn stored_state(&mut self, name: &str, keeping: Keeping) -> Memory {
         self.disks.last += 1;
         let new = new_key(self.disks.last);
         match keeping {
@@ -157,7 +157,7 @@ impl Cluster {
     }
 
     /// Handles the pending writes of a process that has exited: a random prefix reaches the disk.
-    pub(super) fn settle_disk(&mut self, pid: Pid) {
+    pub(super) fn finish_writes_at_exit(&mut self, pid: Pid) {
         let name = self.process(pid).launch.name.to_string();
         let Some(disk) = self.disks.disks.get_mut(&name) else {
             return;
@@ -180,7 +180,7 @@ impl Cluster {
 
 impl Disks {
     /// Whether a member's disk, if it has one, accepts writes at normal speed.
-    pub(super) fn is_well(&self, name: &str) -> bool {
+    pub(super) fn is_healthy(&self, name: &str) -> bool {
         let disk = self.disks.get(name);
         disk.is_none_or(|disk| !disk.full && !disk.hangs && disk.slow.is_zero())
     }

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::cluster::{Cluster, follow};
+use super::cluster::{Cluster, drive_twin};
 use super::gate;
 use super::network::Packet;
 use super::process::{Condition, Input, Pid};
@@ -33,7 +33,7 @@ pub(super) enum SimEvent {
     /// A disk write completes.
     Saved { pid: Pid, ticket: SaveTicket },
     /// A keyring has been saved to disk.
-    KeysKept { pid: Pid, ticket: KeyTicket },
+    KeysSaved { pid: Pid, ticket: KeyTicket },
     /// A name lookup completes.
     Resolved { pid: Pid, seed: String },
 }
@@ -42,7 +42,7 @@ pub(super) enum SimEvent {
 const LOOKUP: std::ops::Range<Duration> = Duration::from_micros(100)..Duration::from_millis(20);
 
 /// How long it takes to save a keyring.
-const KEEPING: Duration = Duration::from_millis(5);
+const KEYRING_SAVE_TIME: Duration = Duration::from_millis(5);
 
 /// The size of an ICMP error: its own header and the headers of the offending datagram.
 const ICMP_BYTES: usize = 36;
@@ -55,7 +55,7 @@ const BUSY_PAUSE: Duration = Duration::from_millis(1);
 
 impl Cluster {
     /// Handles a scheduled event.
-    pub(super) fn happen(&mut self, event: SimEvent) {
+    pub(super) fn handle_event(&mut self, event: SimEvent) {
         match event {
             SimEvent::Wake(pid) => self.wake(pid),
             SimEvent::Datagram { from, to, bytes } => {
@@ -77,7 +77,7 @@ impl Cluster {
             SimEvent::Stream(arrival) => self.arrive(arrival),
             SimEvent::Turn(pid) => self.turn(pid),
             SimEvent::Saved { pid, ticket } => self.on_saved(pid, ticket),
-            SimEvent::KeysKept { pid, ticket } => self.deliver(pid, Input::KeysKept { ticket }),
+            SimEvent::KeysSaved { pid, ticket } => self.deliver(pid, Input::KeysSaved { ticket }),
             SimEvent::Resolved { pid, seed } => {
                 let addresses = self.look_up(pid, &seed);
                 self.deliver(pid, Input::Resolved { seed, addresses });
@@ -101,7 +101,7 @@ impl Cluster {
 
     fn arrive(&mut self, arrival: Arrival) {
         let listener = match arrival {
-            Arrival::Knock(id) => self.streams.callee(id).and_then(|addr| self.listener(addr)),
+            Arrival::Syn(id) => self.streams.callee(id).and_then(|addr| self.listener(addr)),
             Arrival::Answer(..) | Arrival::Segment(..) => None,
         };
         let mut medium = Medium {
@@ -161,7 +161,7 @@ impl Cluster {
         let now = self.agenda.now();
         let process = &mut self.processes[pid.0 as usize];
         match process.condition {
-            Condition::Running if process.late.spares_inputs() && process.inbox.is_empty() => {
+            Condition::Running if process.late.has_no_input_delay() && process.inbox.is_empty() => {
                 self.take(pid, input);
             }
             Condition::Running => {
@@ -301,7 +301,7 @@ impl Cluster {
                     .note(now, pid, "saved", &[u8::from(done)], || ticket.0);
                 self.drive(pid, |node, now| node.handle_saved(ticket, done, now));
             }
-            Input::KeysKept { ticket } => {
+            Input::KeysSaved { ticket } => {
                 self.trace.note(now, pid, "keys-kept", b"", || ticket.0);
                 self.drive(pid, |node, now| node.handle_keys_kept(ticket, true, now));
             }
@@ -333,7 +333,7 @@ impl Cluster {
         let read = process.clock.read(now);
         process.watch.before_step(&process.node, read);
         if let Some(twin) = &mut process.twin {
-            follow(twin, |node, now| drop(call.clone()(node, now)), read);
+            drive_twin(twin, |node, now| drop(call.clone()(node, now)), read);
         }
         call(&mut process.node, read)
     }
@@ -379,11 +379,12 @@ impl Cluster {
             if self.options.watch {
                 let watch = &mut process.watch;
                 watch.on_event(&event, now, read, &mut self.findings);
-                let (circles, launch) = (&self.circles, &process.launch);
-                circles.on_event((pid, launch), &event, now, &mut self.findings);
+                let (key_groups, launch) = (&self.key_groups, &process.launch);
+                key_groups.on_event((pid, launch), &event, now, &mut self.findings);
                 if let Some(lineage) = lineage {
                     let (at, found) = (&process.launch.name, &mut self.findings);
-                    self.ledger.on_event(lineage, &event, now, at, found);
+                    self.agreement_check
+                        .on_event(lineage, &event, now, at, found);
                 }
             }
             // Observers compare events of different processes, so convert to simulation time.
@@ -398,14 +399,14 @@ impl Cluster {
         }
         if self.options.watch {
             let watch = &mut process.watch;
-            let life = watch.instance();
+            let instance = watch.instance();
             let is_compared = watch.on_step(&process.node, now, read, &mut self.findings);
-            let (circles, launch) = (&mut self.circles, &process.launch);
-            if watch.instance() != life {
-                circles.on_life(pid, &launch.name, watch.instance());
+            let (key_groups, launch) = (&mut self.key_groups, &process.launch);
+            if watch.instance() != instance {
+                key_groups.on_instance(pid, &launch.name, watch.instance());
             }
             if is_compared {
-                circles.look((pid, launch), &process.node, now, &mut self.findings);
+                key_groups.check((pid, launch), &process.node, now, &mut self.findings);
             }
             let processes = &self.processes;
             let decides = |other: Pid| {
@@ -418,7 +419,7 @@ impl Cluster {
             let open =
                 |to: SocketAddr| listeners.contains_key(&to) && network.is_open(host, to.ip());
             let found = &mut self.findings;
-            self.ledger
+            self.agreement_check
                 .on_step(pid, &process.node, (now, read), decides, open, found);
         }
         self.arm(pid);
@@ -503,7 +504,7 @@ impl Cluster {
                 self.trace.note(now, pid, "keep-keys", b"", || ticket.0);
                 self.process_mut(pid).launch.keys = Some(ring);
                 self.agenda
-                    .after(KEEPING, SimEvent::KeysKept { pid, ticket });
+                    .after(KEYRING_SAVE_TIME, SimEvent::KeysSaved { pid, ticket });
             }
             Action::Answered { ticket, answer } => {
                 self.trace
@@ -511,16 +512,16 @@ impl Cluster {
                 self.changes += 1;
                 let process = &mut self.processes[pid.0 as usize];
                 let (node, found) = (&process.node, &mut self.findings);
-                self.ledger
+                self.agreement_check
                     .on_answer(pid, ticket, &answer, node, now, found);
                 process.answers.push((ticket, answer));
             }
             Action::Stopped(stop) => {
                 self.trace
                     .note(now, pid, "stopped", b"", || format!("{stop:?}"));
-                let begins_anew = stop == Stop::NameFree;
+                let restarts = stop == Stop::NameFree;
                 self.end(pid, Condition::Stopped(stop, now));
-                if begins_anew {
+                if restarts {
                     let pid = self.restart(pid);
                     self.process_mut(pid).node.insist();
                 }
@@ -549,7 +550,7 @@ impl Cluster {
     fn wake_time(&mut self, pid: Pid) -> Option<Time> {
         let process = &mut self.processes[pid.0 as usize];
         let deadline = process.node.poll_timeout()?.at;
-        let late = process.late.of_wake(deadline, &mut self.dice);
+        let late = process.late.wake_delay(deadline, &mut self.dice);
         Some(process.clock.world(deadline) + late)
     }
 }
@@ -557,7 +558,7 @@ impl Cluster {
 /// The length of a datagram without encryption overhead. Traffic reports add that overhead to every
 /// datagram, whether or not it was encrypted.
 fn plain_length(datagram: &[u8]) -> u64 {
-    let is_sealed = datagram.first() == Some(&ENCRYPTED);
-    let sealing = if is_sealed { limits::SEAL_BYTES } else { 0 };
-    datagram.len().saturating_sub(sealing) as u64
+    let is_encrypted = datagram.first() == Some(&ENCRYPTED);
+    let overhead = if is_encrypted { limits::SEAL_BYTES } else { 0 };
+    datagram.len().saturating_sub(overhead) as u64
 }

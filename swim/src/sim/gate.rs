@@ -14,7 +14,7 @@ pub(super) struct Gate {
     outgoing: VecDeque<Held>,
     incoming: VecDeque<Input>,
     /// Whether to unblock the process as soon as it is resumed.
-    pub(super) opens_later: bool,
+    pub(super) unblock_on_resume: bool,
 }
 
 /// An outgoing message that is held back.
@@ -62,7 +62,7 @@ pub(super) fn is_message(input: &Input) -> bool {
         | Input::Connected { .. }
         | Input::Resolved { .. }
         | Input::Saved { .. }
-        | Input::KeysKept { .. } => false,
+        | Input::KeysSaved { .. } => false,
     }
 }
 
@@ -93,7 +93,7 @@ impl Cluster {
         let process = self.process_mut(pid);
         if process.condition == Condition::Paused {
             if let Some(gate) = &mut process.gate {
-                gate.opens_later = true;
+                gate.unblock_on_resume = true;
             }
             return;
         }

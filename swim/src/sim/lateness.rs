@@ -28,17 +28,17 @@ impl Lateness {
     }
 
     /// Whether inputs are handled without delay.
-    pub(super) fn spares_inputs(&self) -> bool {
+    pub(super) fn has_no_input_delay(&self) -> bool {
         is_zero(&self.inputs)
     }
 
     /// Whether neither wakeups nor inputs are delayed.
-    pub(super) fn is_never(&self) -> bool {
+    pub(super) fn has_no_delay(&self) -> bool {
         is_zero(&self.wakes) && is_zero(&self.inputs)
     }
 
     /// The delay of the wakeup for a deadline.
-    pub(super) fn of_wake(&mut self, deadline: Time, dice: &mut Dice) -> Duration {
+    pub(super) fn wake_delay(&mut self, deadline: Time, dice: &mut Dice) -> Duration {
         if is_zero(&self.wakes) {
             return Duration::ZERO;
         }

@@ -206,7 +206,7 @@ pub(super) enum Input {
         seed: String,
         addresses: Vec<SocketAddr>,
     },
-    KeysKept {
+    KeysSaved {
         ticket: KeyTicket,
     },
     Saved {
@@ -302,8 +302,10 @@ impl Process {
     }
 
     /// Whether the process was unblocked while it was paused.
-    pub(super) fn gate_opens_later(&self) -> bool {
-        self.gate.as_ref().is_some_and(|gate| gate.opens_later)
+    pub(super) fn unblocks_on_resume(&self) -> bool {
+        self.gate
+            .as_ref()
+            .is_some_and(|gate| gate.unblock_on_resume)
     }
 }
 

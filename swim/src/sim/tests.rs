@@ -21,7 +21,7 @@ struct Wire {
     dice: Dice,
     streams: Streams,
     listens: bool,
-    heard: Vec<(Time, Pid, Input)>,
+    received: Vec<(Time, Pid, Input)>,
 }
 
 fn host(number: u8) -> IpAddr {
@@ -36,7 +36,7 @@ impl Wire {
             dice: Dice::new(seed),
             streams: Streams::default(),
             listens: true,
-            heard: Vec::new(),
+            received: Vec::new(),
         }
     }
 
@@ -64,53 +64,53 @@ impl Wire {
             let SimEvent::Stream(arrival) = event else {
                 panic!("expected only stream events: {event:?}")
             };
-            let knocks = matches!(arrival, Arrival::Knock(_));
+            let knocks = matches!(arrival, Arrival::Syn(_));
             let listener = (knocks && self.listens).then_some(CALLEE);
             let inputs = self.with(|streams, medium| streams.arrive(arrival, listener, medium));
             let now = self.agenda.now();
-            self.heard
+            self.received
                 .extend(inputs.into_iter().map(|(pid, input)| (now, pid, input)));
         }
     }
 
     /// The inputs that a process received, as text, with the data concatenated.
-    fn words(&self, of: Pid) -> Vec<String> {
-        let mut words = Vec::new();
+    fn inputs_as_text(&self, of: Pid) -> Vec<String> {
+        let mut inputs_as_text = Vec::new();
         let mut joined = Vec::new();
-        for (_, _, input) in self.heard.iter().filter(|(_, pid, _)| *pid == of) {
+        for (_, _, input) in self.received.iter().filter(|(_, pid, _)| *pid == of) {
             match input {
                 Input::Data { bytes, .. } => {
                     joined.extend_from_slice(bytes);
                     continue;
                 }
-                Input::Opened { .. } => words.push("opened".to_owned()),
-                Input::Connected { .. } => words.push("connected".to_owned()),
+                Input::Opened { .. } => inputs_as_text.push("opened".to_owned()),
+                Input::Connected { .. } => inputs_as_text.push("connected".to_owned()),
                 Input::Closed { end, .. } => {
-                    words.push(String::from_utf8_lossy(&joined).into_owned());
-                    words.push(format!("{end:?}"));
+                    inputs_as_text.push(String::from_utf8_lossy(&joined).into_owned());
+                    inputs_as_text.push(format!("{end:?}"));
                     joined.clear();
                 }
                 Input::Datagram { .. }
                 | Input::Refused { .. }
                 | Input::Resolved { .. }
-                | Input::KeysKept { .. }
+                | Input::KeysSaved { .. }
                 | Input::Saved { .. } => {
                     panic!("{input:?}")
                 }
             }
         }
         if !joined.is_empty() {
-            words.push(String::from_utf8_lossy(&joined).into_owned());
+            inputs_as_text.push(String::from_utf8_lossy(&joined).into_owned());
         }
-        words
+        inputs_as_text
     }
 
     fn opened(seed: u64) -> (Wire, Connection) {
         let mut wire = Wire::new(seed);
         let id = wire.connect();
         wire.run(Duration::from_secs(1));
-        assert_eq!(wire.words(CALLER), ["connected"]);
-        assert_eq!(wire.words(CALLEE), ["opened"]);
+        assert_eq!(wire.inputs_as_text(CALLER), ["connected"]);
+        assert_eq!(wire.inputs_as_text(CALLEE), ["opened"]);
         (wire, id)
     }
 }
@@ -128,10 +128,10 @@ fn data_arrives_in_order_in_random_chunks_before_the_close() {
         wire.with(|streams, medium| streams.close(id, Side::Caller, medium));
         wire.run(SECOND);
         assert_eq!(
-            wire.words(CALLEE),
+            wire.inputs_as_text(CALLEE),
             ["opened", "one two three four", "Closed"]
         );
-        chunkings.push(wire.heard.len());
+        chunkings.push(wire.received.len());
     }
     chunkings.sort_unstable();
     chunkings.dedup();
@@ -142,12 +142,12 @@ fn data_arrives_in_order_in_random_chunks_before_the_close() {
 }
 
 #[test]
-fn what_is_sent_before_the_stream_stands_arrives_when_it_does() {
+fn data_sent_during_the_handshake_arrives_after_it() {
     let mut wire = Wire::new(1);
     let id = wire.connect();
     wire.send(id, Side::Caller, b"early");
     wire.run(SECOND);
-    assert_eq!(wire.words(CALLEE), ["opened", "early"]);
+    assert_eq!(wire.inputs_as_text(CALLEE), ["opened", "early"]);
 }
 
 #[test]
@@ -156,7 +156,7 @@ fn a_host_without_the_process_refuses() {
     wire.listens = false;
     wire.connect();
     wire.run(SECOND);
-    assert_eq!(wire.words(CALLER), ["", "Refused"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["", "Refused"]);
 }
 
 #[test]
@@ -164,19 +164,19 @@ fn a_dead_process_closes_its_streams_and_a_dead_host_does_not() {
     let (mut wire, _) = Wire::opened(1);
     wire.with(|streams, medium| streams.end_process(CALLEE, medium));
     wire.run(Duration::from_millis(2));
-    assert_eq!(wire.words(CALLER), ["connected", "", "Closed"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected", "", "Closed"]);
 
     let (mut wire, id) = Wire::opened(1);
     wire.network.set_down(host(2), true);
     wire.streams.end_host(host(2));
     wire.send(id, Side::Caller, b"hello?");
     wire.run(60 * SECOND);
-    assert_eq!(wire.words(CALLER), ["connected"], "silence");
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected"], "silence");
     // The host restarts, and has forgotten the stream.
     wire.network.set_down(host(2), false);
     wire.run(200 * SECOND);
-    assert_eq!(wire.words(CALLER), ["connected", "", "Closed"]);
-    assert_eq!(wire.words(CALLEE), ["opened"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected", "", "Closed"]);
+    assert_eq!(wire.inputs_as_text(CALLEE), ["opened"]);
 }
 
 #[test]
@@ -186,38 +186,41 @@ fn a_cut_is_silent_and_data_comes_when_it_heals() {
         wire.network.cut(way.0, way.1);
         wire.connect();
         wire.run(20 * SECOND);
-        assert!(wire.heard.is_empty(), "a handshake needs both directions");
+        assert!(
+            wire.received.is_empty(),
+            "a handshake needs both directions"
+        );
         wire.network.heal();
         wire.run(60 * SECOND);
-        assert_eq!(wire.words(CALLER), ["connected"]);
+        assert_eq!(wire.inputs_as_text(CALLER), ["connected"]);
     }
     let (mut wire, id) = Wire::opened(1);
     wire.network.cut_both_ways(host(1), host(2));
     wire.send(id, Side::Callee, b"late");
     wire.run(10 * SECOND);
-    assert_eq!(wire.words(CALLER), ["connected"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected"]);
     wire.network.heal();
     wire.run(20 * SECOND);
-    assert_eq!(wire.words(CALLER), ["connected", "late"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected", "late"]);
 }
 
 #[test]
-fn kernels_give_up_at_last() {
+fn kernels_eventually_give_up() {
     let mut wire = Wire::new(1);
     wire.network.cut(host(1), host(2));
     wire.connect();
     wire.run(300 * SECOND);
-    assert_eq!(wire.words(CALLER), ["", "Failed"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["", "Failed"]);
 
     let (mut wire, id) = Wire::opened(1);
     wire.network.cut(host(1), host(2));
     wire.send(id, Side::Caller, b"x");
     wire.run(3600 * SECOND);
-    assert_eq!(wire.words(CALLER), ["connected", "", "Reset"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected", "", "Reset"]);
 }
 
 #[test]
-fn events_of_one_instant_come_in_the_order_they_were_planned() {
+fn simultaneous_events_run_in_scheduling_order() {
     let mut agenda = Agenda::new();
     agenda.after(2 * SECOND, 'c');
     agenda.after(SECOND, 'a');
@@ -229,30 +232,33 @@ fn events_of_one_instant_come_in_the_order_they_were_planned() {
 }
 
 #[test]
-fn streams_are_cut_to_the_mtu_and_pass() {
+fn streams_are_segmented_to_fit_the_mtu() {
     let mut wire = Wire::new(1);
     wire.network.faults().mtu = Some(140);
     let id = wire.connect();
     let text = "a hundred bytes and no more ".repeat(50);
     wire.send(id, Side::Caller, text.as_bytes());
     wire.run(SECOND);
-    assert_eq!(wire.words(CALLEE), ["opened", &text]);
-    let longest = wire.heard.iter().filter_map(|(_, _, input)| match input {
-        Input::Data { bytes, .. } => Some(bytes.len()),
-        Input::Datagram { .. }
-        | Input::Refused { .. }
-        | Input::Opened { .. }
-        | Input::Connected { .. }
-        | Input::Closed { .. }
-        | Input::Resolved { .. }
-        | Input::KeysKept { .. }
-        | Input::Saved { .. } => None,
-    });
+    assert_eq!(wire.inputs_as_text(CALLEE), ["opened", &text]);
+    let longest = wire
+        .received
+        .iter()
+        .filter_map(|(_, _, input)| match input {
+            Input::Data { bytes, .. } => Some(bytes.len()),
+            Input::Datagram { .. }
+            | Input::Refused { .. }
+            | Input::Opened { .. }
+            | Input::Connected { .. }
+            | Input::Closed { .. }
+            | Input::Resolved { .. }
+            | Input::KeysSaved { .. }
+            | Input::Saved { .. } => None,
+        });
     assert_eq!(longest.max(), Some(100));
 }
 
 #[test]
-fn a_stream_takes_its_time_through_a_narrow_uplink() {
+fn bandwidth_limits_a_stream() {
     for seed in 0..20 {
         let (mut wire, id) = Wire::opened(seed);
         wire.network.faults().bandwidth = Some(Bandwidth {
@@ -263,8 +269,8 @@ fn a_stream_takes_its_time_through_a_narrow_uplink() {
         let text = "x".repeat(50_000);
         wire.send(id, Side::Caller, text.as_bytes());
         wire.run(5 * SECOND);
-        assert_eq!(wire.words(CALLEE), ["opened", &text]);
-        let took = wire.heard.last().expect("the data arrived").0 - began;
+        assert_eq!(wire.inputs_as_text(CALLEE), ["opened", &text]);
+        let took = wire.received.last().expect("the data arrived").0 - began;
         // The time includes the segment headers.
         let expected = Duration::from_millis(500)..Duration::from_millis(530);
         assert!(expected.contains(&took), "{took:?}");
@@ -275,15 +281,15 @@ fn a_stream_takes_its_time_through_a_narrow_uplink() {
 fn a_middlebox_resets_streams_at_both_ends() {
     let (mut wire, id) = Wire::opened(1);
     wire.send(id, Side::Caller, b"lost on the way");
-    let told = wire.streams.reset(CALLEE);
-    let told: Vec<(Pid, bool)> = told
+    let notified = wire.streams.reset(CALLEE);
+    let notified: Vec<(Pid, bool)> = notified
         .into_iter()
         .map(|(pid, input)| (pid, matches!(input, Input::Closed { .. })))
         .collect();
-    assert_eq!(told, [(CALLER, true), (CALLEE, true)]);
+    assert_eq!(notified, [(CALLER, true), (CALLEE, true)]);
     wire.run(SECOND);
     assert_eq!(
-        wire.words(CALLEE),
+        wire.inputs_as_text(CALLEE),
         ["opened"],
         "no data arrives after the reset"
     );
@@ -292,11 +298,11 @@ fn a_middlebox_resets_streams_at_both_ends() {
     wire.connect();
     assert_eq!(wire.streams.reset(CALLER).len(), 0);
     wire.run(SECOND);
-    assert_eq!(wire.words(CALLER), ["connected", "connected"]);
+    assert_eq!(wire.inputs_as_text(CALLER), ["connected", "connected"]);
 }
 
 #[test]
-fn a_narrow_uplink_is_as_narrow_for_many_small_pieces() {
+fn bandwidth_also_limits_many_small_writes() {
     for seed in 0..20 {
         let (mut wire, id) = Wire::opened(seed);
         wire.network.faults().bandwidth = Some(Bandwidth {
@@ -308,20 +314,20 @@ fn a_narrow_uplink_is_as_narrow_for_many_small_pieces() {
             wire.send(id, Side::Caller, &[b'x'; 100]);
         }
         wire.run(10 * SECOND);
-        let took = wire.heard.last().expect("the data arrived").0 - began;
+        let took = wire.received.last().expect("the data arrived").0 - began;
         assert!(took >= Duration::from_millis(500), "{took:?}");
     }
 }
 
 #[test]
-fn to_open_a_connection_takes_a_second_more_for_each_loss() {
+fn a_lost_handshake_packet_costs_at_least_a_second() {
     let mut slow = 0;
     for seed in 0..50 {
         let mut wire = Wire::new(seed);
         wire.network.faults().loss = 0.3;
         wire.connect();
         wire.run(20 * SECOND);
-        let (at, _, input) = &wire.heard[0];
+        let (at, _, input) = &wire.received[0];
         assert!(matches!(input, Input::Connected { .. }), "{input:?}");
         let took = at.since(Time::ZERO);
         assert!(took < SECOND / 100 || took >= SECOND, "{took:?}");
@@ -340,7 +346,7 @@ fn the_kernel_of_a_dead_process_gives_up_within_a_minute() {
         wire.run(cut_for * SECOND);
         wire.network.heal();
         wire.run(600 * SECOND);
-        let heard = wire.words(CALLEE).concat().contains("last words");
-        assert_eq!(heard, arrives, "cut for {cut_for} s");
+        let received = wire.inputs_as_text(CALLEE).concat().contains("last words");
+        assert_eq!(received, arrives, "cut for {cut_for} s");
     }
 }

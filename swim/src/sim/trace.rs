@@ -50,16 +50,16 @@ impl Trace {
         pid: Pid,
         what: &'static str,
         bytes: &[u8],
-        words: impl FnOnce() -> W,
+        text: impl FnOnce() -> W,
     ) {
         self.entries += 1;
         // Hash the payload separately, because the seeded hash is slow for long inputs.
-        let mut facts: Facts<64> = Facts::new();
-        facts.add(&now.as_nanos().to_le_bytes());
-        facts.add(&pid.0.to_le_bytes());
-        facts.add(&xxh3_64(bytes).to_le_bytes());
-        facts.add(what.as_bytes());
-        self.hash = xxh3_64_with_seed(facts.bytes(), self.hash);
+        let mut input: HashInput<64> = HashInput::new();
+        input.add(&now.as_nanos().to_le_bytes());
+        input.add(&pid.0.to_le_bytes());
+        input.add(&xxh3_64(bytes).to_le_bytes());
+        input.add(what.as_bytes());
+        self.hash = xxh3_64_with_seed(input.bytes(), self.hash);
         if self.keep == 0 {
             return;
         }
@@ -67,32 +67,32 @@ impl Trace {
             self.last.pop_front();
         }
         self.last
-            .push_back(format!("{now:?} #{} {what} {}", pid.0, words()));
+            .push_back(format!("{now:?} #{} {what} {}", pid.0, text()));
     }
 
     /// Adds an entry for an event.
     pub(super) fn event(&mut self, now: Time, pid: Pid, event: &Event) {
         let member = &event.member;
-        let mut facts: Facts<{ 64 + limits::NAME_BYTES }> = Facts::new();
-        facts.add(&member.instance.0.to_le_bytes());
-        facts.add(&member.incarnation.0.to_le_bytes());
-        facts.add(event.kind.as_str().as_bytes());
-        facts.add(member.name.as_str().as_bytes());
-        self.note(now, pid, "event", facts.bytes(), || {
+        let mut input: HashInput<{ 64 + limits::NAME_BYTES }> = HashInput::new();
+        input.add(&member.instance.0.to_le_bytes());
+        input.add(&member.incarnation.0.to_le_bytes());
+        input.add(event.kind.as_str().as_bytes());
+        input.add(member.name.as_str().as_bytes());
+        self.note(now, pid, "event", input.bytes(), || {
             format!("{} {event:?}", event.kind.as_str())
         });
     }
 }
 
 /// A byte buffer with a fixed capacity.
-struct Facts<const MOST: usize> {
+struct HashInput<const MOST: usize> {
     bytes: [u8; MOST],
     length: usize,
 }
 
-impl<const MOST: usize> Facts<MOST> {
-    fn new() -> Facts<MOST> {
-        Facts {
+impl<const MOST: usize> HashInput<MOST> {
+    fn new() -> HashInput<MOST> {
+        HashInput {
             bytes: [0; MOST],
             length: 0,
         }

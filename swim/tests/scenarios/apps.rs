@@ -6,13 +6,13 @@ use muster_swim::{AppHealth, Ending, EventKind, Time};
 use crate::support::*;
 
 /// The app events that `at` has emitted about `of` since `since`, each as a time and a label.
-fn told_of_apps(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<(Time, String)> {
+fn app_events(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<(Time, String)> {
     let name = &cluster.launched(of).name;
     let events = cluster.events(at).iter();
     events
         .filter(|event| event.time >= since && event.member.name == *name)
         .filter_map(|event| {
-            let word = match &event.kind {
+            let label = match &event.kind {
                 EventKind::AppUp { app, .. } => format!("{app} up"),
                 EventKind::AppDown { app, cause, .. } => format!("{app} {}", cause.as_str()),
                 EventKind::AppHealth { app, is_now } => format!("{app} {:?}", is_now.state),
@@ -30,20 +30,20 @@ fn told_of_apps(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<(Time, 
                 | EventKind::SelfRemoved { .. }
                 | EventKind::SelfReadmitted => return None,
             };
-            Some((event.time, word))
+            Some((event.time, label))
         })
         .collect()
 }
 
-fn words(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<String> {
-    let told = told_of_apps(cluster, at, of, since);
-    told.into_iter().map(|(_, word)| word).collect()
+fn app_labels(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<String> {
+    let reported = app_events(cluster, at, of, since);
+    reported.into_iter().map(|(_, label)| label).collect()
 }
 
-fn all_told_words(cluster: &Cluster, of: Pid, since: Time, expected: &[&str]) -> bool {
+fn all_reported(cluster: &Cluster, of: Pid, since: Time, expected: &[&str]) -> bool {
     let up = cluster.up();
     up.iter()
-        .all(|at| words(cluster, *at, of, since) == expected)
+        .all(|at| app_labels(cluster, *at, of, since) == expected)
 }
 
 #[test]
@@ -54,7 +54,7 @@ fn the_end_of_an_app_is_known_to_60_members_within_100_ms() {
             let since = cluster.now();
             cluster.attach(pids[7], "web").expect("within the limits");
             must(&mut cluster, ms(100), "all see the app start", |cluster| {
-                all_told_words(cluster, pids[7], since, &["web up"])
+                all_reported(cluster, pids[7], since, &["web up"])
             });
             cluster.run_for(secs(3));
             if busy {
@@ -72,7 +72,7 @@ fn the_end_of_an_app_is_known_to_60_members_within_100_ms() {
                 .end_app(pids[7], "web", exited)
                 .expect("the app is attached");
             let took = must(&mut cluster, ms(100), "all see the app end", |cluster| {
-                all_told_words(cluster, pids[7], since, &["web exited"])
+                all_reported(cluster, pids[7], since, &["web exited"])
             });
             println!("seed {seed}, busy: {busy}: 60 members saw the app end after {took:?}");
         }
@@ -88,13 +88,13 @@ fn with_app(seed: u64, count: usize) -> (Cluster, Vec<Pid>, Pid) {
     let since = cluster.now();
     cluster.attach(of, "web").expect("within the limits");
     must(&mut cluster, ms(100), "all see the app start", |cluster| {
-        all_told_words(cluster, of, since, &["web up"])
+        all_reported(cluster, of, since, &["web up"])
     });
     (cluster, pids, of)
 }
 
 #[test]
-fn every_end_of_an_app_is_told_as_it_was() {
+fn every_kind_of_app_ending_is_reported() {
     let endings = [
         (Ending::Exited { status: 3 }, "web exited"),
         (Ending::Signalled { signal: 9 }, "web signalled"),
@@ -103,29 +103,29 @@ fn every_end_of_an_app_is_told_as_it_was() {
     ];
     for seed in seeds(0..3) {
         let (mut cluster, _, of) = with_app(seed, 10);
-        for (ending, word) in endings {
+        for (ending, label) in endings {
             let since = cluster.now();
             cluster
                 .end_app(of, "web", ending)
                 .expect("the app is attached");
             cluster.run_for(ms(50));
-            assert!(all_told_words(&cluster, of, since, &[word]));
+            assert!(all_reported(&cluster, of, since, &[label]));
             cluster.attach(of, "web").expect("the name is free again");
             cluster.run_for(ms(50));
-            assert!(all_told_words(&cluster, of, since, &[word, "web up"]));
+            assert!(all_reported(&cluster, of, since, &[label, "web up"]));
         }
         cluster.check();
     }
 }
 
 #[test]
-fn a_dead_member_ends_its_apps_by_the_verdict() {
+fn the_verdict_on_a_dead_member_ends_its_apps() {
     for seed in seeds(0..5) {
         let (mut cluster, _, of) = with_app(seed, 10);
         let since = cluster.now();
         cluster.crash(of);
         let took = must(&mut cluster, secs(10), "all detect the crash", |cluster| {
-            all_told_words(cluster, of, since, &["web member-dead"])
+            all_reported(cluster, of, since, &["web member-dead"])
         });
         println!("seed {seed}: all know after {took:?}");
         let restarted = cluster.restart(of);
@@ -147,14 +147,14 @@ fn a_member_that_leaves_ends_its_apps() {
         let since = cluster.now();
         cluster.leave(of);
         cluster.run_for(secs(15));
-        assert!(all_told_words(&cluster, of, since, &["web member-left"]));
-        assert_eq!(words(&cluster, of, of, since), ["web member-left"]);
+        assert!(all_reported(&cluster, of, since, &["web member-left"]));
+        assert_eq!(app_labels(&cluster, of, of, since), ["web member-left"]);
         cluster.check();
     }
 }
 
 #[test]
-fn the_end_of_an_app_is_known_also_when_its_member_leaves_at_once() {
+fn an_app_exit_is_reported_even_if_its_member_leaves_immediately() {
     for seed in seeds(0..10) {
         let (mut cluster, _, of) = with_app(seed, 60);
         let since = cluster.now();
@@ -164,13 +164,13 @@ fn the_end_of_an_app_is_known_also_when_its_member_leaves_at_once() {
             .expect("the app is attached");
         cluster.leave(of);
         cluster.run_for(secs(15));
-        assert!(all_told_words(&cluster, of, since, &["web exited"]));
+        assert!(all_reported(&cluster, of, since, &["web exited"]));
         cluster.check();
     }
 }
 
 #[test]
-fn a_member_that_was_restarted_ends_the_apps_of_its_former_life_once() {
+fn a_restart_ends_the_apps_of_the_previous_instance_once() {
     for seed in seeds(0..10) {
         let (mut cluster, _, of) = with_app(seed, 10);
         let since = cluster.now();
@@ -184,17 +184,20 @@ fn a_member_that_was_restarted_ends_the_apps_of_its_former_life_once() {
             Cluster::agrees,
         );
         for at in cluster.up() {
-            let told = words(&cluster, at, of, since);
+            let reported = app_labels(&cluster, at, of, since);
             let ends = ["web member-replaced", "web member-dead"];
-            let as_told = |end: &&str| told == [*end, "web up"];
-            assert!(at == again || ends.iter().any(as_told), "{at:?}: {told:?}");
+            let matches = |end: &&str| reported == [*end, "web up"];
+            assert!(
+                at == again || ends.iter().any(matches),
+                "{at:?}: {reported:?}"
+            );
         }
         cluster.check();
     }
 }
 
 #[test]
-fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back() {
+fn the_apps_of_a_wrongly_removed_member_come_back_with_it() {
     for seed in seeds(0..3) {
         let (mut cluster, _, of) = with_app(seed, 10);
         let since = cluster.now();
@@ -204,8 +207,8 @@ fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back
         let others = cluster.up().into_iter().filter(|at| *at != of);
         let others: Vec<Pid> = others.collect();
         must(&mut cluster, secs(60), "the member is removed", |cluster| {
-            let told = |at: &Pid| words(cluster, *at, of, since) == ["web member-dead"];
-            others.iter().all(told)
+            let reported = |at: &Pid| app_labels(cluster, *at, of, since) == ["web member-dead"];
+            others.iter().all(reported)
         });
         cluster.network().heal();
         must(
@@ -216,15 +219,15 @@ fn what_runs_beside_a_member_that_was_removed_wrongly_runs_again_when_it_is_back
         );
         cluster.run_for(secs(20));
         for at in cluster.up() {
-            let told = words(&cluster, at, of, since);
-            assert_eq!(told, ["web member-dead", "web up"], "{at:?}");
+            let reported = app_labels(&cluster, at, of, since);
+            assert_eq!(reported, ["web member-dead", "web up"], "{at:?}");
         }
         cluster.check();
     }
 }
 
 #[test]
-fn one_that_joins_is_told_of_what_runs() {
+fn a_new_member_learns_of_running_apps() {
     for seed in seeds(0..5) {
         let (mut cluster, _, of) = with_app(seed, 10);
         cluster.attach(of, "batch").expect("within the limits");
@@ -241,7 +244,7 @@ fn one_that_joins_is_told_of_what_runs() {
             "the new member has joined",
             Cluster::agrees,
         );
-        assert_eq!(words(&cluster, new, of, Time::ZERO), ["web up"]);
+        assert_eq!(app_labels(&cluster, new, of, Time::ZERO), ["web up"]);
         let held = cluster.node(new).member(cluster.launched(of).name.as_str());
         let apps = held.expect("the member is known").apps;
         assert_eq!(apps, *cluster.node(of).apps());
@@ -250,7 +253,7 @@ fn one_that_joins_is_told_of_what_runs() {
 }
 
 #[test]
-fn quick_changes_through_a_bad_network_come_to_one_end() {
+fn rapid_changes_converge_on_a_lossy_network() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 15);
         let faults = cluster.network().faults();

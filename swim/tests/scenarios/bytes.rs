@@ -23,7 +23,7 @@ fn golden() -> Vec<(String, Vec<u8>)> {
 }
 
 #[test]
-fn no_change_of_one_byte_panics_or_passes_a_limit() {
+fn no_corrupted_byte_causes_a_panic_or_exceeds_a_limit() {
     let golden = golden();
     assert!(golden.len() > 40, "{} messages", golden.len());
     for (file, mut bytes) in golden {
@@ -45,7 +45,7 @@ fn no_change_of_one_byte_panics_or_passes_a_limit() {
 
 proptest! {
     #[test]
-    fn nothing_that_happens_breaks_a_few_nodes(
+    fn random_steps_break_no_invariant(
         steps in prop::collection::vec(any::<u8>(), 1..2000),
     ) {
         fuzz::node(&steps);

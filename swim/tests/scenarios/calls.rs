@@ -12,7 +12,7 @@ use crate::support::*;
 use crate::verdicts::agreed;
 
 mod any;
-mod hurt;
+mod faults;
 
 fn topic() -> Name {
     Name::new("stop 工作").expect("a valid name")
@@ -39,7 +39,7 @@ fn to(cluster: &Cluster, pid: Pid, body: &[u8]) -> NewCall {
 /// The outcomes of a call that `pid` has received, by callee.
 fn outcomes(cluster: &mut Cluster, pid: Pid, call: CallId) -> BTreeMap<Name, CallOutcome> {
     let news = cluster.take_calls(pid);
-    let told = news.into_iter().filter_map(|news| match news {
+    let reported = news.into_iter().filter_map(|news| match news {
         CallNews::Told {
             call: of,
             member,
@@ -51,7 +51,7 @@ fn outcomes(cluster: &mut Cluster, pid: Pid, call: CallId) -> BTreeMap<Name, Cal
         | CallNews::Offered { .. }
         | CallNews::Begun { .. } => None,
     });
-    told.collect()
+    reported.collect()
 }
 
 fn one(cluster: &mut Cluster, pid: Pid, call: CallId) -> Option<CallOutcome> {
@@ -69,7 +69,7 @@ fn offered(cluster: &mut Cluster, pid: Pid) -> Vec<(ConsumerId, Offer)> {
 }
 
 #[test]
-fn a_call_is_done_once_and_answered() {
+fn a_call_runs_once_and_is_answered() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 3);
         cluster.attend(pids[1], &topic(), 1);
@@ -111,7 +111,7 @@ fn a_call_is_done_once_and_answered() {
 }
 
 #[test]
-fn what_nobody_takes_is_not_done_and_that_is_known_at_once() {
+fn a_call_without_a_consumer_or_queue_space_is_not_done_immediately() {
     let (mut cluster, pids) = agreed(1, 3);
     let wanted = to(&cluster, pids[1], b"");
     let call = cluster.call(pids[0], wanted).expect("the target is known");
@@ -133,7 +133,7 @@ fn what_nobody_takes_is_not_done_and_that_is_known_at_once() {
 }
 
 #[test]
-fn the_outcome_tells_whether_a_dead_consumer_had_begun() {
+fn the_outcome_shows_whether_a_dead_consumer_had_begun() {
     for redeliver in [false, true] {
         let (mut cluster, pids) = agreed(2, 3);
         let first = cluster.attend(pids[1], &topic(), 1);
@@ -168,7 +168,7 @@ fn the_outcome_tells_whether_a_dead_consumer_had_begun() {
 
 /// A call that has run once must never be reported as `not-done`.
 #[test]
-fn what_was_begun_and_is_not_done_again_is_unknown() {
+fn a_begun_call_that_is_never_redelivered_is_unknown() {
     let (mut cluster, pids) = agreed(3, 3);
     let only = cluster.attend(pids[1], &topic(), 1);
     let wanted = NewCall {
@@ -194,7 +194,7 @@ fn what_was_begun_and_is_not_done_again_is_unknown() {
 
 /// However long the stream was idle, the consumer gets the caller's full deadline.
 #[test]
-fn a_pause_between_calls_costs_none_of_their_time() {
+fn an_idle_stream_does_not_shorten_the_deadline() {
     let (mut cluster, pids) = agreed(4, 3);
     cluster.attend(pids[1], &topic(), 1);
     for (pause, answers) in [(0, true), (7, true), (7, false), (9, false), (30, false)] {
@@ -217,26 +217,26 @@ fn a_pause_between_calls_costs_none_of_their_time() {
             .answer_call(pids[1], id, 0, b"")
             .expect("the call has begun");
         cluster.run_for(ms(50));
-        let told = one(&mut cluster, pids[0], call).expect("an outcome");
-        assert_eq!(told == CallOutcome::Told, !answers, "{told:?}");
+        let reported = one(&mut cluster, pids[0], call).expect("an outcome");
+        assert_eq!(reported == CallOutcome::Told, !answers, "{reported:?}");
     }
 }
 
 /// Otherwise, a consumer that kept working through a restart of its agent could answer the wrong
 /// call.
 #[test]
-fn no_number_of_a_call_comes_again_after_a_restart() {
+fn call_numbers_are_not_reused_after_a_restart() {
     let (mut cluster, pids) = agreed(6, 3);
     let mut callee = pids[1];
     let mut numbers = BTreeSet::new();
-    for life in 0..3 {
+    for instance in 0..3 {
         cluster.attend(callee, &topic(), 1);
         let wanted = to(&cluster, callee, b"");
         cluster.call(pids[0], wanted).expect("the target is known");
         cluster.run_for(ms(100));
         let offers = offered(&mut cluster, callee);
-        assert_eq!(offers.len(), 1, "instance {life}");
-        assert!(numbers.insert(offers[0].1.id), "instance {life}");
+        assert_eq!(offers.len(), 1, "instance {instance}");
+        assert!(numbers.insert(offers[0].1.id), "instance {instance}");
         cluster.crash(callee);
         let first = cluster.launched(pids[0]).addr;
         let launch = cluster.launched(callee).clone().seed(first);
@@ -246,7 +246,7 @@ fn no_number_of_a_call_comes_again_after_a_restart() {
 }
 
 #[test]
-fn who_leaves_tells_what_it_knows_of_its_calls() {
+fn a_leaving_member_reports_the_outcomes_of_its_calls() {
     let (mut cluster, pids) = agreed(5, 5);
     cluster.attend(pids[1], &topic(), 1);
     let mut call = |from: Pid| {
@@ -296,7 +296,7 @@ fn nothing_begins_after_its_deadline() {
 /// After a suspension, the consumer may run before the agent's timers fire, and before the caller
 /// cancels the call.
 #[test]
-fn who_slept_past_the_deadline_asks_before_it_begins() {
+fn a_callee_paused_past_the_deadline_does_not_begin_the_call() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         cluster.attend(pids[1], &topic(), 1);
@@ -323,7 +323,7 @@ fn who_slept_past_the_deadline_asks_before_it_begins() {
 }
 
 #[test]
-fn a_stopped_member_asks_whether_somebody_still_waits() {
+fn a_call_of_uncertain_age_begins_after_the_caller_confirms_it() {
     let (mut cluster, pids) = agreed(3, 5);
     cluster.attend(pids[1], &topic(), 1);
     let wanted = to(&cluster, pids[1], b"");
@@ -353,7 +353,7 @@ fn a_stopped_member_asks_whether_somebody_still_waits() {
 
 /// The callee is wrongly removed, and rejoins as a new instance with its streams still open.
 #[test]
-fn who_came_back_is_called_in_its_new_life() {
+fn a_readmitted_member_is_called_as_its_new_instance() {
     let (mut cluster, pids) = agreed(3, 5);
     cluster.attend(pids[1], &topic(), 8);
     let wanted = to(&cluster, pids[1], b"1");
@@ -384,7 +384,7 @@ fn who_came_back_is_called_in_its_new_life() {
 }
 
 #[test]
-fn a_call_to_a_member_that_dies_ends_at_once() {
+fn a_call_to_a_member_that_dies_ends_immediately() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         cluster.attend(pids[1], &topic(), 1);
@@ -410,7 +410,7 @@ fn a_call_to_a_member_that_dies_ends_at_once() {
 }
 
 #[test]
-fn a_key_is_one_call_also_from_another_life_of_the_caller() {
+fn a_key_deduplicates_calls_across_a_restart_of_the_caller() {
     let (mut cluster, pids) = agreed(4, 5);
     cluster.attend(pids[1], &topic(), 4);
     let wanted = NewCall {
@@ -468,13 +468,13 @@ fn all_members_are_called_at_once() {
     let dead: BTreeSet<Pid> = pids.iter().copied().skip(1).step_by(20).collect();
     cluster.run_for(ms(1));
     dead.iter().for_each(|pid| cluster.crash(*pid));
-    let (mut told, mut ends) = (BTreeMap::new(), cluster.now());
+    let (mut reported, mut ends) = (BTreeMap::new(), cluster.now());
     let begun = cluster.now();
-    while told.len() < pids.len() {
+    while reported.len() < pids.len() {
         assert!(
             cluster.now().since(begun) < secs(30),
             "{} of {}",
-            told.len(),
+            reported.len(),
             pids.len()
         );
         cluster.run_for(ms(20));
@@ -489,7 +489,7 @@ fn all_members_are_called_at_once() {
                             outcome,
                             ..
                         } if of == call => {
-                            told.insert(member, outcome);
+                            reported.insert(member, outcome);
                             ends = cluster.now();
                         }
                         CallNews::Offered { offer, .. } => {
@@ -515,7 +515,7 @@ fn all_members_are_called_at_once() {
             }
         }
     }
-    let last: Vec<_> = told
+    let last: Vec<_> = reported
         .iter()
         .filter(|(_, of)| !matches!(of, CallOutcome::Answered { .. }))
         .collect();
@@ -525,7 +525,7 @@ fn all_members_are_called_at_once() {
         ends.since(begun)
     );
     for pid in &pids {
-        let outcome = &told[&cluster.launched(*pid).name];
+        let outcome = &reported[&cluster.launched(*pid).name];
         let is_answered = matches!(outcome, CallOutcome::Answered { .. });
         assert!(is_answered || dead.contains(pid), "{outcome:?}");
     }

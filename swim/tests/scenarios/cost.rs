@@ -5,14 +5,14 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Options, Pid};
 use muster_swim::{Config, State};
 
-use crate::decided::{all_but, voting};
 use crate::support::*;
+use crate::verdicts_under_faults::{all_but, voting};
 
 /// IPv4 and UDP headers of a datagram.
 const HEADER_BYTES: u64 = 28;
 
 /// The encryption overhead of a datagram.
-const SEAL_BYTES: u64 = 41;
+const ENCRYPTION_BYTES: u64 = 41;
 
 /// The packets and bytes on the wire that an idle member sends per second.
 fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
@@ -26,7 +26,7 @@ fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
         gossip_multiplier: 1,
         ..Config::default()
     };
-    let pids = cluster.grow(count, |at| hinting(at).config(config.clone()));
+    let pids = cluster.grow(count, |at| non_voting(at).config(config.clone()));
     must(
         &mut cluster,
         secs(60),
@@ -42,7 +42,7 @@ fn cost(seed: u64, count: usize, measured: Duration) -> (f64, f64) {
     for (pid, before) in pids.iter().zip(&before) {
         let traffic = cluster.traffic(*pid).since(before);
         let own = traffic.datagrams_sent;
-        let on_wire = traffic.bytes_sent + own * (HEADER_BYTES + SEAL_BYTES);
+        let on_wire = traffic.bytes_sent + own * (HEADER_BYTES + ENCRYPTION_BYTES);
         packets += own;
         bytes += on_wire;
         most = most.max(on_wire);
@@ -106,25 +106,27 @@ fn names_of_usual_length_stay_within_the_budget() {
         .zip(&before)
         .map(|(pid, before)| cluster.traffic(*pid).since(before));
     let bytes: u64 = traffic
-        .map(|traffic| traffic.bytes_sent + traffic.datagrams_sent * (HEADER_BYTES + SEAL_BYTES))
+        .map(|traffic| {
+            traffic.bytes_sent + traffic.datagrams_sent * (HEADER_BYTES + ENCRYPTION_BYTES)
+        })
         .sum();
     let each = bytes as f64 / 60.0 / 120.0;
     println!("names of 24 bytes: {each:.1} B/s");
     // The budget per member, plus its share of the voters' 30 packets a second (design: Watching),
     // including headers and encryption overhead.
-    let share = 30.0 * (HEADER_BYTES as f64 + SEAL_BYTES as f64 + 75.0) / 60.0;
+    let share = 30.0 * (HEADER_BYTES as f64 + ENCRYPTION_BYTES as f64 + 75.0) / 60.0;
     assert!(each <= 270.0 + share, "{each:.1} B/s");
 }
 
 /// Many buddies notice at the same time, and all of them could report to the coordinator.
 #[test]
-fn a_tenth_that_is_killed_at_once_costs_nobody_much() {
+fn killing_a_tenth_of_the_members_causes_little_traffic() {
     assert!(received_when_a_tenth_ends(Cluster::crash, secs(1)) < 20_000);
 }
 
 /// Each dead member has eight witnesses, and each witness has many suspicions to gossip.
 #[test]
-fn a_tenth_that_is_switched_off_at_once_costs_nobody_much() {
+fn powering_off_a_tenth_of_the_hosts_causes_little_traffic() {
     assert!(received_when_a_tenth_ends(Cluster::crash_host, secs(4)) < 40_000);
 }
 
@@ -150,6 +152,6 @@ fn received_when_a_tenth_ends(end: fn(&mut Cluster, Pid), within: Duration) -> u
     };
     let most = votes.iter().chain(rest).map(received).max();
     println!("a survivor received {most:?} bytes at most");
-    assert!(all_hold(&cluster, rest, dead, State::Dead));
+    assert!(all_see_state(&cluster, rest, dead, State::Dead));
     most.expect("some survive")
 }

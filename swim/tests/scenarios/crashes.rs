@@ -5,9 +5,9 @@ use std::time::Duration;
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{EventKind, Silence, State};
 
-use crate::decided::{all_but, voting};
 use crate::support::*;
 use crate::verdicts::agreed;
+use crate::verdicts_under_faults::{all_but, voting};
 
 /// The times until the first and the last survivor report the victim as unreachable.
 fn detection(
@@ -24,16 +24,16 @@ fn detection(
         &mut cluster,
         limit,
         "all survivors detect the crash",
-        |cluster| all_hold(cluster, &pids, &[victim], State::Unreachable),
+        |cluster| all_see_state(cluster, &pids, &[victim], State::Unreachable),
     );
     cluster.run_for(secs(30));
     assert!(cluster.agrees(), "no other member is affected");
     cluster.check();
     let mut times = Vec::new();
     for pid in &pids {
-        let told = told(&cluster, *pid, victim, "member-unreachable", since);
-        assert_eq!(told.len(), 1, "{pid:?} reports it once");
-        times.push(told[0] - since);
+        let reported = event_times(&cluster, *pid, victim, "member-unreachable", since);
+        assert_eq!(reported.len(), 1, "{pid:?} reports it once");
+        times.push(reported[0] - since);
     }
     times.sort();
     (times[0], times[times.len() - 1])
@@ -105,17 +105,17 @@ fn the_death_of_a_third_at_once_is_known_to_all_others() {
                 &mut cluster,
                 secs(20),
                 "all survivors detect all victims",
-                |cluster| all_hold(cluster, &survivors, &victims, State::Unreachable),
+                |cluster| all_see_state(cluster, &survivors, &victims, State::Unreachable),
             );
             println!("seed {seed}: all detected 20 of 60 (hosts: {host}) after {took:?}");
             cluster.run_for(secs(30));
             assert!(cluster.agrees(), "no other member is affected");
-            for (at, event) in all_told(&cluster, "member-unreachable", since) {
+            for (at, event) in all_events(&cluster, "member-unreachable", since) {
                 let names = victims.iter().map(|pid| &cluster.launched(*pid).name);
                 let about_victim = names
                     .clone()
                     .any(|name| event.contains(&format!("{name:?}")));
-                assert!(about_victim, "{at:?} told {event}");
+                assert!(about_victim, "{at:?} reported {event}");
             }
             cluster.check();
         }
@@ -139,7 +139,7 @@ fn the_last_survivor_knows_that_it_is_alone() {
 }
 
 #[test]
-fn the_kind_of_silence_is_told() {
+fn a_suspicion_reports_how_the_probe_failed() {
     let kinds = [
         (Silence::Refused, Cluster::crash as fn(&mut Cluster, Pid)),
         (Silence::CutOff, Cluster::crash_host),
@@ -179,7 +179,7 @@ fn the_kind_of_silence_is_told() {
 fn a_member_that_crashes_while_it_joins_is_known_to_all_or_none() {
     for seed in seeds(0..30) {
         let (mut cluster, _) = settled(seed, 8);
-        let joiner = cluster.launch(hinting(8).seed(Launch::numbered(0).addr));
+        let joiner = cluster.launch(non_voting(8).seed(Launch::numbered(0).addr));
         let pause = cluster.dice().duration(&(ms(0)..ms(60)));
         cluster.run_for(pause);
         cluster.crash(joiner);
@@ -191,7 +191,7 @@ fn a_member_that_crashes_while_it_joins_is_known_to_all_or_none() {
 
 /// With regular probes alone, the last host would be detected up to a second after the first.
 #[test]
-fn hosts_that_are_cut_off_together_are_all_probed_when_the_first_is_missed() {
+fn hosts_that_are_cut_off_together_are_probed_together() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 60);
         cluster.run_for(secs(30));
@@ -200,7 +200,7 @@ fn hosts_that_are_cut_off_together_are_all_probed_when_the_first_is_missed() {
         gone.iter().for_each(|pid| cluster.crash_host(*pid));
         cluster.run_for(secs(4));
         let missed = gone.iter().map(|of| {
-            let suspects = |at: &Pid| told(&cluster, *at, *of, "member-suspect", cut);
+            let suspects = |at: &Pid| event_times(&cluster, *at, *of, "member-suspect", cut);
             pids.iter()
                 .flat_map(suspects)
                 .min()

@@ -26,7 +26,7 @@ fn run(experiment: &Experiment) -> Report {
 }
 
 #[test]
-fn the_grid_of_the_interval_experiment_is_that_of_the_paper() {
+fn the_interval_experiment_has_the_parameters_of_the_paper() {
     let e1 = Experiment::named("e1").expect("the experiment exists");
     let cells = e1.cells(Scale::Full, 10, 0);
     let swim = cells.iter().filter(|cell| cell.row == "SWIM here");
@@ -42,7 +42,7 @@ fn the_grid_of_the_interval_experiment_is_that_of_the_paper() {
 }
 
 #[test]
-fn every_set_up_can_be_run() {
+fn every_setup_is_valid() {
     for experiment in ALL {
         for cell in experiment.cells(Scale::Full, 1, 0) {
             assert_eq!(cell.scenario.check(), [], "{}: {cell:?}", experiment.name);
@@ -113,7 +113,7 @@ fn stall(cell: &Cell) -> (Whom, Duration) {
 }
 
 #[test]
-fn swim_and_lifeguard_are_as_quick_as_published() {
+fn swim_and_lifeguard_match_the_published_detection_times() {
     let long = |cell: &Cell| {
         let (whom, lasts) = stall(cell);
         whom == Whom::Some(12) && lasts >= Duration::from_secs(16)
@@ -149,7 +149,7 @@ fn swim_and_lifeguard_are_as_quick_as_published() {
 }
 
 #[test]
-fn the_five_protocols_stand_in_the_published_order() {
+fn the_five_protocols_rank_in_the_published_order() {
     let worst = |cell: &Cell| {
         let (whom, lasts) = stall(cell);
         let between = cell.scenario.steps[0].every.expect("the step repeats") - lasts;

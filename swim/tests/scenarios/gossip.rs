@@ -31,7 +31,7 @@ fn a_tag_reaches_all() {
         println!("seed {seed}: 40 members see the tag after {took:?}");
         for at in pids.iter().filter(|at| **at != pids[3]) {
             assert_eq!(
-                told(&cluster, *at, pids[3], "member-updated", since).len(),
+                event_times(&cluster, *at, pids[3], "member-updated", since).len(),
                 1
             );
         }
@@ -61,7 +61,7 @@ fn a_kibibyte_of_tags_reaches_all() {
         });
         println!("seed {seed}: 40 members see a kibibyte of tags after {took:?}");
         // A member that joins later gets the tags too.
-        cluster.launch(hinting(40).seed(Launch::numbered(0).addr));
+        cluster.launch(non_voting(40).seed(Launch::numbered(0).addr));
         must(
             &mut cluster,
             secs(8),
@@ -88,12 +88,12 @@ fn all_publish_a_kibibyte_of_tags_at_once() {
                 .all(|of| all_see(cluster, *of, "big", Some(&value)))
         });
         must(&mut cluster, secs(8), "all agree", Cluster::agrees);
-        assert_eq!(all_told(&cluster, "member-suspect", since), []);
+        assert_eq!(all_events(&cluster, "member-suspect", since), []);
     }
 }
 
 #[test]
-fn the_last_of_many_quick_changes_stays() {
+fn the_last_of_many_rapid_changes_wins() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 15);
         let faults = cluster.network().faults();
@@ -126,7 +126,7 @@ fn lost_gossip_is_repaired_by_the_digest_within_two_periods() {
         ..Config::default()
     };
     for seed in seeds(0..10) {
-        let launch = |at| hinting(at).config(config());
+        let launch = |at| non_voting(at).config(config());
         let (mut cluster, pids) = settled_with(seed, options(), 30, launch);
         let deaf = cluster.dice().sample(&pids[1..], 5);
         for pid in &deaf {
@@ -155,7 +155,7 @@ fn lost_gossip_is_repaired_by_the_digest_within_two_periods() {
 }
 
 #[test]
-fn changes_of_all_at_once_through_half_the_network_reach_all() {
+fn simultaneous_changes_converge_after_heavy_loss() {
     // Half of all datagrams are lost while everybody changes something.
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled(seed, 25);

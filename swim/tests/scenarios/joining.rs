@@ -16,7 +16,7 @@ fn members_that_start_in_any_order_through_any_seed_find_each_other() {
         order = cluster.dice().sample(&order, count);
         for at in order {
             // Any lower-numbered member is a seed, even if it has not started. All are connected.
-            let mut launch = hinting(at);
+            let mut launch = non_voting(at);
             if at > 0 {
                 let seed = cluster.dice().number(0..at);
                 launch = launch.seed(Launch::numbered(seed).addr);
@@ -39,7 +39,7 @@ fn members_that_start_in_any_order_through_any_seed_find_each_other() {
 fn fifty_join_through_one_seed_at_one_instant() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
-        cluster.grow(51, hinting);
+        cluster.grow(51, non_voting);
         let took = must(
             &mut cluster,
             secs(5),
@@ -47,7 +47,7 @@ fn fifty_join_through_one_seed_at_one_instant() {
             Cluster::agrees,
         );
         println!("seed {seed}: 51 members know each other after {took:?}");
-        let alarms = all_told(&cluster, "member-suspect", muster_swim::Time::ZERO);
+        let alarms = all_events(&cluster, "member-suspect", muster_swim::Time::ZERO);
         assert_eq!(alarms, [], "joining causes no suspicions");
         cluster.check();
     }
@@ -57,8 +57,8 @@ fn fifty_join_through_one_seed_at_one_instant() {
 fn two_clusters_merge_when_one_member_names_a_seed_in_the_other() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
-        let left = cluster.grow(7, hinting);
-        let right = cluster.grow(5, |at| hinting(at + 100));
+        let left = cluster.grow(7, non_voting);
+        let right = cluster.grow(5, |at| non_voting(at + 100));
         cluster.run_for(secs(10));
         assert!(!cluster.agrees(), "the clusters do not know each other yet");
         let to_right = cluster.launched(right[0]).addr.to_string();
@@ -75,18 +75,18 @@ fn two_clusters_merge_when_one_member_names_a_seed_in_the_other() {
 }
 
 #[test]
-fn a_seed_name_is_resolved_again_at_every_try() {
+fn a_seed_name_is_resolved_again_for_every_attempt() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
         let name = "seed.example:7946";
-        let joiner = cluster.launch(hinting(1).seed(name));
+        let joiner = cluster.launch(non_voting(1).seed(name));
         cluster.run_for(secs(10));
         assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Unresolved));
         // The name now resolves, but to a stale address.
         cluster.set_name(name, &[Launch::numbered(99).addr]);
         cluster.run_for(secs(60));
         assert_eq!(cluster.node(joiner).lifecycle(), Lifecycle::Joining);
-        let first = cluster.launch(hinting(0));
+        let first = cluster.launch(non_voting(0));
         cluster.set_name(name, &[cluster.launched(first).addr]);
         must(
             &mut cluster,
@@ -100,14 +100,14 @@ fn a_seed_name_is_resolved_again_at_every_try() {
 }
 
 #[test]
-fn a_name_that_lists_the_whole_cluster_and_oneself_is_a_good_seed() {
+fn a_seed_name_may_resolve_to_all_members_including_oneself() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
         let name = "all.example:7946";
         let everyone: Vec<SocketAddr> = (0..8).map(|at| Launch::numbered(at).addr).collect();
         cluster.set_name(name, &everyone);
         for at in 0..8 {
-            cluster.launch(hinting(at).seed(name));
+            cluster.launch(non_voting(at).seed(name));
         }
         must(
             &mut cluster,
@@ -121,7 +121,7 @@ fn a_name_that_lists_the_whole_cluster_and_oneself_is_a_good_seed() {
 #[test]
 fn a_member_whose_only_seed_is_itself_starts_alone() {
     let mut cluster = Cluster::new(1, options());
-    let launch = hinting(0);
+    let launch = non_voting(0);
     let own = launch.addr;
     let pid = cluster.launch(launch.seed(own));
     must(
@@ -135,10 +135,10 @@ fn a_member_whose_only_seed_is_itself_starts_alone() {
 }
 
 #[test]
-fn joining_is_retried_for_ever_with_growing_pauses() {
+fn joining_is_retried_forever_with_backoff() {
     let mut cluster = Cluster::new(1, options());
     let first = Launch::numbered(0).addr;
-    let joiner = cluster.launch(hinting(1).seed(first));
+    let joiner = cluster.launch(non_voting(1).seed(first));
     // The seed's host is up, and refuses connections.
     cluster.run_for(secs(60));
     let at_first = cluster.traffic(joiner).streams_opened;
@@ -155,7 +155,7 @@ fn joining_is_retried_for_ever_with_growing_pauses() {
         "{hourly} attempts an hour after two days"
     );
     assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Refused));
-    cluster.launch(hinting(0));
+    cluster.launch(non_voting(0));
     must(
         &mut cluster,
         secs(40),
@@ -165,12 +165,12 @@ fn joining_is_retried_for_ever_with_growing_pauses() {
 }
 
 #[test]
-fn a_seed_behind_a_dead_path_is_tried_again_without_any_answer() {
+fn a_seed_that_never_answers_is_retried() {
     let mut cluster = Cluster::new(1, options());
-    let seed = cluster.launch(hinting(0));
+    let seed = cluster.launch(non_voting(0));
     let host = cluster.host(seed);
     cluster.network().deafen(host);
-    let joiner = cluster.launch(hinting(1).seed(Launch::numbered(0).addr));
+    let joiner = cluster.launch(non_voting(1).seed(Launch::numbered(0).addr));
     cluster.run_for(HOUR);
     assert_eq!(seed_error(&cluster, joiner), Some(SeedError::Unanswered));
     cluster.network().heal();
@@ -185,28 +185,28 @@ fn a_seed_behind_a_dead_path_is_tried_again_without_any_answer() {
 #[test]
 fn the_traffic_of_another_cluster_is_refused() {
     let (mut cluster, pids) = settled(1, 3);
-    let mut stranger = hinting(50).seed(Launch::numbered(0).addr);
-    stranger.cluster = Name::new("another").expect("a valid name");
-    let stranger = cluster.launch(stranger);
+    let mut outsider = non_voting(50).seed(Launch::numbered(0).addr);
+    outsider.cluster = Name::new("another").expect("a valid name");
+    let outsider = cluster.launch(outsider);
     cluster.run_for(secs(30));
     assert_eq!(
-        seed_error(&cluster, stranger),
+        seed_error(&cluster, outsider),
         Some(SeedError::OtherCluster)
     );
-    assert_eq!(cluster.node(stranger).lifecycle(), Lifecycle::Joining);
+    assert_eq!(cluster.node(outsider).lifecycle(), Lifecycle::Joining);
     assert!(
         cluster.node(pids[0]).stats().dropped.cluster > 0,
         "the dropped traffic is counted"
     );
     // A member of another cluster takes over a member's address, and receives its pings.
     cluster.crash(pids[2]);
-    let mut heir = hinting(2);
-    heir.cluster = Name::new("another").expect("a valid name");
-    let heir = cluster.launch(heir);
+    let mut successor = non_voting(2);
+    successor.cluster = Name::new("another").expect("a valid name");
+    let successor = cluster.launch(successor);
     must(&mut cluster, secs(30), "the crash is detected", |cluster| {
-        all_hold(cluster, &pids[..2], &pids[2..], State::Unreachable)
+        all_see_state(cluster, &pids[..2], &pids[2..], State::Unreachable)
     });
-    for pid in [stranger, heir] {
+    for pid in [outsider, successor] {
         assert_eq!(
             cluster.node(pid).members().count(),
             1,
@@ -214,7 +214,7 @@ fn the_traffic_of_another_cluster_is_refused() {
         );
     }
     assert!(
-        cluster.node(heir).stats().dropped.cluster > 0,
+        cluster.node(successor).stats().dropped.cluster > 0,
         "the dropped traffic is counted"
     );
 }
@@ -227,7 +227,7 @@ fn joining_works_through_a_bad_network() {
         options.faults.duplicate = 0.1;
         options.faults.reorder = 0.1;
         let mut cluster = Cluster::new(seed, options);
-        cluster.grow(20, hinting);
+        cluster.grow(20, non_voting);
         must(
             &mut cluster,
             secs(60),
@@ -239,15 +239,15 @@ fn joining_works_through_a_bad_network() {
 }
 
 #[test]
-fn a_table_of_many_frames_is_handed_to_a_joiner_whole() {
+fn a_new_member_receives_a_table_of_many_frames() {
     let mut cluster = Cluster::new(1, options());
     let value = "z".repeat(1000);
-    let laden = |at| {
-        let mut launch = hinting(at);
+    let with_large_tags = |at| {
+        let mut launch = non_voting(at);
         launch.tags = Tags::new([("big", &value)]).expect("within the limits");
         launch
     };
-    let pids = cluster.grow(150, laden);
+    let pids = cluster.grow(150, with_large_tags);
     must(
         &mut cluster,
         secs(30),
@@ -255,12 +255,12 @@ fn a_table_of_many_frames_is_handed_to_a_joiner_whole() {
         Cluster::agrees,
     );
     cluster.run_for(secs(30));
-    let joiner = cluster.launch(laden(150).seed(Launch::numbered(70).addr));
+    let joiner = cluster.launch(with_large_tags(150).seed(Launch::numbered(70).addr));
     let took = must(
         &mut cluster,
         secs(1),
         "the new member has the whole table",
-        |cluster| all_hold(cluster, &[joiner], &pids, State::Alive),
+        |cluster| all_see_state(cluster, &[joiner], &pids, State::Alive),
     );
     println!("a table of 150 KiB reached the new member after {took:?}");
     must(

@@ -17,7 +17,7 @@ fn ring(keys: &[u8]) -> Keyring {
     Keyring::new(1, keys).expect("a valid keyring")
 }
 
-fn sealed(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
+fn encrypted(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let mut cluster = Cluster::new(seed, options());
     let pids = cluster.grow(count, |at| {
         Launch::numbered(at + 1).keys(ring(&[1]), Plaintext::Refuse)
@@ -44,22 +44,22 @@ fn change(cluster: &mut Cluster, at: Pid, change: KeyChange) -> KeyReport {
     report(cluster, at, ticket)
 }
 
-fn nobody_is_doubted(cluster: &Cluster, since: muster_swim::Time) {
+fn assert_no_suspicions(cluster: &Cluster, since: muster_swim::Time) {
     for event in ["member-suspect", "member-unreachable", "member-dead"] {
-        assert_eq!(all_told(cluster, event, since), [], "{event}");
+        assert_eq!(all_events(cluster, event, since), [], "{event}");
     }
 }
 
 #[test]
-fn a_sealed_cluster_finds_the_dead_and_drops_nothing_of_its_own() {
+fn an_encrypted_cluster_detects_a_crash_and_drops_no_valid_traffic() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 20);
+        let (mut cluster, pids) = encrypted(seed, 20);
         let (since, victim) = (cluster.now(), pids[7]);
         cluster.crash(victim);
         let up = cluster.up();
         must(&mut cluster, secs(5), "all detect the crash", |cluster| {
             up.iter()
-                .all(|at| !told(cluster, *at, victim, "member-dead", since).is_empty())
+                .all(|at| !event_times(cluster, *at, victim, "member-dead", since).is_empty())
         });
         for pid in cluster.up() {
             let dropped = &cluster.node(pid).stats().dropped;
@@ -77,12 +77,12 @@ fn a_sealed_cluster_finds_the_dead_and_drops_nothing_of_its_own() {
 }
 
 #[test]
-fn who_has_another_key_or_none_stays_outside_and_is_told_why() {
+fn a_member_with_a_wrong_or_missing_key_is_rejected_with_the_reason() {
     for seed in seeds(0..3) {
-        let (mut cluster, pids) = sealed(seed, 5);
+        let (mut cluster, pids) = encrypted(seed, 5);
         let first = cluster.launched(pids[0]).addr;
         let since = cluster.now();
-        let strangers = [
+        let outsiders = [
             cluster.launch(
                 Launch::numbered(10)
                     .keys(ring(&[2]), Plaintext::Refuse)
@@ -91,36 +91,36 @@ fn who_has_another_key_or_none_stays_outside_and_is_told_why() {
             cluster.launch(Launch::numbered(11).seed(first)),
         ];
         cluster.run_for(secs(30));
-        for stranger in strangers {
-            let seeds = cluster.node(stranger).seeds();
+        for outsider in outsiders {
+            let seeds = cluster.node(outsider).seeds();
             assert_eq!(seeds[0].last_error, Some(SeedError::OtherKey));
             for pid in &pids {
-                assert_eq!(cluster.state(*pid, stranger), None);
-                assert_eq!(cluster.state(stranger, *pid), None);
+                assert_eq!(cluster.state(*pid, outsider), None);
+                assert_eq!(cluster.state(outsider, *pid), None);
             }
         }
         let dropped = &cluster.node(pids[0]).stats().dropped;
         assert!(dropped.key > 0 && dropped.unsealed > 0, "{dropped:?}");
-        nobody_is_doubted(&cluster, since);
+        assert_no_suspicions(&cluster, since);
     }
 }
 
 #[test]
 fn another_cluster_with_the_same_key_stays_outside() {
-    let (mut cluster, pids) = sealed(1, 5);
+    let (mut cluster, pids) = encrypted(1, 5);
     let first = cluster.launched(pids[0]).addr;
     let mut launch = Launch::numbered(10).keys(ring(&[1]), Plaintext::Refuse);
     launch.cluster = muster_swim::Name::new("other").expect("a valid name");
-    let stranger = cluster.launch(launch.seed(first));
+    let outsider = cluster.launch(launch.seed(first));
     cluster.run_for(secs(20));
-    assert_eq!(cluster.state(pids[0], stranger), None);
+    assert_eq!(cluster.state(pids[0], outsider), None);
     assert!(cluster.node(pids[0]).stats().dropped.forged > 0);
 }
 
 #[test]
-fn keys_rotate_while_all_go_on_and_who_was_away_comes_in_with_the_old_one() {
+fn keys_rotate_without_downtime_and_an_absent_member_rejoins() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 12);
+        let (mut cluster, pids) = encrypted(seed, 12);
         let (old, new) = (key(1).id(), key(2).id());
         let (at, away) = (pids[3], pids[9]);
         // The test must pass whether or not this member is a voter.
@@ -173,7 +173,7 @@ fn keys_rotate_while_all_go_on_and_who_was_away_comes_in_with_the_old_one() {
         let removed = change(&mut cluster, at, remove(HOUR));
         assert_eq!(removed.refused, None);
         cluster.run_for(secs(20));
-        nobody_is_doubted(&cluster, since);
+        assert_no_suspicions(&cluster, since);
 
         // Its disk still has the old keyring.
         let back = cluster.restart(away);
@@ -209,9 +209,9 @@ fn ring_of_old() -> Keyring {
 }
 
 #[test]
-fn files_that_are_changed_by_hand_rotate_a_key_too() {
+fn keys_can_be_rotated_by_editing_the_files() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 8);
+        let (mut cluster, pids) = encrypted(seed, 8);
         let away = pids[5];
         cluster.crash(away);
         let gone = |cluster: &Cluster| cluster.state(pids[0], away) == Some(State::Dead);
@@ -230,7 +230,7 @@ fn files_that_are_changed_by_hand_rotate_a_key_too() {
                 cluster.run_for(secs(3));
             }
         }
-        nobody_is_doubted(&cluster, since);
+        assert_no_suspicions(&cluster, since);
         for pid in cluster.up() {
             let held = cluster.node(pid).keyring().expect("the node has keys");
             assert_eq!(
@@ -258,19 +258,19 @@ fn files_that_are_changed_by_hand_rotate_a_key_too() {
             let held = cluster.node(pid).keyring().expect("the node has keys");
             assert_eq!(held.primary(), key(2).id());
         }
-        assert_eq!(all_told(&cluster, "member-dead", since), []);
+        assert_eq!(all_events(&cluster, "member-dead", since), []);
         for pid in cluster.up() {
             cluster.set_keys(pid, Some(ring(&[2])), Plaintext::Refuse);
             cluster.run_for(secs(3));
         }
-        assert_eq!(all_told(&cluster, "member-dead", since), []);
+        assert_eq!(all_events(&cluster, "member-dead", since), []);
         cluster.check();
     }
 }
 
 #[test]
-fn a_key_that_somebody_lacks_or_needs_is_not_used_or_removed() {
-    let (mut cluster, pids) = sealed(3, 5);
+fn a_key_is_not_used_or_removed_while_a_member_may_lack_or_need_it() {
+    let (mut cluster, pids) = encrypted(3, 5);
     let (old, new) = (key(1).id(), key(2).id());
     // A member that does not answer might lack the key.
     assert_eq!(
@@ -307,7 +307,7 @@ fn a_key_that_somebody_lacks_or_needs_is_not_used_or_removed() {
 }
 
 #[test]
-fn encryption_is_turned_on_in_a_cluster_that_runs() {
+fn encryption_can_be_enabled_in_a_running_cluster() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let pids = cluster.grow(10, |at| Launch::numbered(at + 1));
@@ -320,7 +320,7 @@ fn encryption_is_turned_on_in_a_cluster_that_runs() {
             }
         }
         cluster.run_for(secs(30));
-        nobody_is_doubted(&cluster, since);
+        assert_no_suspicions(&cluster, since);
         let plain = cluster.launch(Launch::numbered(20).seed(cluster.launched(pids[0]).addr));
         cluster.run_for(secs(10));
         assert_eq!(
@@ -328,17 +328,17 @@ fn encryption_is_turned_on_in_a_cluster_that_runs() {
             None,
             "plaintext is now rejected"
         );
-        let sealed = Launch::numbered(21).keys(ring(&[1]), Plaintext::Refuse);
-        let sealed = cluster.launch(sealed.seed(cluster.launched(pids[0]).addr));
+        let encrypted = Launch::numbered(21).keys(ring(&[1]), Plaintext::Refuse);
+        let encrypted = cluster.launch(encrypted.seed(cluster.launched(pids[0]).addr));
         must(&mut cluster, secs(20), "the member joins", |cluster| {
-            cluster.state(pids[0], sealed) == Some(State::Alive)
+            cluster.state(pids[0], encrypted) == Some(State::Alive)
         });
     }
 }
 
 #[test]
-fn a_ring_of_absurdly_many_changes_is_not_taken() {
-    let (mut cluster, pids) = sealed(4, 4);
+fn a_keyring_with_an_implausible_generation_is_rejected() {
+    let (mut cluster, pids) = encrypted(4, 4);
     let keys = vec![(key(1), None), (key(2), None)];
     let absurd = Keyring::new(1 << 40, keys).expect("a valid keyring");
     cluster.set_keys(pids[3], Some(absurd), Plaintext::Refuse);
@@ -368,7 +368,7 @@ fn rotate(cluster: &mut Cluster, at: Pid) {
 }
 
 /// Crashes a member, and waits until all have removed it.
-fn goes_away(cluster: &mut Cluster, at: Pid, away: Pid) {
+fn crash_and_remove(cluster: &mut Cluster, at: Pid, away: Pid) {
     cluster.crash(away);
     let gone = |cluster: &Cluster| cluster.state(at, away) == Some(State::Dead);
     must(cluster, secs(10), "the member is removed", gone);
@@ -382,11 +382,11 @@ fn goes_away(cluster: &mut Cluster, at: Pid, away: Pid) {
 }
 
 #[test]
-fn who_comes_back_gets_in_within_the_grace_and_is_given_the_ring() {
+fn a_member_that_returns_within_the_grace_period_gets_the_keyring() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 6);
+        let (mut cluster, pids) = encrypted(seed, 6);
         let (at, away) = (pids[0], pids[4]);
-        goes_away(&mut cluster, at, away);
+        crash_and_remove(&mut cluster, at, away);
         rotate(&mut cluster, at);
         // The last minute of the grace period.
         cluster.run_for(HOUR - secs(60));
@@ -410,38 +410,38 @@ fn who_comes_back_gets_in_within_the_grace_and_is_given_the_ring() {
 }
 
 #[test]
-fn who_was_alone_while_its_key_was_changed_gets_in_and_brings_the_key() {
+fn a_member_that_rotated_its_key_alone_joins_and_spreads_it() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let launch = |at: usize| Launch::numbered(at).keys(ring(&[1]), Plaintext::Refuse);
         let alone = cluster.launch(launch(1));
         rotate(&mut cluster, alone);
         let first = cluster.launch(launch(2));
-        let door = cluster.launched(first).addr;
+        let seed_addr = cluster.launched(first).addr;
         for at in 3..5 {
-            cluster.launch(launch(at).seed(door));
+            cluster.launch(launch(at).seed(seed_addr));
         }
         cluster.run_for(secs(10));
         let since = cluster.now();
-        cluster.join(alone, &[door.to_string()]);
-        let seals = |cluster: &Cluster, pid| cluster.node(pid).keyring().map(Keyring::primary);
+        cluster.join(alone, &[seed_addr.to_string()]);
+        let primary = |cluster: &Cluster, pid| cluster.node(pid).keyring().map(Keyring::primary);
         let has_new = |cluster: &Cluster| {
             let mut up = cluster.up().into_iter();
-            up.all(|pid| seals(cluster, pid) == Some(key(2).id()))
+            up.all(|pid| primary(cluster, pid) == Some(key(2).id()))
         };
         must(&mut cluster, secs(30), "all have the key", has_new);
         must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
-        nobody_is_doubted(&cluster, since);
+        assert_no_suspicions(&cluster, since);
         cluster.check();
     }
 }
 
 #[test]
-fn who_comes_back_after_the_grace_is_refused_and_both_sides_can_tell() {
+fn a_member_that_returns_after_the_grace_period_is_rejected() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 6);
+        let (mut cluster, pids) = encrypted(seed, 6);
         let (at, away) = (pids[0], pids[4]);
-        goes_away(&mut cluster, at, away);
+        crash_and_remove(&mut cluster, at, away);
         rotate(&mut cluster, at);
         cluster.run_for(HOUR + secs(60));
         let before = cluster.node(at).stats().dropped.key;
@@ -459,9 +459,9 @@ fn who_comes_back_after_the_grace_is_refused_and_both_sides_can_tell() {
 }
 
 #[test]
-fn of_two_changes_at_once_the_one_that_is_said_again_counts() {
+fn retrying_resolves_two_concurrent_key_additions() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 5);
+        let (mut cluster, pids) = encrypted(seed, 5);
         let ticket = cluster.change_keys(pids[0], KeyChange::Add(key(2)));
         let other = cluster.change_keys(pids[3], KeyChange::Add(key(3)));
         let reports = [(pids[0], ticket), (pids[3], other)];
@@ -488,9 +488,9 @@ fn of_two_changes_at_once_the_one_that_is_said_again_counts() {
 }
 
 #[test]
-fn of_two_uses_at_once_the_one_that_is_said_again_counts() {
+fn retrying_resolves_two_concurrent_changes_of_the_primary_key() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 5);
+        let (mut cluster, pids) = encrypted(seed, 5);
         for number in [2, 3] {
             change(&mut cluster, pids[0], KeyChange::Add(key(number)));
         }
@@ -513,9 +513,9 @@ fn of_two_uses_at_once_the_one_that_is_said_again_counts() {
 }
 
 #[test]
-fn of_two_keys_added_at_once_the_one_that_is_spread_is_had_by_all() {
+fn spreading_a_key_resolves_two_concurrent_additions() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 5);
+        let (mut cluster, pids) = encrypted(seed, 5);
         let ticket = cluster.change_keys(pids[0], KeyChange::Add(key(2)));
         let other = cluster.change_keys(pids[3], KeyChange::Add(key(3)));
         for (at, ticket) in [(pids[0], ticket), (pids[3], other)] {
@@ -542,7 +542,7 @@ fn of_two_keys_added_at_once_the_one_that_is_spread_is_had_by_all() {
 }
 
 #[test]
-fn while_encryption_is_turned_on_it_is_seen_who_is_how_far() {
+fn each_member_reports_its_progress_while_encryption_is_enabled() {
     let mut cluster = Cluster::new(7, options());
     let pids = cluster.grow(5, |at| Launch::numbered(at + 1));
     must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
@@ -572,8 +572,8 @@ fn while_encryption_is_turned_on_it_is_seen_who_is_how_far() {
 }
 
 #[test]
-fn a_member_that_is_unreachable_and_not_removed_counts() {
-    let (mut cluster, pids) = sealed(5, 5);
+fn an_unreachable_member_blocks_the_use_of_a_new_key() {
+    let (mut cluster, pids) = encrypted(5, 5);
     assert_eq!(
         change(&mut cluster, pids[0], KeyChange::Add(key(2))).refused,
         None
@@ -597,9 +597,9 @@ fn a_member_that_is_unreachable_and_not_removed_counts() {
 /// A key change was interrupted. Some members encrypt with a key that others lack. More members
 /// have the key but do not use it yet, so a member that pulls from them notices nothing.
 #[test]
-fn whom_a_change_of_keys_did_not_reach_asks_for_it() {
+fn a_member_that_missed_a_key_change_requests_it() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = sealed(seed, 8);
+        let (mut cluster, pids) = encrypted(seed, 8);
         for (at, keys) in [
             (0, [2, 1]),
             (1, [2, 1]),

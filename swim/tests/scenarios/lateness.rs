@@ -19,7 +19,7 @@ fn a_pause_of_a_second_harms_nobody() {
         cluster.run_for(secs(1));
         cluster.resume(paused);
         cluster.run_for(secs(20));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
         assert_eq!(accusations_by(&cluster, paused, since), [""; 0]);
         must(&mut cluster, secs(5), "all agree again", Cluster::agrees);
     }
@@ -34,7 +34,7 @@ fn after_a_pause_of_a_minute_a_member_comes_back_with_one_clean_pair_of_events()
         let others = others(&pids, paused);
         cluster.pause(paused);
         must(&mut cluster, secs(20), "all detect the pause", |cluster| {
-            all_hold(cluster, &others, &[paused], State::Unreachable)
+            all_see_state(cluster, &others, &[paused], State::Unreachable)
         });
         let left = (since + secs(60)) - cluster.now();
         cluster.run_for(left);
@@ -49,10 +49,10 @@ fn after_a_pause_of_a_minute_a_member_comes_back_with_one_clean_pair_of_events()
         println!("seed {seed}: reachable everywhere {took:?} after it was resumed");
         cluster.run_for(secs(30));
         for at in &others {
-            let [_] = told(&cluster, *at, paused, "member-unreachable", since)[..] else {
+            let [_] = event_times(&cluster, *at, paused, "member-unreachable", since)[..] else {
                 panic!("{at:?} must report it as unreachable exactly once");
             };
-            let [back] = told(&cluster, *at, paused, "member-reachable", since)[..] else {
+            let [back] = event_times(&cluster, *at, paused, "member-reachable", since)[..] else {
                 panic!("{at:?} must report it as reachable exactly once");
             };
             assert!(back >= resumed);
@@ -62,7 +62,7 @@ fn after_a_pause_of_a_minute_a_member_comes_back_with_one_clean_pair_of_events()
             [""; 0],
             "the resumed member accuses nobody"
         );
-        let lost = all_told(&cluster, "member-unreachable", resumed);
+        let lost = all_events(&cluster, "member-unreachable", resumed);
         assert_eq!(lost, [], "the resumed member considers nobody unreachable");
     }
 }
@@ -76,7 +76,7 @@ fn a_member_whose_every_timer_is_two_seconds_late_accuses_nobody() {
         cluster.slow_timers(slow, secs(2));
         cluster.run_for(secs(600));
         assert_eq!(accusations_by(&cluster, slow, since), [""; 0]);
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
         assert!(
             cluster.node(slow).stats().late > 0,
             "the member notices that it is late"
@@ -101,7 +101,7 @@ fn a_member_with_slow_timers_accuses_nobody_when_others_really_die() {
             &mut cluster,
             secs(20),
             "all detect the crash, including the slow member",
-            |cluster| all_hold(cluster, &others, &pids[7..8], State::Unreachable),
+            |cluster| all_see_state(cluster, &others, &pids[7..8], State::Unreachable),
         );
         let by_slow = accusations_by(&cluster, pids[0], since);
         let wrong: Vec<&String> = by_slow
@@ -115,7 +115,7 @@ fn a_member_with_slow_timers_accuses_nobody_when_others_really_die() {
 }
 
 #[test]
-fn everybody_a_little_late_harms_nobody() {
+fn slightly_late_timers_everywhere_cause_no_suspicion() {
     for seed in seeds(0..4) {
         let (mut cluster, pids) = settled(seed, 20);
         let since = cluster.now();
@@ -124,7 +124,7 @@ fn everybody_a_little_late_harms_nobody() {
             cluster.slow_timers(*pid, lag);
         }
         cluster.run_for(secs(600));
-        assert_eq!(all_told(&cluster, "member-suspect", since), []);
+        assert_eq!(all_events(&cluster, "member-suspect", since), []);
     }
 }
 
@@ -144,17 +144,17 @@ fn half_of_the_members_paused_for_two_minutes_come_back() {
 }
 
 #[test]
-fn loss_of_a_quarter_for_a_minute_loses_nobody() {
+fn a_minute_of_25_percent_loss_makes_nobody_unreachable() {
     for seed in seeds(0..10) {
         let (mut cluster, _) = settled(seed, 30);
         let since = cluster.now();
         cluster.network().faults().loss = 0.25;
         cluster.run_for(secs(60));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
-        let suspected = all_told(&cluster, "member-suspect", since).len();
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
+        let suspected = all_events(&cluster, "member-suspect", since).len();
         println!("seed {seed}: {suspected} suspicions");
         cluster.network().faults().loss = 0.0;
         must(&mut cluster, secs(20), "all agree again", Cluster::agrees);
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
     }
 }

@@ -23,7 +23,7 @@ fn leave_takes(cluster: &mut Cluster, pid: Pid) -> Duration {
 }
 
 #[test]
-fn a_leaver_is_through_within_a_round_trip_and_known_to_all_without_an_alarm() {
+fn a_leave_takes_one_round_trip_and_causes_no_suspicion() {
     for seed in seeds(0..20) {
         for count in [2, 3, 10, 40] {
             let (mut cluster, mut pids) = settled(seed, count);
@@ -35,31 +35,31 @@ fn a_leaver_is_through_within_a_round_trip_and_known_to_all_without_an_alarm() {
                 "its buddies should ack within a round trip, but it took {took:?}"
             );
             must(&mut cluster, secs(1), "all know that it left", |cluster| {
-                all_hold(cluster, &pids, &[leaver], State::Left)
+                all_see_state(cluster, &pids, &[leaver], State::Left)
             });
             cluster.run_for(secs(30));
             assert!(cluster.agrees());
-            assert_eq!(all_told(&cluster, "member-suspect", since), []);
+            assert_eq!(all_events(&cluster, "member-suspect", since), []);
             // Without a quorum there is no `left` verdict, but the hint gives the leave as its
             // cause.
-            let told = all_told(&cluster, "member-unreachable", since);
-            assert_eq!(told.len(), pids.len());
+            let reported = all_events(&cluster, "member-unreachable", since);
+            assert_eq!(reported.len(), pids.len());
             let goodbye = |(_, event): &(Pid, String)| event.contains("cause: Goodbye");
-            assert!(told.iter().all(goodbye), "{told:?}");
+            assert!(reported.iter().all(goodbye), "{reported:?}");
             cluster.check();
         }
     }
 }
 
 #[test]
-fn a_lone_member_leaves_at_once() {
+fn a_lone_member_leaves_immediately() {
     let mut cluster = Cluster::new(1, options());
-    let pid = cluster.launch(hinting(0));
+    let pid = cluster.launch(non_voting(0));
     assert_eq!(leave_takes(&mut cluster, pid), ms(0));
 }
 
 #[test]
-fn a_leaver_whose_buddies_are_all_gone_waits_for_the_leave_timeout_and_no_longer() {
+fn a_leave_times_out_if_all_buddies_are_gone() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 8);
         for other in &pids[1..] {
@@ -71,14 +71,14 @@ fn a_leaver_whose_buddies_are_all_gone_waits_for_the_leave_timeout_and_no_longer
 }
 
 #[test]
-fn a_goodbye_is_heard_through_heavy_loss() {
+fn a_leave_message_gets_through_heavy_loss() {
     for seed in seeds(0..20) {
         let (mut cluster, mut pids) = settled(seed, 12);
         cluster.network().faults().loss = 0.4;
         let leaver = pids.remove(5);
         leave_takes(&mut cluster, leaver);
         must(&mut cluster, secs(20), "all know that it left", |cluster| {
-            all_hold(cluster, &pids, &[leaver], State::Left)
+            all_see_state(cluster, &pids, &[leaver], State::Left)
         });
     }
 }
@@ -95,9 +95,9 @@ fn all_but_one_leave_at_once() {
             &mut cluster,
             secs(30),
             "the last member sees all others leave",
-            |cluster| all_hold(cluster, &pids[..1], &pids[1..], State::Left),
+            |cluster| all_see_state(cluster, &pids[..1], &pids[1..], State::Left),
         );
-        let lost = all_told(&cluster, "member-unreachable", since);
+        let lost = all_events(&cluster, "member-unreachable", since);
         println!(
             "seed {seed}: {} were unreachable before their leave message arrived",
             lost.len()

@@ -82,7 +82,7 @@ fn holders(cluster: &mut Cluster, pids: &[Pid], of: Pid) -> Vec<Pid> {
 }
 
 #[test]
-fn what_a_dead_member_had_in_hand_is_read_whole() {
+fn the_ledger_of_a_dead_member_is_read_intact() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 12);
         for body in [&b""[..], b"jobs 1 2", &[7; 64 * 1024]] {
@@ -131,7 +131,7 @@ fn what_a_dead_member_had_in_hand_is_read_whole() {
 }
 
 #[test]
-fn what_nobody_holds_any_more_is_lost_and_not_unheard_of() {
+fn a_lost_ledger_differs_from_one_that_was_never_written() {
     let (mut cluster, pids) = agreed(3, 12);
     write(&mut cluster, pids[1], new(b"1", 1)).expect("all members are up");
     let holders = holders(&mut cluster, &pids, pids[1]);
@@ -158,7 +158,7 @@ fn what_nobody_holds_any_more_is_lost_and_not_unheard_of() {
 
 /// After the writer has died, all holders stop gracefully, together or one after another.
 #[test]
-fn who_leaves_hands_on_what_it_holds() {
+fn a_leaving_member_hands_over_its_copies() {
     for (copies, pause) in [(1, 0), (2, 0), (2, 20), (2, 1000)] {
         let (mut cluster, pids) = agreed(4, 12);
         write(&mut cluster, pids[1], new(b"1 2 3", copies)).expect("all members are up");
@@ -178,15 +178,15 @@ fn who_leaves_hands_on_what_it_holds() {
 
 /// The handover must not keep a second copy of everything in RAM, or delay the leave for long.
 #[test]
-fn who_leaves_hands_on_a_thousand_ledgers() {
+fn a_leaving_member_hands_over_a_thousand_ledgers() {
     let (mut cluster, pids) = agreed(11, 8);
     let mut writer = pids[1];
     let name = cluster.launched(writer).name.clone();
-    for life in 0..63 {
+    for generation in 0..63 {
         for number in 0..16 {
             let ledger = NewLedger {
-                name: Name::new(&format!("{life}-{number}")).expect("a valid name"),
-                ..new(&[life; 64 * 1024], 2)
+                name: Name::new(&format!("{generation}-{number}")).expect("a valid name"),
+                ..new(&[generation; 64 * 1024], 2)
             };
             write(&mut cluster, writer, ledger).expect("the limits are not reached");
         }
@@ -206,15 +206,15 @@ fn who_leaves_hands_on_a_thousand_ledgers() {
     assert_eq!(found.len(), 63 * 16);
     let whole = |ledger: &&LedgerInfo| ledger.copies >= 2 && ledger.bytes == 64 * 1024;
     assert_eq!(found.iter().filter(whole).count(), 63 * 16);
-    for life in [0, 40, 62] {
+    for generation in [0, 40, 62] {
         let pick = LedgerPick {
             member: name.clone(),
-            name: Name::new(&format!("{life}-7")).expect("a valid name"),
+            name: Name::new(&format!("{generation}-7")).expect("a valid name"),
             instance: None,
             attachment: None,
         };
         let read = read(&mut cluster, reader, &pick);
-        assert!(read == Ok(vec![life; 64 * 1024]), "{life}");
+        assert!(read == Ok(vec![generation; 64 * 1024]), "{generation}");
     }
 }
 
@@ -265,7 +265,7 @@ fn an_app_that_ends_leaves_its_ledger_behind() {
 
 /// A restarted worker writes under the same name, while others take over its old ledgers.
 #[test]
-fn who_is_done_with_the_old_one_leaves_the_new_one() {
+fn deleting_old_ledgers_keeps_the_current_one() {
     let (mut cluster, pids) = agreed(12, 8);
     let of = of(&cluster, pids[1]);
     let mut writer = pids[1];
@@ -305,7 +305,7 @@ fn who_is_done_with_the_old_one_leaves_the_new_one() {
 
 /// A ledger that was deleted while its writer was alive does not reappear when the writer dies.
 #[test]
-fn what_is_done_stays_done() {
+fn a_deleted_ledger_stays_deleted() {
     let (mut cluster, pids) = agreed(13, 12);
     write(&mut cluster, pids[1], new(b"1", 2)).expect("all members are up");
     let mut of = of(&cluster, pids[1]);
@@ -320,7 +320,7 @@ fn what_is_done_stays_done() {
 }
 
 #[test]
-fn who_is_cut_off_writes_nothing() {
+fn a_writer_that_is_cut_off_acknowledges_no_write() {
     for with_holders in [false, true] {
         let (mut cluster, pids) = agreed(6, 12);
         write(&mut cluster, pids[1], new(b"old", 2)).expect("all members are up");
@@ -336,7 +336,7 @@ fn who_is_cut_off_writes_nothing() {
             .collect();
         cluster.partition(&apart);
         let mut last = b"old".to_vec();
-        let (mut told, mut reading, mut waiting) = (None, None, Vec::new());
+        let (mut read_result, mut reading, mut waiting) = (None, None, Vec::new());
         for count in 0..400u32 {
             let body = count.to_string().into_bytes();
             if let Ok(ticket) = cluster.write_ledger(pids[1], new(&body, 2)) {
@@ -346,7 +346,7 @@ fn who_is_cut_off_writes_nothing() {
             waiting.retain(|(ticket, body)| {
                 let answer = cluster.take_ledger(pids[1], *ticket);
                 if let Some(Ok(_)) = answer {
-                    assert_eq!(told, None, "a write was acknowledged after the read");
+                    assert_eq!(read_result, None, "a write was acknowledged after the read");
                     last.clone_from(body);
                 }
                 answer.is_none()
@@ -354,10 +354,10 @@ fn who_is_cut_off_writes_nothing() {
             if cluster.state(others[0], pids[1]) != Some(muster_swim::State::Alive) {
                 let ticket =
                     *reading.get_or_insert_with(|| cluster.read_ledger(others[0], of.clone()));
-                told = told.or_else(|| cluster.take_ledger(others[0], ticket));
+                read_result = read_result.or_else(|| cluster.take_ledger(others[0], ticket));
             }
         }
-        match told.expect("the read was answered") {
+        match read_result.expect("the read was answered") {
             Ok(LedgerAnswer::Read { body, .. }) => assert_eq!(body, last),
             Err(LedgerError::Lost { .. } | LedgerError::None { .. }) => assert!(with_holders),
             other => panic!("{other:?}"),
@@ -371,7 +371,7 @@ fn who_is_cut_off_writes_nothing() {
 
 /// The writer is removed because only its holder can still reach it.
 #[test]
-fn what_is_read_is_closed() {
+fn reading_the_ledger_of_a_removed_member_closes_it() {
     let mut counts = (0, 0);
     for seed in seeds(0..40) {
         let (mut cluster, pids) = agreed(seed, 12);
@@ -425,7 +425,7 @@ fn what_is_read_is_closed() {
 
 /// A holder is removed while it has an old version. After it rejoins, it must not serve that.
 #[test]
-fn who_was_away_gives_nothing_old() {
+fn a_removed_holder_discards_its_copies() {
     let (mut cluster, pids) = agreed(10, 12);
     let writer = pids[5];
     write(&mut cluster, writer, new(b"old", 1)).expect("all members are up");
@@ -446,7 +446,7 @@ fn who_was_away_gives_nothing_old() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_says_why() {
+fn a_write_beyond_a_limit_is_rejected_with_the_reason() {
     let (mut cluster, pids) = agreed(7, 3);
     let long = new(&[0; 64 * 1024 + 1], 2);
     let refused = write(&mut cluster, pids[0], long);
@@ -468,14 +468,14 @@ fn what_does_not_fit_is_refused_and_says_why() {
 
 /// Each instance leaves a ledger behind, which nobody deletes.
 #[test]
-fn sixteen_of_a_name_may_be_left_behind() {
+fn at_most_sixteen_ledgers_of_one_name_are_left_behind() {
     let (mut cluster, pids) = agreed(8, 4);
     let mut writer = pids[1];
-    for life in 0..17 {
-        let answer = write(&mut cluster, writer, new(&[life], 2));
+    for generation in 0..17 {
+        let answer = write(&mut cluster, writer, new(&[generation], 2));
         let is_refused = matches!(answer, Err(LedgerError::TooManyLeft(_)));
-        assert_eq!(is_refused, life == 16, "{life}: {answer:?}");
-        if life < 16 {
+        assert_eq!(is_refused, generation == 16, "{generation}: {answer:?}");
+        if generation < 16 {
             cluster.crash(writer);
             writer = cluster.restart(writer);
             cluster.run_for(secs(1));
@@ -501,7 +501,7 @@ fn sixteen_of_a_name_may_be_left_behind() {
 
 /// Only the latest version matters, and only one version is in flight at a time.
 #[test]
-fn many_writes_at_once_are_one() {
+fn concurrent_writes_are_coalesced() {
     let (mut cluster, pids) = agreed(9, 3);
     write(&mut cluster, pids[0], new(b"", 2)).expect("all members are up");
     let before = cluster.traffic(pids[0]).stream_bytes_sent;

@@ -8,7 +8,7 @@ use crate::support::*;
 use crate::verdicts::{agreed, coordinator};
 
 /// Whether all outgoing links of all members are up.
-fn all_stand(cluster: &Cluster) -> bool {
+fn all_links_up(cluster: &Cluster) -> bool {
     cluster.up().iter().all(|pid| {
         let links = cluster.node(*pid).links();
         let ours = links.iter().filter(|link| link.ours);
@@ -19,7 +19,7 @@ fn all_stand(cluster: &Cluster) -> bool {
 
 fn linked(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
     let (mut cluster, pids) = agreed(seed, count);
-    must(&mut cluster, secs(10), "all links are up", all_stand);
+    must(&mut cluster, secs(10), "all links are up", all_links_up);
     (cluster, pids)
 }
 
@@ -43,13 +43,15 @@ fn killed_processes_are_removed_everywhere_within_a_tenth_of_a_second() {
             }
             let up = cluster.up();
             must(&mut cluster, secs(5), "all detect the crash", |cluster| {
-                let told =
-                    |at: &Pid, of: &Pid| !told(cluster, *at, *of, "member-dead", since).is_empty();
-                up.iter().all(|at| victims.iter().all(|of| told(at, of)))
+                let reported = |at: &Pid, of: &Pid| {
+                    !event_times(cluster, *at, *of, "member-dead", since).is_empty()
+                };
+                up.iter()
+                    .all(|at| victims.iter().all(|of| reported(at, of)))
             });
             let last = up.iter().flat_map(|at| {
                 let of = victims.iter();
-                let all = of.flat_map(|of| told(&cluster, *at, *of, "member-dead", since));
+                let all = of.flat_map(|of| event_times(&cluster, *at, *of, "member-dead", since));
                 all.collect::<Vec<_>>()
             });
             times.push(last.max().expect("all reported the deaths") - since);
@@ -67,7 +69,7 @@ fn killed_processes_are_removed_everywhere_within_a_tenth_of_a_second() {
 
 /// All links are reset at once: about 190 with 60 members, and more than 1,000 with 350.
 #[test]
-fn a_reset_of_every_connection_costs_nobody_its_life() {
+fn resetting_every_connection_causes_no_suspicion() {
     let few = seeds(0..4).into_iter().map(|seed| (seed, 60, 180));
     let many = seeds(0..1).into_iter().map(|seed| (seed, 350, 1000));
     for (seed, count, least) in few.chain(many) {
@@ -85,16 +87,21 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
             }
             cluster.run_for(secs(5));
             for event in ["member-suspect", "member-unreachable", "member-dead"] {
-                assert_eq!(all_told(&cluster, event, since), [], "{event}");
+                assert_eq!(all_events(&cluster, event, since), [], "{event}");
             }
-            must(&mut cluster, secs(30), "all links are up again", all_stand);
+            must(
+                &mut cluster,
+                secs(30),
+                "all links are up again",
+                all_links_up,
+            );
         }
         cluster.check();
     }
 }
 
 #[test]
-fn links_that_stand_cost_nothing() {
+fn established_links_are_not_reopened() {
     let (mut cluster, pids) = linked(1, 40);
     cluster.run_for(secs(60));
     let opened = |cluster: &Cluster| -> u64 {
@@ -104,7 +111,7 @@ fn links_that_stand_cost_nothing() {
     let before = opened(&cluster);
     cluster.run_for(secs(600));
     assert_eq!(opened(&cluster), before);
-    assert!(all_stand(&cluster));
+    assert!(all_links_up(&cluster));
 }
 
 #[test]
@@ -115,7 +122,7 @@ fn links_follow_the_rings() {
             cluster.crash(*victim);
         }
         cluster.run_for(secs(5));
-        must(&mut cluster, secs(60), "all links are up", all_stand);
+        must(&mut cluster, secs(60), "all links are up", all_links_up);
         for pid in cluster.up() {
             let node = cluster.node(pid);
             let successors = node.rings().into_iter().filter_map(|place| place.successor);
@@ -139,7 +146,7 @@ fn links_follow_the_rings() {
 }
 
 #[test]
-fn a_process_that_is_back_within_a_tenth_of_a_second_is_a_new_life_and_hurts_nobody() {
+fn a_quick_restart_affects_no_other_member() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = linked(seed, 20);
         let decides = coordinator(&cluster).expect("there is a coordinator");
@@ -151,7 +158,7 @@ fn a_process_that_is_back_within_a_tenth_of_a_second_is_a_new_life_and_hurts_nob
         must(&mut cluster, secs(20), "all agree", Cluster::is_unanimous);
         cluster.run_for(secs(5));
         let name = cluster.launched(victim).name.clone();
-        for (_, event) in all_told(&cluster, "member-dead", since) {
+        for (_, event) in all_events(&cluster, "member-dead", since) {
             assert!(event.contains(&format!("{name:?}")), "{event}");
         }
         cluster.check();

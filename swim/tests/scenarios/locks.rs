@@ -9,8 +9,8 @@ use muster_swim::{
 use crate::support::*;
 use crate::verdicts::agreed;
 
-mod copies;
-pub(crate) mod judge;
+pub(crate) mod checker;
+mod clones;
 mod outages;
 pub(crate) mod programs;
 mod resume;
@@ -29,7 +29,7 @@ fn new(timeout: Option<u64>) -> NewLock {
 }
 
 /// Waits for the next notification about a lock, as a program that reads promptly.
-fn hear(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<LockNews> {
+fn next_news(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<LockNews> {
     for _ in 0..limit_ms {
         for (.., news) in cluster.take_lock_news(pid) {
             match &news {
@@ -58,7 +58,7 @@ fn hear(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<
 fn until_held(cluster: &mut Cluster, pid: Pid, lock: LockId, limit_ms: u64) -> Option<Token> {
     let end = cluster.now() + ms(limit_ms);
     while cluster.now() < end {
-        if let Some(LockNews::Held { token, .. }) = hear(cluster, pid, lock, 1) {
+        if let Some(LockNews::Held { token, .. }) = next_news(cluster, pid, lock, 1) {
             return Some(token);
         }
     }
@@ -105,7 +105,7 @@ fn coordinator(cluster: &Cluster, pids: &[Pid]) -> Pid {
 }
 
 #[test]
-fn the_next_one_has_a_lock_as_soon_as_its_holder_ends() {
+fn the_next_waiter_gets_a_released_lock_immediately() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 9);
         cluster.run_for(secs(5));
@@ -138,7 +138,7 @@ fn the_next_one_has_a_lock_as_soon_as_its_holder_ends() {
 }
 
 #[test]
-fn who_does_not_wait_is_told_who_has_it() {
+fn a_request_without_waiting_reports_the_holder() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
     let first = cluster
@@ -148,14 +148,14 @@ fn who_does_not_wait_is_told_who_has_it() {
     let second = cluster
         .lock(pids[2], new(Some(0)))
         .expect("a valid request");
-    let told = hear(&mut cluster, pids[2], second, 100);
+    let notice = next_news(&mut cluster, pids[2], second, 100);
     let holder = cluster.launched(pids[1]).name.clone();
     let error = LockError::Held {
         name: leads(),
         holder,
     };
     let lock = second;
-    assert_eq!(told, Some(LockNews::Refused { lock, error }));
+    assert_eq!(notice, Some(LockNews::Refused { lock, error }));
     assert_eq!(
         ask(&mut cluster, pids[3]).waiting,
         0,
@@ -165,7 +165,7 @@ fn who_does_not_wait_is_told_who_has_it() {
 
 /// The waiter's last known position and holder may be out of date then.
 #[test]
-fn who_waits_hears_when_nobody_answers_any_more() {
+fn a_waiter_is_notified_when_the_coordinator_is_unreachable() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("a valid request");
@@ -178,9 +178,9 @@ fn who_waits_hears_when_nobody_answers_any_more() {
         )
     });
     cluster.run_for(ms(200));
-    let hear_of = |cluster: &mut Cluster, at: usize, limit_ms| {
+    let next_news_of = |cluster: &mut Cluster, at: usize, limit_ms| {
         let (pid, lock) = waits[at];
-        hear(cluster, pid, lock, limit_ms).expect("a notification arrives")
+        next_news(cluster, pid, lock, limit_ms).expect("a notification arrives")
     };
     for (at, (_, lock)) in waits.into_iter().enumerate() {
         let (ahead, holder) = (Some(at), holder.clone());
@@ -189,7 +189,7 @@ fn who_waits_hears_when_nobody_answers_any_more() {
             ahead,
             holder,
         };
-        assert_eq!(hear_of(&mut cluster, at, 100), stands);
+        assert_eq!(next_news_of(&mut cluster, at, 100), stands);
     }
     cluster.partition(&pids[2..4]);
     let unheard = |lock| LockNews::Waits {
@@ -197,17 +197,17 @@ fn who_waits_hears_when_nobody_answers_any_more() {
         ahead: None,
         holder: None,
     };
-    assert_eq!(hear_of(&mut cluster, 0, 8_000), unheard(waits[0].1));
-    assert_eq!(hear_of(&mut cluster, 1, 8_000), unheard(waits[1].1));
+    assert_eq!(next_news_of(&mut cluster, 0, 8_000), unheard(waits[0].1));
+    assert_eq!(next_news_of(&mut cluster, 1, 8_000), unheard(waits[1].1));
     let (lock, error) = (waits[1].1, LockError::NoCoordinator);
     assert_eq!(
-        hear_of(&mut cluster, 1, 15_000),
+        next_news_of(&mut cluster, 1, 15_000),
         LockNews::Refused { lock, error }
     );
     cluster.network().heal();
     // The holder's program has not read its notifications, so it loses the lock.
-    let told = hear_of(&mut cluster, 0, 30_000);
-    assert!(matches!(told, LockNews::Held { .. }), "{told:?}");
+    let notice = next_news_of(&mut cluster, 0, 30_000);
+    assert!(matches!(notice, LockNews::Held { .. }), "{notice:?}");
 }
 
 /// Its programs are notified first, and a lock that they release promptly goes to the next waiter.
@@ -216,19 +216,19 @@ fn a_member_that_leaves_keeps_no_lock() {
     for seed in seeds(0..12) {
         let (mut cluster, pids) = agreed(seed, 6);
         cluster.run_for(secs(5));
-        let (leaver, heir) = (pids[seed as usize % 6], pids[(seed as usize + 1) % 6]);
+        let (leaver, successor) = (pids[seed as usize % 6], pids[(seed as usize + 1) % 6]);
         let first = cluster.lock(leaver, new(None)).expect("a valid request");
         let token = until_held(&mut cluster, leaver, first, 100).expect("the lock is free");
-        let next = cluster.lock(heir, new(None)).expect("a valid request");
+        let next = cluster.lock(successor, new(None)).expect("a valid request");
         cluster.run_for(ms(100));
         cluster.leave(leaver);
         let before = cluster.now();
-        let told = hear(&mut cluster, leaver, first, 100);
-        assert!(matches!(told, Some(LockNews::Lost { .. })), "{told:?}");
+        let notice = next_news(&mut cluster, leaver, first, 100);
+        assert!(matches!(notice, Some(LockNews::Lost { .. })), "{notice:?}");
         cluster.run_for(ms(20));
         cluster.unlock(leaver, first);
         let later =
-            until_held(&mut cluster, heir, next, 5000).expect("the next waiter gets the lock");
+            until_held(&mut cluster, successor, next, 5000).expect("the next waiter gets the lock");
         let took = cluster.now() - before;
         assert!(later > token && took < ms(1000), "seed {seed}: {took:?}");
     }
@@ -236,7 +236,7 @@ fn a_member_that_leaves_keeps_no_lock() {
 
 /// The older voter could become the coordinator, and would not know about any locks.
 #[test]
-fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
+fn no_lock_is_granted_while_a_voter_does_not_support_locks() {
     let mut cluster = Cluster::new(1, options());
     let pids = cluster.grow(5, |at| {
         let mut launch = Launch::numbered(at + 1);
@@ -254,11 +254,11 @@ fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
     let early = cluster.lock(pids[0], new(None)).expect("a valid request");
     let error = LockError::TooOld(cluster.launched(pids[3]).name.clone());
     let lock = early;
-    let mut told = hear(&mut cluster, pids[0], early, 5000);
-    while matches!(told, Some(LockNews::Waits { .. })) {
-        told = hear(&mut cluster, pids[0], early, 5000);
+    let mut notice = next_news(&mut cluster, pids[0], early, 5000);
+    while matches!(notice, Some(LockNews::Waits { .. })) {
+        notice = next_news(&mut cluster, pids[0], early, 5000);
     }
-    assert_eq!(told, Some(LockNews::Refused { lock, error }));
+    assert_eq!(notice, Some(LockNews::Refused { lock, error }));
     let mut launch = cluster.launched(pids[3]).clone();
     cluster.crash(pids[3]);
     launch.config.protocol = Config::lan().protocol;
@@ -277,7 +277,7 @@ fn while_a_voter_is_of_an_earlier_release_nobody_gets_a_lock() {
 /// Leases use monotonic clocks. A holder that was suspended learns that it has lost its lock before
 /// anything else.
 #[test]
-fn clocks_that_jump_change_nothing_and_who_slept_has_lost_its_lock() {
+fn leases_ignore_the_wall_clock_and_expire_during_a_pause() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("a valid request");
@@ -297,13 +297,13 @@ fn clocks_that_jump_change_nothing_and_who_slept_has_lost_its_lock() {
     // Cut it off, so that it can only detect the loss by its own clock.
     cluster.partition(&pids[1..2]);
     cluster.resume(pids[1]);
-    let told = hear(&mut cluster, pids[1], first, 100);
-    assert!(matches!(told, Some(LockNews::Lost { .. })), "{told:?}");
+    let notice = next_news(&mut cluster, pids[1], first, 100);
+    assert!(matches!(notice, Some(LockNews::Lost { .. })), "{notice:?}");
 }
 
 /// Waiters on a dead member must not use up the places in the queue.
 #[test]
-fn those_that_waited_beside_a_dead_member_are_forgotten() {
+fn waiters_on_a_dead_member_are_dropped() {
     let (mut cluster, pids) = agreed(1, 5);
     cluster.run_for(secs(5));
     let first = cluster.lock(pids[1], new(None)).expect("a valid request");
@@ -317,16 +317,19 @@ fn those_that_waited_beside_a_dead_member_are_forgotten() {
         muster_swim::limits::LOCK_WAITERS
     );
     let late = cluster.lock(pids[3], new(None)).expect("a valid request");
-    let told = hear(&mut cluster, pids[3], late, 100);
-    assert!(matches!(told, Some(LockNews::Refused { .. })), "{told:?}");
+    let notice = next_news(&mut cluster, pids[3], late, 100);
+    assert!(
+        matches!(notice, Some(LockNews::Refused { .. })),
+        "{notice:?}"
+    );
     cluster.crash(pids[2]);
     read_for(&mut cluster, &pids, 16_000);
     assert_eq!(ask(&mut cluster, pids[3]).waiting, 0);
     let next = cluster.lock(pids[3], new(None)).expect("a valid request");
-    let told = hear(&mut cluster, pids[3], next, 100);
+    let notice = next_news(&mut cluster, pids[3], next, 100);
     assert!(
-        matches!(told, Some(LockNews::Waits { ahead: Some(0), .. })),
-        "{told:?}"
+        matches!(notice, Some(LockNews::Waits { ahead: Some(0), .. })),
+        "{notice:?}"
     );
 }
 
@@ -334,7 +337,7 @@ fn those_that_waited_beside_a_dead_member_are_forgotten() {
 /// that the holder was given. That is not always the last one, because leases get shorter in a new
 /// cluster.
 #[test]
-fn a_holder_that_does_not_read_loses_the_lock_before_another_one_has_it() {
+fn a_holder_that_does_not_read_loses_the_lock_before_it_is_granted_again() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 7);
         let first = cluster.lock(pids[3], new(None)).expect("a valid request");
@@ -355,16 +358,16 @@ fn a_holder_that_does_not_read_loses_the_lock_before_another_one_has_it() {
         assert!(cluster.now() >= longest, "seed {seed}");
         let took = cluster.now() - stops;
         assert!(took < ms(4_800), "seed {seed}: {took:?}");
-        let told = cluster.take_lock_news(pids[3]).pop();
+        let notice = cluster.take_lock_news(pids[3]).pop();
         let (lock, cause) = (first, LostCause::Unread);
         let lost = Some(LockNews::Lost { lock, cause });
-        assert_eq!(told.map(|(.., news)| news), lost, "seed {seed}");
+        assert_eq!(notice.map(|(.., news)| news), lost, "seed {seed}");
     }
 }
 
 /// Without a disk, each start forms a new cluster, as in a container in a crash loop.
 #[test]
-fn who_forgets_all_and_begins_anew_within_a_second_gives_larger_tokens() {
+fn tokens_increase_across_rapid_restarts_without_storage() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
         let mut last = Token(0);
@@ -384,7 +387,7 @@ fn who_forgets_all_and_begins_anew_within_a_second_gives_larger_tokens() {
 
 /// The holder keeps its lock when the coordinator is killed, powered off or stopped gracefully.
 #[test]
-fn another_coordinator_is_no_loss() {
+fn a_lock_survives_a_change_of_coordinator() {
     for seed in seeds(0..30) {
         let (mut cluster, pids) = agreed(seed, 8);
         let calm = [300, 3_000, 10_000][seed as usize % 3];
@@ -417,7 +420,7 @@ fn another_coordinator_is_no_loss() {
 /// The coordinator's host is powered off, together with a holder on it. The next waiter gets the
 /// lock as soon as that holder's lease has expired.
 #[test]
-fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
+fn a_new_coordinator_waits_exactly_until_earlier_leases_expire() {
     let mut took = Vec::new();
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 6);
@@ -430,8 +433,8 @@ fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
         for _ in 0..100 + seed * 5 {
             cluster.run_for(ms(10));
             for (.., news) in cluster.take_lock_news(leader) {
-                if let LockNews::Held { until: told, .. } = news {
-                    until = until.max(cluster.world_time(leader, told));
+                if let LockNews::Held { until: notice, .. } = news {
+                    until = until.max(cluster.world_time(leader, notice));
                     cluster.note_lock_read(leader, lock);
                 }
             }
@@ -448,7 +451,7 @@ fn a_new_coordinator_gives_no_lock_that_may_be_held_and_waits_no_longer() {
 }
 
 #[test]
-fn who_is_taken_a_lock_away_hears_so() {
+fn the_holder_of_a_revoked_lock_is_notified() {
     let (mut cluster, pids) = agreed(2, 5);
     cluster.run_for(secs(5));
     let lock = cluster.lock(pids[1], new(None)).expect("a valid request");
@@ -477,12 +480,12 @@ fn who_is_taken_a_lock_away_hears_so() {
 
 /// A watcher gets each change once, and none from before it started watching.
 #[test]
-fn who_watches_hears_who_has_it() {
+fn a_watcher_gets_each_change_of_holder_once() {
     let (mut cluster, pids) = agreed(3, 6);
     cluster.run_for(secs(5));
     let watcher = pids[4];
     let mut heard = Vec::new();
-    let hear = |cluster: &mut Cluster, heard: &mut Vec<(Token, bool)>| {
+    let next_news = |cluster: &mut Cluster, heard: &mut Vec<(Token, bool)>| {
         for (.., news) in cluster.take_lock_news(watcher) {
             if let LockNews::Changed(change) = news {
                 heard.push((change.token, change.is_held));
@@ -493,14 +496,14 @@ fn who_watches_hears_who_has_it() {
     let token = until_held(&mut cluster, pids[1], first, 100).expect("the lock is free");
     cluster.watch_locks(watcher, true);
     cluster.run_for(ms(200));
-    hear(&mut cluster, &mut heard);
+    next_news(&mut cluster, &mut heard);
     assert_eq!(heard, [], "earlier changes are not reported");
     cluster.unlock(pids[1], first);
     cluster.run_for(ms(50));
     let second = cluster.lock(pids[2], new(None)).expect("a valid request");
     let next = until_held(&mut cluster, pids[2], second, 100).expect("the lock is free");
     cluster.run_for(ms(50));
-    hear(&mut cluster, &mut heard);
+    next_news(&mut cluster, &mut heard);
     assert_eq!(heard, [(token, false), (next, true)]);
     let leader = coordinator(&cluster, &pids);
     assert!(
@@ -509,17 +512,17 @@ fn who_watches_hears_who_has_it() {
     );
     cluster.crash(leader);
     read_for(&mut cluster, &[pids[2]], 6_000);
-    hear(&mut cluster, &mut heard);
+    next_news(&mut cluster, &mut heard);
     assert_eq!(heard.len(), 2, "nothing has changed: {heard:?}");
     cluster.unlock(pids[2], second);
     cluster.run_for(ms(100));
-    hear(&mut cluster, &mut heard);
+    next_news(&mut cluster, &mut heard);
     assert_eq!(heard[2..], [(next, false)]);
 }
 
 /// Waiters acquire a lock in arrival order, even across a change of coordinator.
 #[test]
-fn nobody_is_passed_over() {
+fn waiters_acquire_a_lock_in_arrival_order() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 8);
         cluster.run_for(secs(5));
@@ -545,7 +548,7 @@ fn nobody_is_passed_over() {
 
 /// While no lock is requested, locks add no traffic, even if they were used earlier.
 #[test]
-fn locks_that_nobody_wants_cost_nothing() {
+fn unused_locks_cause_no_traffic() {
     let run = |uses: bool| {
         let (mut cluster, pids) = agreed(5, 6);
         cluster.run_for(secs(5));

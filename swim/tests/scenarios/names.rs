@@ -47,19 +47,19 @@ fn restarts(what: &str, change: impl Fn(&mut Launch)) {
 }
 
 #[test]
-fn a_restart_at_the_same_address_replaces_the_old_life_at_once() {
+fn a_restart_at_the_same_address_replaces_the_old_instance() {
     restarts("at the same address", |_| ());
 }
 
 #[test]
-fn a_restart_at_another_address_replaces_the_old_life_at_once() {
+fn a_restart_at_another_address_replaces_the_old_instance() {
     restarts("at another address", |launch| {
         launch.addr = Launch::numbered(77).addr
     });
 }
 
 #[test]
-fn a_restart_under_a_clock_that_was_set_back_goes_past_the_old_life() {
+fn a_restart_with_the_clock_set_back_replaces_the_old_instance() {
     restarts("with the clock a day behind", |launch| {
         launch.clock_behind = 24 * HOUR
     });
@@ -73,16 +73,16 @@ fn a_restart_under_a_clock_that_was_set_back_goes_past_the_old_life() {
 }
 
 #[test]
-fn a_member_at_the_address_of_a_dead_one_is_not_taken_for_it() {
+fn a_member_at_the_address_of_a_dead_one_is_not_mistaken_for_it() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 8);
         cluster.crash(pids[4]);
-        let mut launch = hinting(20).seed(Launch::numbered(0).addr);
+        let mut launch = non_voting(20).seed(Launch::numbered(0).addr);
         launch.addr = Launch::numbered(4).addr;
-        let heir = cluster.launch(launch);
+        let successor = cluster.launch(launch);
         let others = cluster.up();
         must(&mut cluster, secs(20), "the crash is detected", |cluster| {
-            all_hold(cluster, &others, &pids[4..5], State::Unreachable)
+            all_see_state(cluster, &others, &pids[4..5], State::Unreachable)
         });
         must(
             &mut cluster,
@@ -90,7 +90,7 @@ fn a_member_at_the_address_of_a_dead_one_is_not_taken_for_it() {
             "the new member is known",
             Cluster::agrees,
         );
-        assert!(all_hold(&cluster, &others, &[heir], State::Alive));
+        assert!(all_see_state(&cluster, &others, &[successor], State::Alive));
         cluster.run_for(secs(120));
         assert!(cluster.agrees());
     }
@@ -155,10 +155,10 @@ fn one_stops(cluster: &mut Cluster, pids: [Pid; 2], limit: Duration) -> Pid {
 }
 
 #[test]
-fn of_two_live_members_with_one_name_the_first_stays() {
+fn a_duplicate_name_stays_with_the_first_member() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 9);
-        let mut launch = hinting(4).seed(Launch::numbered(0).addr);
+        let mut launch = non_voting(4).seed(Launch::numbered(0).addr);
         launch.addr = Launch::numbered(44).addr;
         let newer = cluster.launch(launch);
         let gone = one_stops(&mut cluster, [pids[4], newer], secs(20));
@@ -177,12 +177,12 @@ fn of_two_live_members_with_one_name_the_first_stays() {
 
 /// A member can be in the cluster although none of its own seeds ever answered.
 #[test]
-fn a_member_whose_own_seed_is_dead_keeps_its_name_all_the_same() {
+fn a_member_whose_seed_is_dead_still_keeps_its_name() {
     for seed in seeds(0..20) {
         let mut cluster = Cluster::new(seed, Options::default());
         let dead = Launch::numbered(99).addr;
-        let older = cluster.launch(hinting(4).seed(dead));
-        let other = hinting(0).seed(Launch::numbered(4).addr);
+        let older = cluster.launch(non_voting(4).seed(dead));
+        let other = non_voting(0).seed(Launch::numbered(4).addr);
         let from = other.addr;
         cluster.launch(other);
         must(
@@ -191,7 +191,7 @@ fn a_member_whose_own_seed_is_dead_keeps_its_name_all_the_same() {
             "two know each other",
             Cluster::agrees,
         );
-        let mut launch = hinting(4).seed(from);
+        let mut launch = non_voting(4).seed(from);
         launch.addr = Launch::numbered(44).addr;
         let newer = cluster.launch(launch);
         assert_eq!(one_stops(&mut cluster, [older, newer], secs(20)), newer);
@@ -200,10 +200,10 @@ fn a_member_whose_own_seed_is_dead_keeps_its_name_all_the_same() {
 }
 
 #[test]
-fn of_two_live_members_with_one_name_one_stays_also_when_the_clock_of_one_is_behind() {
+fn a_duplicate_name_is_resolved_although_one_clock_is_behind() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 9);
-        let mut launch = hinting(4).seed(Launch::numbered(0).addr);
+        let mut launch = non_voting(4).seed(Launch::numbered(0).addr);
         launch.addr = Launch::numbered(44).addr;
         launch.clock_behind = HOUR;
         let second = cluster.launch(launch);
@@ -221,12 +221,12 @@ fn of_two_live_members_with_one_name_one_stays_also_when_the_clock_of_one_is_beh
 }
 
 #[test]
-fn two_that_go_past_the_same_former_life_do_not_become_the_same_one() {
+fn two_successors_of_one_instance_do_not_share_the_name() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 9);
         cluster.crash(pids[4]);
         let twins = [44, 55].map(|host| {
-            let mut launch = hinting(4).seed(Launch::numbered(0).addr);
+            let mut launch = non_voting(4).seed(Launch::numbered(0).addr);
             launch.addr = Launch::numbered(host).addr;
             launch.clock_behind = HOUR;
             cluster.launch(launch)
@@ -243,11 +243,11 @@ fn two_that_go_past_the_same_former_life_do_not_become_the_same_one() {
 }
 
 #[test]
-fn of_two_with_one_name_that_start_at_one_instant_one_stays() {
+fn a_duplicate_name_is_resolved_for_simultaneous_starts() {
     for seed in seeds(0..20) {
         let (mut cluster, _) = settled(seed, 9);
         let twins = [44, 55].map(|host| {
-            let mut launch = hinting(9).seed(Launch::numbered(0).addr);
+            let mut launch = non_voting(9).seed(Launch::numbered(0).addr);
             launch.addr = Launch::numbered(host).addr;
             cluster.launch(launch)
         });
@@ -263,13 +263,13 @@ fn of_two_with_one_name_that_start_at_one_instant_one_stays() {
 }
 
 #[test]
-fn two_members_with_one_name_that_meet_when_a_partition_heals_become_one() {
+fn a_duplicate_name_is_resolved_when_a_partition_heals() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = settled(seed, 10);
         cluster.partition(&pids[..5]);
         cluster.run_for(secs(30));
         // Number 2 is alive on the other side.
-        let mut launch = hinting(2).seed(Launch::numbered(7).addr);
+        let mut launch = non_voting(2).seed(Launch::numbered(7).addr);
         launch.addr = Launch::numbered(22).addr;
         let newer = cluster.launch(launch);
         cluster.run_for(secs(60));
@@ -312,10 +312,10 @@ fn two_members_with_one_name_that_meet_when_a_partition_heals_become_one() {
 fn two_clusters_that_merge_keep_one_member_of_each_name() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
-        let left = cluster.grow(6, hinting);
+        let left = cluster.grow(6, non_voting);
         cluster.run_for(secs(10));
         let right = cluster.grow(5, |at| {
-            let mut launch = hinting(at);
+            let mut launch = non_voting(at);
             launch.addr = Launch::numbered(at + 50).addr;
             launch
         });
@@ -336,7 +336,7 @@ fn two_clusters_that_merge_keep_one_member_of_each_name() {
 }
 
 #[test]
-fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
+fn a_superseded_instance_is_not_reported_as_up_again() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 8, |at| {
             let mut launch = Launch::numbered(at);
@@ -390,7 +390,7 @@ fn a_life_that_was_superseded_is_no_news_when_its_successor_is_long_gone() {
 /// The old process learns of its removal one view before it learns of its successor, and so starts
 /// a new instance.
 #[test]
-fn who_was_replaced_by_a_process_of_nearly_its_age_does_not_take_the_name_back() {
+fn a_member_replaced_by_one_of_similar_age_does_not_take_the_name_back() {
     for seed in seeds(0..250) {
         let (mut cluster, pids) = agreed_with(seed, 5, Launch::numbered);
         let mut launch = Launch::numbered(5).seed(Launch::numbered(0).addr);
@@ -402,11 +402,11 @@ fn who_was_replaced_by_a_process_of_nearly_its_age_does_not_take_the_name_back()
         });
         launch.addr = Launch::numbered(55).addr;
         launch.clock_behind = cluster.now().since(born) - ms(100);
-        let heir = cluster.launch(launch);
+        let successor = cluster.launch(launch);
         cluster.run_for(ms(500));
         cluster.network().heal();
         cluster.run_for(secs(30));
-        assert!(!cluster.node(heir).lost_name(), "seed {seed}");
-        assert_eq!(cluster.state(pids[0], heir), Some(State::Alive));
+        assert!(!cluster.node(successor).lost_name(), "seed {seed}");
+        assert_eq!(cluster.state(pids[0], successor), Some(State::Alive));
     }
 }

@@ -1,6 +1,6 @@
 //! The outcome of a scenario run reflects what happened in it.
 
-mod alarms;
+mod false_alarms;
 
 use std::time::Duration;
 
@@ -61,7 +61,7 @@ fn nothing_happens_in_a_quiet_cluster() {
 }
 
 #[test]
-fn a_crash_is_told_by_all() {
+fn a_crash_is_detected_by_all() {
     let scenario = quiet(20).step(Step::once(secs(5), Whom::Some(3), Fault::CrashHost));
     let outcome = outcome(&scenario, 2);
     assert_eq!(outcome.fates.len(), 3);
@@ -70,7 +70,10 @@ fn a_crash_is_told_by_all() {
             (fate.fault, fate.onset, fate.deaths),
             ("crash-host", secs(5), 1)
         );
-        let (first, everywhere) = (fate.first.expect("told"), fate.everywhere.expect("by all"));
+        let (first, everywhere) = (
+            fate.first.expect("detected"),
+            fate.everywhere.expect("by all"),
+        );
         assert!(first > Duration::ZERO && first <= everywhere && everywhere < secs(30));
     }
     assert_eq!(outcome.false_deaths, 0);
@@ -82,7 +85,7 @@ fn a_crash_is_told_by_all() {
 /// must not restart the other open cases. The last member to be detected is one whose buddies have
 /// all failed too.
 #[test]
-fn many_that_stall_or_are_cut_off_are_gone_in_time_with_voters_among_them() {
+fn mass_failures_that_include_voters_are_detected_in_time() {
     let (incoming, outgoing) = (1.0, 1.0);
     let cut_off = Fault::Loss { incoming, outgoing };
     for (fault, half, longest) in [
@@ -149,7 +152,7 @@ fn a_blocked_member_blames_others_and_is_blamed() {
 }
 
 #[test]
-fn a_prober_that_waits_blames_one_at_a_time() {
+fn a_blocked_prober_accuses_one_member_at_a_time() {
     let blocked = |fault: Fault| {
         let step = Step::once(secs(1), Whom::Named(vec!["n4".to_owned()]), fault);
         let mut scenario = quiet(20).step(step.lasting(secs(40)));
@@ -161,7 +164,7 @@ fn a_prober_that_waits_blames_one_at_a_time() {
 }
 
 #[test]
-fn those_whom_a_partition_keeps_apart_are_not_false_deaths() {
+fn deaths_across_a_partition_are_not_false_positives() {
     let half = Whom::Named((5..10).map(|at| format!("n{at}")).collect());
     let step = Step::once(secs(1), half, Fault::Partition).lasting(secs(30));
     let mut scenario = quiet(10).step(step);
@@ -181,7 +184,7 @@ fn those_whom_a_partition_keeps_apart_are_not_false_deaths() {
 }
 
 #[test]
-fn a_step_comes_again_for_the_same_members_or_for_others() {
+fn a_step_repeats_with_the_same_or_new_members() {
     let mut step = Step::once(secs(1), Whom::Some(1), Fault::Pause).lasting(secs(1));
     step = step.repeated(secs(3), Some(6));
     let names = |step: &Step| {
@@ -217,7 +220,7 @@ fn members_come_and_go() {
 
 /// A member that was down later reports the deaths of instances that ended long ago.
 #[test]
-fn a_former_life_that_is_told_dead_late_is_no_false_death() {
+fn a_late_verdict_on_a_previous_instance_is_not_a_false_positive() {
     let crash = |whom: Whom, at: u64, lasts: u64| {
         Step::once(secs(at), whom, Fault::Crash).lasting(secs(lasts))
     };
@@ -239,7 +242,7 @@ fn a_crash_that_ends_is_a_restart() {
 }
 
 #[test]
-fn whoever_comes_later_need_not_know_who_was_gone_by_then() {
+fn a_member_need_not_detect_failures_from_before_it_joined() {
     let crash = Step::once(secs(1), Whom::Some(1), Fault::Crash);
     let join = Step::once(secs(2), Whom::Some(1), Fault::Join);
     let outcome = outcome(&quiet(8).step(crash).step(join), 6);
@@ -297,7 +300,7 @@ fn a_start_without_settling_is_measured_from_the_first_process() {
 }
 
 #[test]
-fn whoever_does_not_settle_is_measured_all_the_same() {
+fn a_cluster_that_does_not_converge_is_still_measured() {
     let mut scenario = quiet(5);
     scenario.network.loss = 1.0;
     scenario.start.settle = Some(Settle {
@@ -311,7 +314,7 @@ fn whoever_does_not_settle_is_measured_all_the_same() {
 }
 
 #[test]
-fn members_present_are_sampled_when_asked_for() {
+fn cluster_sizes_are_sampled_on_request() {
     let scenario = quiet(4).step(Step::once(secs(30), Whom::Some(1), Fault::Crash));
     let options = RunOptions {
         series: true,
@@ -344,7 +347,7 @@ fn loss(of: f64) -> Fault {
 }
 
 #[test]
-fn faults_of_one_member_begin_and_end_while_others_last() {
+fn faults_of_one_member_can_overlap() {
     let blocks = [of_n1(Fault::Block, 5, 30), of_n1(Fault::BlockProber, 10, 5)];
     let cuts = [of_n1(loss(1.0), 5, 10), of_n1(loss(1.0), 10, 40)];
     let stops = [of_n1(Fault::Block, 5, 2), of_n1(Fault::Pause, 6, 40)];
@@ -367,7 +370,7 @@ fn faults_of_one_member_begin_and_end_while_others_last() {
 }
 
 #[test]
-fn starvation_ends_also_while_the_member_is_stopped() {
+fn starvation_can_end_while_the_member_is_paused() {
     let starved = of_n1(Fault::Starve(secs(2)), 5, 10);
     let stopped = of_n1(Fault::Pause, 10, 6);
     let mut scenario = quiet(10).step(starved).step(stopped);
@@ -378,7 +381,7 @@ fn starvation_ends_also_while_the_member_is_stopped() {
 }
 
 #[test]
-fn a_stopped_member_can_be_killed_and_its_death_is_the_fate() {
+fn killing_a_paused_member_starts_a_new_fate() {
     let crash = Step::once(secs(6), Whom::Named(vec!["n1".to_owned()]), Fault::Crash);
     let cut = Step::once(secs(7), Whom::Named(vec!["n1".to_owned()]), loss(1.0));
     let scenario = quiet(10)
@@ -393,7 +396,7 @@ fn a_stopped_member_can_be_killed_and_its_death_is_the_fate() {
 }
 
 #[test]
-fn whoever_leaves_for_a_moment_comes_back() {
+fn a_leave_that_ends_is_a_restart() {
     let cut = of_n1(loss(1.0), 5, 10);
     let scenario = quiet(10).step(cut).step(of_n1(Fault::Leave, 6, 1));
     assert_eq!(outcome(&scenario, 3).sizes_at_end, [10; 3]);
@@ -409,7 +412,7 @@ fn the_dead_do_not_keep_a_run_from_ending() {
 }
 
 #[test]
-fn cost_is_of_those_who_were_up() {
+fn traffic_is_averaged_over_running_members() {
     let crash = Step::once(secs(1), Whom::Some(8), Fault::CrashHost);
     let mut scenario = quiet(10).step(crash);
     scenario.duration = secs(300);
@@ -420,7 +423,7 @@ fn cost_is_of_those_who_were_up() {
 }
 
 #[test]
-fn one_that_is_wrong_in_a_clean_network_is_a_violation() {
+fn a_false_positive_on_a_healthy_network_is_a_violation() {
     let mut scenario = quiet(20).step(of_n1(Fault::Block, 5, 40));
     scenario.config = Config::swim();
     scenario.config.suspicion = Duration::ZERO;
@@ -446,13 +449,13 @@ fn without_a_quorum_nobody_is_removed_and_that_is_no_violation() {
         assert_eq!(outcome.without_quorum, without_quorum, "{crashed}");
         assert_eq!(outcome.violations, []);
         assert!(outcome.agreed_after.is_some(), "{crashed}");
-        let told = outcome.fates.iter().filter(|fate| fate.first.is_some());
-        assert_eq!(told.count(), if without_quorum { 0 } else { crashed });
+        let detected = outcome.fates.iter().filter(|fate| fate.first.is_some());
+        assert_eq!(detected.count(), if without_quorum { 0 } else { crashed });
     }
 }
 
 #[test]
-fn of_a_cut_from_all_others_only_one_side_is_hurt() {
+fn only_one_side_of_a_cut_from_all_others_is_faulty() {
     let cut = Fault::Cut(Whom::All);
     let scenario = quiet(10).step(Step::once(secs(5), Whom::Named(vec!["n3".to_owned()]), cut));
     let outcome = outcome(&scenario, 1);
@@ -466,7 +469,7 @@ fn of_a_cut_from_all_others_only_one_side_is_hurt() {
 }
 
 #[test]
-fn what_comes_after_a_second_death_is_counted() {
+fn changes_after_a_second_death_are_counted() {
     let deaf = Fault::Loss {
         incoming: 1.0,
         outgoing: 1.0,

@@ -9,7 +9,7 @@ use crate::support::*;
 use crate::verdicts::{agreed_with_three_voters, coordinator, voters};
 
 #[test]
-fn halves_that_were_apart_for_seconds_find_each_other() {
+fn a_partition_of_seconds_heals() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = settled(seed, 20);
         let pause = cluster.dice().duration(&(ms(100)..secs(30)));
@@ -25,7 +25,7 @@ fn halves_that_were_apart_for_seconds_find_each_other() {
                 .iter()
                 .filter(|of| half.contains(at) == half.contains(of))
             {
-                let lost = told(&cluster, *at, *of, "member-unreachable", healed);
+                let lost = event_times(&cluster, *at, *of, "member-unreachable", healed);
                 assert!(
                     lost.is_empty(),
                     "while healing, {at:?} reported {of:?} on its own side as unreachable"
@@ -38,7 +38,7 @@ fn halves_that_were_apart_for_seconds_find_each_other() {
 
 /// Long intervals, so that a week can be simulated quickly.
 fn slow(at: usize) -> Launch {
-    hinting(at).config(Config {
+    non_voting(at).config(Config {
         period: secs(60),
         reconnect_interval: secs(300),
         ..Config::default()
@@ -46,7 +46,7 @@ fn slow(at: usize) -> Launch {
 }
 
 #[test]
-fn halves_that_were_apart_for_a_week_find_each_other() {
+fn a_partition_of_a_week_heals() {
     for seed in seeds(0..2) {
         let mut cluster = Cluster::new(seed, options());
         let pids = cluster.grow(8, slow);
@@ -64,8 +64,8 @@ fn halves_that_were_apart_for_a_week_find_each_other() {
             secs(600),
             "each side considers the other unreachable",
             |cluster| {
-                all_hold(cluster, here, there, State::Unreachable)
-                    && all_hold(cluster, there, here, State::Unreachable)
+                all_see_state(cluster, here, there, State::Unreachable)
+                    && all_see_state(cluster, there, here, State::Unreachable)
             },
         );
         cluster.run_for(HOUR);
@@ -136,7 +136,7 @@ fn lost_members_are_contacted_at_one_rate_however_many_they_are() {
 }
 
 #[test]
-fn a_member_that_hears_nothing_is_lost_and_comes_back() {
+fn a_member_that_cannot_receive_is_unreachable_until_it_recovers() {
     one_way(|cluster, pid| {
         let host = cluster.host(pid);
         cluster.network().deafen(host);
@@ -144,7 +144,7 @@ fn a_member_that_hears_nothing_is_lost_and_comes_back() {
 }
 
 #[test]
-fn a_member_whom_nobody_hears_is_lost_and_comes_back() {
+fn a_member_that_cannot_send_is_unreachable_until_it_recovers() {
     one_way(|cluster, pid| {
         let host = cluster.host(pid);
         cluster.network().mute(host);
@@ -161,16 +161,16 @@ fn one_way(cut: impl Fn(&mut Cluster, Pid)) {
             &mut cluster,
             secs(15),
             "all others detect the failure",
-            |cluster| all_hold(cluster, &pids, &[victim], State::Unreachable),
+            |cluster| all_see_state(cluster, &pids, &[victim], State::Unreachable),
         );
         cluster.run_for(secs(60));
         assert!(
-            all_hold(&cluster, &pids, &pids, State::Alive),
+            all_see_state(&cluster, &pids, &pids, State::Alive),
             "no other member is affected"
         );
         for at in &pids {
             for of in &pids {
-                let lost = told(&cluster, *at, *of, "member-unreachable", since);
+                let lost = event_times(&cluster, *at, *of, "member-unreachable", since);
                 assert!(
                     at == of || lost.is_empty(),
                     "{at:?} reported {of:?} as unreachable"
@@ -192,12 +192,12 @@ fn two_members_that_cannot_reach_each_other_ask_others_and_suspect_nobody() {
         let (one, other) = (cluster.host(pids[3]), cluster.host(pids[8]));
         cluster.network().cut_both_ways(one, other);
         cluster.run_for(secs(300));
-        assert_eq!(all_told(&cluster, "member-suspect", since), []);
+        assert_eq!(all_events(&cluster, "member-suspect", since), []);
     }
 }
 
 #[test]
-fn three_sides_become_one() {
+fn a_partition_with_three_sides_heals() {
     for seed in seeds(0..6) {
         let (mut cluster, pids) = settled(seed, 18);
         let hosts = |cluster: &Cluster, pids: &[Pid]| {
@@ -215,7 +215,7 @@ fn three_sides_become_one() {
 }
 
 #[test]
-fn the_last_word_of_a_lost_member_reaches_the_other_side() {
+fn the_last_update_of_a_dead_member_reaches_the_other_side() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled(seed, 10);
         cluster.partition(&pids[..3]);
@@ -237,10 +237,10 @@ fn the_last_word_of_a_lost_member_reaches_the_other_side() {
             assert_eq!(lost.state, State::Unreachable);
             assert_eq!(lost.tags.value("role"), Some("web"));
             assert_eq!(
-                told(&cluster, *at, pids[0], "member-updated", healed).len(),
+                event_times(&cluster, *at, pids[0], "member-updated", healed).len(),
                 1
             );
-            assert!(told(&cluster, *at, pids[0], "member-reachable", healed).is_empty());
+            assert!(event_times(&cluster, *at, pids[0], "member-reachable", healed).is_empty());
         }
         cluster.check();
     }
@@ -253,7 +253,7 @@ fn sides_that_forgot_each_other_meet_through_seeds() {
             forget_after: secs(600),
             ..Config::default()
         };
-        let launch = hinting(at).config(config);
+        let launch = non_voting(at).config(config);
         // Every member has two seeds, one on each side.
         launch
             .seed(Launch::numbered(0).addr)
@@ -286,7 +286,7 @@ fn sides_that_forgot_each_other_meet_through_seeds() {
 
 /// After a power failure every host has a new address, and DNS is updated last.
 #[test]
-fn voters_that_all_moved_find_each_other_once_their_name_leads_there() {
+fn voters_with_new_addresses_find_each_other_once_dns_is_updated() {
     let mut took = Vec::new();
     for seed in seeds(0..20) {
         let mut cluster = Cluster::new(seed, options());
@@ -332,7 +332,7 @@ fn voters_that_all_moved_find_each_other_once_their_name_leads_there() {
 
 /// The voters restart with their data directories but without seeds, so they only know each other.
 #[test]
-fn who_does_not_vote_finds_the_voters_when_they_are_started_again() {
+fn non_voting_members_find_the_restarted_voters() {
     let mut took = Vec::new();
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 6);

@@ -24,14 +24,14 @@ fn mixed(seed: u64) -> (Cluster, Vec<Pid>) {
 
 fn protocols(cluster: &mut Cluster, at: Pid) -> Vec<Option<u8>> {
     let ticket: Ticket = cluster.ask_protocols(at);
-    let told = |cluster: &Cluster| {
+    let answer = |cluster: &Cluster| {
         let mut answers = cluster.answers(at).iter();
         answers.find(|(of, _)| *of == ticket).cloned()
     };
     must(cluster, secs(5), "the query is answered", |cluster| {
-        told(cluster).is_some()
+        answer(cluster).is_some()
     });
-    match told(cluster) {
+    match answer(cluster) {
         Some((_, Answer::Protocols(speakers))) => {
             let names: Vec<&str> = speakers
                 .iter()
@@ -45,7 +45,7 @@ fn protocols(cluster: &mut Cluster, at: Pid) -> Vec<Option<u8>> {
 }
 
 #[test]
-fn it_is_known_which_voters_are_of_an_earlier_release() {
+fn each_voter_reports_its_protocol_version() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = mixed(seed);
         let mixed = [Some(2), Some(1), Some(2), Some(1), Some(2)];

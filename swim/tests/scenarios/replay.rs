@@ -15,7 +15,7 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
     for seed in seeds(1000..1006) {
         let run = || {
             let mut swarm = Swarm::new(seed);
-            swarm.hurt();
+            swarm.inject_faults();
             swarm.recover();
             swarm.cluster.trace_hash()
         };
@@ -30,11 +30,11 @@ fn the_same_seed_gives_the_same_trace_byte_for_byte() {
 }
 
 #[test]
-fn faults_that_are_off_draw_nothing() {
+fn disabled_faults_do_not_change_the_trace() {
     let plain = settled(5, 5).0.trace_hash();
     let mut options = options();
     options.faults.reorder_by = secs(1);
-    let same = settled_with(5, options, 5, hinting).0.trace_hash();
+    let same = settled_with(5, options, 5, non_voting).0.trace_hash();
     assert_eq!(plain, same);
 }
 
@@ -125,7 +125,7 @@ fn a_run_with_every_fault_is_the_same_twice() {
 }
 
 #[test]
-fn in_which_steps_time_passes_changes_nothing() {
+fn the_size_of_time_steps_does_not_change_the_trace() {
     for seed in 0..4 {
         let hash = everything(seed, &mut |cluster, duration| cluster.run_for(duration));
         let mut dice = Dice::new(seed);

@@ -46,7 +46,7 @@ fn setting<T: FromStr>(name: &str) -> Option<T> {
 }
 
 /// Member number `at`, configured never to vote. A cluster of these has hints but no verdicts.
-pub(crate) fn hinting(at: usize) -> Launch {
+pub(crate) fn non_voting(at: usize) -> Launch {
     Launch {
         keeping: Keeping::Nothing,
         ..Launch::numbered(at)
@@ -55,7 +55,7 @@ pub(crate) fn hinting(at: usize) -> Launch {
 
 /// A cluster of `count` non-voting members that agree and have been running for a while.
 pub(crate) fn settled(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
-    settled_with(seed, options(), count, hinting)
+    settled_with(seed, options(), count, non_voting)
 }
 
 pub(crate) fn settled_with(
@@ -90,7 +90,13 @@ pub(crate) fn must(
 }
 
 /// The times since `since` at which `at` emitted an event of this kind about `of`.
-pub(crate) fn told(cluster: &Cluster, at: Pid, of: Pid, kind: &str, since: Time) -> Vec<Time> {
+pub(crate) fn event_times(
+    cluster: &Cluster,
+    at: Pid,
+    of: Pid,
+    kind: &str,
+    since: Time,
+) -> Vec<Time> {
     let name = &cluster.launched(of).name;
     let events = cluster.events(at).iter();
     events
@@ -101,7 +107,7 @@ pub(crate) fn told(cluster: &Cluster, at: Pid, of: Pid, kind: &str, since: Time)
 }
 
 /// Whether every observer has every subject in `state`.
-pub(crate) fn all_hold(
+pub(crate) fn all_see_state(
     cluster: &Cluster,
     observers: &[Pid],
     subjects: &[Pid],
@@ -114,7 +120,7 @@ pub(crate) fn all_hold(
 }
 
 /// All events of a kind since `since`, each with the running process that emitted it.
-pub(crate) fn all_told(cluster: &Cluster, kind: &str, since: Time) -> Vec<(Pid, String)> {
+pub(crate) fn all_events(cluster: &Cluster, kind: &str, since: Time) -> Vec<(Pid, String)> {
     let up = cluster.up();
     let events = up
         .iter()

@@ -5,11 +5,11 @@
 //! existing seeds do. For the same reason, add new draws within a topic after all others, and never
 //! rename a topic.
 
-mod blows;
+mod actions;
 mod draws;
-mod kept;
-mod late;
-mod strangers;
+mod outsiders;
+mod regressions;
+mod reordering;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -21,8 +21,8 @@ use muster_swim::{Config, Keyring, Lineage, Name, RecoverError, Time, View};
 use crate::locks::programs::Programs;
 use crate::support::*;
 use crate::tolerance::has_all_voters;
-use blows::{Blow, draw_blows};
-use kept::KEPT;
+use actions::{Action, draw_actions};
+use regressions::REGRESSIONS;
 
 /// A cluster under random faults.
 pub(crate) struct Swarm {
@@ -31,7 +31,7 @@ pub(crate) struct Swarm {
     size: usize,
     config: Config,
     /// The scheduled actions, in chronological order.
-    blows: Vec<Blow>,
+    actions: Vec<Action>,
     /// The length of the safety phase.
     length: Duration,
     /// Draws the clock rate error of each new process.
@@ -69,7 +69,7 @@ const ANCHORS: usize = 2;
 
 impl Swarm {
     pub(crate) fn new(seed: u64) -> Swarm {
-        let topic = |word| Dice::of_topic(seed, word);
+        let topic = |name| Dice::of_topic(seed, name);
         let size = topic("size").number(2..24);
         let faults = draws::faults(&mut topic("network"));
         let faults = draws::late(faults, &mut topic("late"));
@@ -88,7 +88,7 @@ impl Swarm {
             seed,
             size,
             config,
-            blows: draw_blows(seed, length),
+            actions: draw_actions(seed, length),
             length,
             drift: topic("drift"),
             next_host: 200,
@@ -98,11 +98,11 @@ impl Swarm {
             forgets: false,
             hangs: false,
             known: Vec::new(),
-            keys: strangers::keys(seed),
+            keys: outsiders::keys(seed),
             earlier: draws::earlier(seed),
             programs: draws::programs(seed),
         };
-        swarm.forgets = swarm.blows.iter().any(|blow| blow.word() == "forget");
+        swarm.forgets = swarm.actions.iter().any(|action| action.name() == "forget");
         let mut spacing = topic("spacing");
         for at in 0..size {
             let launch = swarm.member(at);
@@ -118,7 +118,7 @@ impl Swarm {
 
     /// A one-line description of this run's random choices.
     fn drawn(&mut self) -> String {
-        let words: Vec<&str> = self.blows.iter().map(Blow::word).collect();
+        let words: Vec<&str> = self.actions.iter().map(Action::name).collect();
         format!(
             "seed {}: {} members{}{} storage {:?}, faults for {:?}: {words:?}, {:?}, {:?}",
             self.seed,
@@ -140,7 +140,7 @@ impl Swarm {
         if earlier.is_some_and(|dice| dice.chance(0.5)) {
             launch.config.protocol = 1;
         }
-        let launch = strangers::with_keys(self, launch);
+        let launch = outsiders::with_keys(self, launch);
         let first = at == 0 && self.config.expect == 1;
         if first && (self.seedless || !std::mem::replace(&mut self.begun, true)) {
             return launch;
@@ -151,12 +151,12 @@ impl Swarm {
     }
 
     /// The safety phase: the per-step properties must hold under all faults.
-    pub(crate) fn hurt(&mut self) {
+    pub(crate) fn inject_faults(&mut self) {
         let began = self.cluster.now();
-        for mut blow in std::mem::take(&mut self.blows) {
-            let at = began + blow.at;
+        for mut action in std::mem::take(&mut self.actions) {
+            let at = began + action.at;
             self.pass(at);
-            blow.strike(self);
+            action.apply(self);
         }
         self.pass(began + self.length);
         self.cluster.check();
@@ -249,7 +249,7 @@ impl Swarm {
             assert!(self.cluster.is_unanimous(), "all still have the same view");
         }
         self.check_quiet();
-        strangers::rotate(self);
+        outsiders::rotate(self);
         self.cluster.check();
     }
 
@@ -321,7 +321,7 @@ impl Swarm {
     /// quorum manually.
     fn regain_quorum(&mut self) {
         let Some(mut lineage) = self.lineage() else {
-            return self.begin_anew();
+            return self.form_new_cluster();
         };
         // Repeat, because a restarted voter may reveal a newer configuration.
         for _ in 0..3 {
@@ -343,7 +343,7 @@ impl Swarm {
             // The last member with a history may still lose its name to a duplicate that has none.
             let up = self.cluster.up().into_iter();
             if up.filter_map(|pid| self.cluster.node(pid).mark()).count() == 0 {
-                return self.begin_anew();
+                return self.form_new_cluster();
             }
             if self.rebuild() {
                 return;
@@ -394,7 +394,7 @@ impl Swarm {
     }
 
     /// Forms a new cluster, because no member has a history any more.
-    fn begin_anew(&mut self) {
+    fn form_new_cluster(&mut self) {
         if self.config.expect > 1 {
             let keeping = self.keeping.clone();
             return self.start_those(|at| keeping[at] != Keeping::Nothing);
@@ -520,13 +520,13 @@ impl Swarm {
                 looks + 1.1 / interval.as_secs_f64() + 1.0 / measured.as_secs_f64()
             }),
         };
-        let dear = constant_cost(&self.cluster, &before, since, &budget);
-        if !dear.is_empty() {
+        let exceeded = constant_cost(&self.cluster, &before, since, &budget);
+        if !exceeded.is_empty() {
             for (pid, before) in &before {
                 println!("{pid:?} {:?}", self.cluster.traffic(*pid).since(before));
             }
         }
-        assert_eq!(dear, [], "the idle traffic is within the budget");
+        assert_eq!(exceeded, [], "the idle traffic is within the budget");
     }
 }
 
@@ -534,7 +534,7 @@ impl Drop for Swarm {
     /// Prints the random choices of a failing run.
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.blows = draw_blows(self.seed, self.length);
+            self.actions = draw_actions(self.seed, self.length);
             eprintln!("swarm: {}", self.drawn());
         }
     }
@@ -542,7 +542,7 @@ impl Drop for Swarm {
 
 fn run(seed: u64) {
     let mut swarm = Swarm::new(seed);
-    swarm.hurt();
+    swarm.inject_faults();
     swarm.recover();
 }
 
@@ -551,8 +551,8 @@ fn swarm(range: std::ops::Range<u64>) {
 }
 
 #[test]
-fn seeds_that_found_something_stay_green() {
-    for (seed, found) in KEPT {
+fn regression_seeds_pass() {
+    for (seed, found) in REGRESSIONS {
         println!("seed {seed}: {found}");
         run(*seed);
     }

@@ -66,11 +66,11 @@ pub(crate) fn agree(
 }
 
 fn removed(cluster: &Cluster, at: Pid, of: Pid, since: Time) -> Vec<Time> {
-    told(cluster, at, of, "member-dead", since)
+    event_times(cluster, at, of, "member-dead", since)
 }
 
 #[test]
-fn a_member_without_seeds_is_a_cluster_of_one_that_decides() {
+fn a_member_without_seeds_becomes_coordinator_of_its_own_cluster() {
     let mut cluster = Cluster::new(1, options());
     let pid = cluster.launch(Launch::numbered(0));
     let took = must(
@@ -127,7 +127,7 @@ fn members_that_join_are_admitted_in_few_views_and_voters_are_added() {
             assert!(took < secs(3));
             assert!(view(&cluster, pids[0]) <= View(12));
             for pid in &pids {
-                let lost = told(&cluster, *pid, *pid, "quorum-lost", Time::ZERO);
+                let lost = event_times(&cluster, *pid, *pid, "quorum-lost", Time::ZERO);
                 assert_eq!(lost, []);
             }
         }
@@ -153,7 +153,7 @@ fn a_killed_process_is_removed_in_one_view() {
                 all.iter().all(dead)
             },
         ));
-        assert!(all_hold(&cluster, &all, &[pids[13]], State::Dead));
+        assert!(all_see_state(&cluster, &all, &[pids[13]], State::Dead));
         cluster.run_for(secs(5));
         let after = view(&cluster, all[0]);
         // One view for the removal, and one for replacing it if it was a voter.
@@ -193,7 +193,7 @@ fn a_killed_coordinator_has_a_successor_that_removes_it() {
 }
 
 #[test]
-fn a_minority_decides_nothing_and_says_so_and_the_majority_goes_on() {
+fn a_minority_reports_a_lost_quorum_while_the_majority_continues() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 10, |at| {
             let mut launch = Launch::numbered(at);
@@ -218,7 +218,7 @@ fn a_minority_decides_nothing_and_says_so_and_the_majority_goes_on() {
             &mut cluster,
             secs(60),
             "the majority removes the minority",
-            |cluster| all_hold(cluster, &others, &few, State::Dead),
+            |cluster| all_see_state(cluster, &others, &few, State::Dead),
         );
         cluster.run_for(secs(60));
         let frozen = few.map(|pid| view(&cluster, pid));
@@ -229,15 +229,15 @@ fn a_minority_decides_nothing_and_says_so_and_the_majority_goes_on() {
         cluster.network().heal();
         must(&mut cluster, secs(120), "all agree", Cluster::is_unanimous);
         for pid in few {
-            let told = told(&cluster, pid, pid, "self-removed", Time::ZERO);
-            assert_eq!(told.len(), 1);
+            let reported = event_times(&cluster, pid, pid, "self-removed", Time::ZERO);
+            assert_eq!(reported.len(), 1);
         }
         cluster.check();
     }
 }
 
 #[test]
-fn all_processes_at_once_come_back_from_their_disks() {
+fn the_cluster_recovers_from_disk_after_all_processes_crash() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 6);
         let before = view(&cluster, pids[0]);
@@ -252,7 +252,7 @@ fn all_processes_at_once_come_back_from_their_disks() {
 }
 
 #[test]
-fn voters_that_restart_find_each_other_where_they_were_without_a_seed() {
+fn restarted_voters_find_each_other_at_their_stored_addresses() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
         let known = cluster.node(pids[0]).agreement(cluster.clock(pids[0]));
@@ -285,7 +285,7 @@ fn voters_that_restart_find_each_other_where_they_were_without_a_seed() {
 }
 
 #[test]
-fn a_voter_that_lost_its_memory_is_replaced() {
+fn a_voter_that_lost_its_storage_is_replaced() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         let name = |pid: Pid| cluster.launched(pid).name.clone();
@@ -330,9 +330,12 @@ fn a_coordinator_that_leaves_hands_over_first() {
             ));
             let others = cluster.up();
             for pid in others {
-                assert_eq!(told(&cluster, pid, old, "member-left", since).len(), 1);
+                assert_eq!(
+                    event_times(&cluster, pid, old, "member-left", since).len(),
+                    1
+                );
                 assert_eq!(removed(&cluster, pid, old, since), []);
-                assert_eq!(told(&cluster, pid, pid, "quorum-lost", since), []);
+                assert_eq!(event_times(&cluster, pid, pid, "quorum-lost", since), []);
             }
         }
     }
@@ -342,7 +345,7 @@ fn a_coordinator_that_leaves_hands_over_first() {
 }
 
 #[test]
-fn a_lone_voter_that_leaves_unheard_for_a_while_stays_until_its_heirs_know() {
+fn a_sole_voter_does_not_exit_until_its_successors_know() {
     for seed in seeds(0..20) {
         let (mut cluster, _) = agreed_with(seed, 5, |at| {
             let mut launch = Launch::numbered(at);
@@ -363,7 +366,7 @@ fn a_lone_voter_that_leaves_unheard_for_a_while_stays_until_its_heirs_know() {
 }
 
 #[test]
-fn so_many_as_expected_form_one_cluster() {
+fn a_cluster_forms_once_the_expected_members_are_up() {
     for seed in seeds(0..20) {
         let mut cluster = Cluster::new(seed, options());
         let launch = |at: usize| {
@@ -431,7 +434,7 @@ fn a_client_reads_what_was_committed_before_it_asked() {
 }
 
 #[test]
-fn a_member_that_was_cut_off_comes_back_by_itself_and_later_each_time() {
+fn a_member_is_readmitted_with_a_growing_delay() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 12);
         let victim = pids[8];
@@ -452,14 +455,17 @@ fn a_member_that_was_cut_off_comes_back_by_itself_and_later_each_time() {
         println!("{waits:?}");
         assert!(waits[0] > secs(5) && waits[0] < secs(60), "{waits:?}");
         assert!(waits[1] > secs(30) && waits[2] > secs(120), "{waits:?}");
-        let told = |kind| told(&cluster, victim, victim, kind, Time::ZERO).len();
-        assert_eq!((told("self-removed"), told("self-readmitted")), (3, 3));
+        let reported = |kind| event_times(&cluster, victim, victim, kind, Time::ZERO).len();
+        assert_eq!(
+            (reported("self-removed"), reported("self-readmitted")),
+            (3, 3)
+        );
         cluster.check();
     }
 }
 
 #[test]
-fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
+fn a_member_that_is_only_partly_reachable_at_first_is_readmitted() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         let old = coordinator(&cluster).expect("there is a coordinator");
@@ -470,7 +476,7 @@ fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
         let others: Vec<Pid> = pids.iter().copied().filter(|pid| *pid != victim).collect();
         cluster.partition(&[victim]);
         must(&mut cluster, secs(60), "the member is removed", |cluster| {
-            all_hold(cluster, &others, &[victim], State::Dead)
+            all_see_state(cluster, &others, &[victim], State::Dead)
         });
         cluster.network().heal();
         for pid in others.iter().filter(|pid| **pid != old) {
@@ -490,7 +496,7 @@ fn who_comes_back_and_is_reached_by_few_at_first_is_not_given_up() {
 }
 
 #[test]
-fn a_lost_majority_is_rebuilt_by_hand() {
+fn a_lost_quorum_can_be_recovered_manually() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 5);
         let name = |cluster: &Cluster, pid: Pid| cluster.launched(pid).name.clone();
@@ -512,7 +518,7 @@ fn a_lost_majority_is_rebuilt_by_hand() {
             secs(60),
             "the quorum is lost, and the dead voters are unreachable",
             |cluster| {
-                all_hold(cluster, &left, &gone, State::Unreachable)
+                all_see_state(cluster, &left, &gone, State::Unreachable)
                     && left.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
             },
         );
@@ -532,7 +538,7 @@ fn a_lost_majority_is_rebuilt_by_hand() {
         let after = cluster.node(left[1]).agreement(cluster.clock(left[1]));
         assert!(after.epoch.0 > agreement.epoch.0 + 999 && after.view.0 > agreement.view.0 + 999);
         assert_eq!(
-            told(&cluster, left[1], left[1], "quorum-regained", Time::ZERO).len(),
+            event_times(&cluster, left[1], left[1], "quorum-regained", Time::ZERO).len(),
             1
         );
     }
@@ -553,8 +559,8 @@ fn cut_in_two(seed: u64) -> (Cluster, Vec<Pid>, Vec<Pid>) {
         "the minority has lost the quorum, and the majority has removed it",
         |cluster| {
             few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
-                && all_hold(cluster, &few, &most, State::Unreachable)
-                && all_hold(cluster, &most, &few, State::Dead)
+                && all_see_state(cluster, &few, &most, State::Unreachable)
+                && all_see_state(cluster, &most, &few, State::Dead)
         },
     );
     few.sort();
@@ -575,7 +581,7 @@ fn lineage(cluster: &Cluster, pid: Pid) -> Option<Lineage> {
 }
 
 #[test]
-fn a_quorum_that_is_rebuilt_without_need_takes_nothing_from_those_that_hold_one() {
+fn a_needless_recovery_does_not_affect_the_side_with_the_quorum() {
     for seed in seeds(0..5) {
         let (mut cluster, few, most) = cut_in_two(seed);
         let kept = lineage(&cluster, most[0]);
@@ -601,14 +607,14 @@ fn a_quorum_that_is_rebuilt_without_need_takes_nothing_from_those_that_hold_one(
                 kept,
                 "the majority keeps its history"
             );
-            assert!(told(&cluster, *pid, *pid, "self-removed", since).is_empty());
+            assert!(event_times(&cluster, *pid, *pid, "self-removed", since).is_empty());
         }
         cluster.check();
     }
 }
 
 #[test]
-fn two_that_rebuild_apart_begin_two_histories_with_epochs_of_their_own() {
+fn two_separate_recoveries_give_different_histories_and_epochs() {
     for seed in seeds(0..5) {
         let (mut cluster, few, most) = cut_in_two(seed);
         // The majority side loses its quorum too.
@@ -623,7 +629,7 @@ fn two_that_rebuild_apart_begin_two_histories_with_epochs_of_their_own() {
             "the majority side loses its quorum",
             |cluster| {
                 quorum(cluster, most[0]) == Quorum::Lost
-                    && all_hold(cluster, &most[..1], &most[1..], State::Unreachable)
+                    && all_see_state(cluster, &most[..1], &most[1..], State::Unreachable)
             },
         );
         rebuild(&mut cluster, &few);

@@ -11,7 +11,7 @@ use crate::node::{Lifecycle, Node};
 
 /// The running apps of each member, reconstructed from events alone.
 #[derive(Debug, Default)]
-pub(super) struct AppsTold(HashMap<Name, Running>);
+pub(super) struct ReportedApps(HashMap<Name, Running>);
 
 /// The running apps of one instance of a member.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -20,14 +20,14 @@ struct Running {
     apps: BTreeMap<Arc<str>, App>,
 }
 
-impl AppsTold {
+impl ReportedApps {
     /// Returns what is wrong with an event, if anything. Each attachment of an app must be reported
     /// up once and down once.
     pub(super) fn on_event(&mut self, event: &Event) -> Option<&'static str> {
-        let told = || (event.member.name.clone(), event.member.instance);
+        let reported = || (event.member.name.clone(), event.member.instance);
         match &event.kind {
             EventKind::AppUp { app, as_was } => {
-                let (name, instance) = told();
+                let (name, instance) = reported();
                 let running = self.0.entry(name).or_default();
                 if running.apps.is_empty() {
                     running.instance = Some(instance);
@@ -44,7 +44,7 @@ impl AppsTold {
             EventKind::AppDown {
                 app, attachment, ..
             } => {
-                let (name, instance) = told();
+                let (name, instance) = reported();
                 let running = self.0.get_mut(&name);
                 let ended = running
                     .filter(|running| running.instance == Some(instance))
@@ -55,7 +55,7 @@ impl AppsTold {
                     .then_some("reported an app as down that was not up")
             }
             EventKind::AppHealth { app, is_now } => {
-                let (name, _) = told();
+                let (name, _) = reported();
                 let running = self.0.get_mut(&name);
                 let held = running.and_then(|running| running.apps.get_mut(app));
                 match held.filter(|held| held.attachment == is_now.attachment) {
@@ -90,26 +90,26 @@ impl AppsTold {
     /// A leaving node is exempt for its own apps. If its clock was set back, it may learn that its
     /// instance was removed before it exits. It then starts no new instance, and emits no more
     /// events about itself.
-    pub(super) fn tells(&mut self, node: &Node, member: &MemberInfo) -> bool {
+    pub(super) fn matches(&mut self, node: &Node, member: &MemberInfo) -> bool {
         if member.is_self && node.lifecycle() == Lifecycle::Leaving {
             return true;
         }
         let over = matches!(member.state, State::Dead | State::Left)
             || member.is_self && node.lifecycle() == Lifecycle::Removed;
-        let told = self
+        let reported = self
             .0
             .get(&member.name)
-            .filter(|told| !told.apps.is_empty());
+            .filter(|reported| !reported.apps.is_empty());
         let held = || {
             let apps = member.apps.running();
             apps.map(|(name, app)| (Arc::clone(name), app.clone()))
         };
-        let same = match told {
+        let same = match reported {
             None => over || held().next().is_none(),
             Some(_) if over => false,
-            Some(told) => {
-                told.instance == Some(member.instance)
-                    && held().collect::<BTreeMap<_, _>>() == told.apps
+            Some(reported) => {
+                reported.instance == Some(member.instance)
+                    && held().collect::<BTreeMap<_, _>>() == reported.apps
             }
         };
         if !same {

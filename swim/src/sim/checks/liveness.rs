@@ -20,7 +20,7 @@ const LEASES: u32 = 4;
 
 /// Tracks the histories that have a healthy quorum but no coordinator.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct Idle {
+pub(in crate::sim) struct LivenessCheck {
     next: Time,
     quorums: Vec<Quorum>,
 }
@@ -34,17 +34,17 @@ struct Quorum {
     since: Time,
 }
 
-impl Idle {
+impl LivenessCheck {
     pub(in crate::sim) fn is_due(&self, now: Time) -> bool {
         self.next <= now
     }
 
     /// Runs the check. The callback returns whether a process's disk is healthy.
-    pub(in crate::sim) fn look(
+    pub(in crate::sim) fn check(
         &mut self,
         processes: &[Process],
         network: &Network,
-        is_well: impl Fn(&Process) -> bool,
+        is_healthy: impl Fn(&Process) -> bool,
         now: Time,
         found: &mut Findings,
     ) {
@@ -59,13 +59,13 @@ impl Idle {
             return;
         }
         // This takes quadratic time, so it only runs when a coordinator is missing.
-        let well = processes
+        let healthy = processes
             .iter()
-            .filter(|one| can_vote(one) && is_well(one) && can_be_found(one, processes))
-            .filter(|one| is_heard(one, processes));
-        let well: Vec<&Process> = well.collect();
+            .filter(|one| can_vote(one) && is_healthy(one) && can_be_found(one, processes))
+            .filter(|one| is_newest_instance(one, processes));
+        let healthy: Vec<&Process> = healthy.collect();
         for of in lineages.difference(&decided).copied() {
-            let here = well.iter().filter(|one| lineage(one) == Some(of));
+            let here = healthy.iter().filter(|one| lineage(one) == Some(of));
             let here: Vec<&Process> = here.copied().collect();
             let last = here
                 .iter()
@@ -130,7 +130,7 @@ fn can_vote(process: &Process) -> bool {
     process.condition == Condition::Running
         && process.counts()
         && process.gate.is_none()
-        && process.late.is_never()
+        && process.late.has_no_delay()
         && stays
 }
 
@@ -138,8 +138,8 @@ fn can_vote(process: &Process) -> bool {
 /// same time can only find each other through a third.
 fn can_be_found(process: &Process, processes: &[Process]) -> bool {
     let (name, addr) = (&process.launch.name, process.launch.addr);
-    let mut lives = processes.iter().filter(|one| one.launch.name == *name);
-    let before = lives.rfind(|one| one.pid < process.pid);
+    let mut namesakes = processes.iter().filter(|one| one.launch.name == *name);
+    let before = namesakes.rfind(|one| one.pid < process.pid);
     let knows = |other: &Process| {
         let held = other.node.record_of(name.as_str());
         other.pid != process.pid && other.counts() && held.is_some_and(|held| held.addr == addr)
@@ -149,11 +149,11 @@ fn can_be_found(process: &Process, processes: &[Process]) -> bool {
 
 /// Whether no member knows a newer instance with the process's name. That can happen after its
 /// clock was set back. It finds out when it pings another member, and then takes a higher number.
-fn is_heard(process: &Process, processes: &[Process]) -> bool {
-    let life = process.node.me().instance;
+fn is_newest_instance(process: &Process, processes: &[Process]) -> bool {
+    let instance = process.node.me().instance;
     let knows_newer = |other: &Process| {
         let held = other.node.record_of(process.launch.name.as_str());
-        other.counts() && held.is_some_and(|held| held.instance > life)
+        other.counts() && held.is_some_and(|held| held.instance > instance)
     };
     !processes.iter().any(knows_newer)
 }
@@ -183,7 +183,7 @@ fn can_learn(process: &Process, electorate: &Voters, here: &[&Process]) -> bool 
 fn reach_each_other(voters: &[&Process], last: &Process, network: &Network) -> bool {
     let hosts = voters.iter().copied().chain([last]);
     let hosts: Vec<_> = hosts.map(|one| one.launch.addr.ip()).collect();
-    let good = |from| hosts.iter().all(|to| network.is_good(from, *to));
+    let good = |from| hosts.iter().all(|to| network.is_healthy(from, *to));
     hosts.iter().all(|from| good(*from))
 }
 

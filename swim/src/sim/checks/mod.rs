@@ -4,25 +4,25 @@
 //! set. Whole-run properties are functions of a [`Cluster`](super::Cluster). Their caller passes in
 //! which members had faults, when, and how much time the cluster has to react.
 
-mod agreed;
+mod agreement;
 mod apps;
-mod closed;
-mod kept;
+mod isolation;
 mod liveness;
 #[cfg(test)]
 mod tests;
+mod voter_logs;
 mod watch;
-mod whole;
+mod whole_run;
 
 use std::fmt;
 
 use crate::time::Time;
 
-pub(super) use agreed::Ledger;
-pub(super) use closed::Circles;
-pub(super) use liveness::Idle;
+pub(super) use agreement::AgreementCheck;
+pub(super) use isolation::KeyGroups;
+pub(super) use liveness::LivenessCheck;
 pub(super) use watch::Watch;
-pub use whole::{
+pub use whole_run::{
     Budget, Gone, accuracy, completeness, constant_cost, disagreements, healing, one_view,
     refutation, removed,
 };

@@ -26,7 +26,7 @@ fn cluster(seed: u64, count: usize) -> (Cluster, Vec<Pid>) {
 }
 
 /// The violations that a `Watch` of `n0` finds in these events.
-fn told(events: &[Event]) -> Vec<(Property, String)> {
+fn violations_of(events: &[Event]) -> Vec<(Property, String)> {
     let (cluster, pids) = cluster(1, 1);
     let mut watch = Watch::new(cluster.node(pids[0]));
     let mut found = Findings::new(false, false);
@@ -68,7 +68,7 @@ fn reachable(name: &str) -> Event {
 }
 
 #[test]
-fn what_is_as_it_should_be_is_no_violation() {
+fn consistent_events_are_no_violation() {
     let cause = UnreachableCause::Told {
         by: Name::new("n2").expect("a valid name"),
     };
@@ -82,34 +82,34 @@ fn what_is_as_it_should_be_is_no_violation() {
         newer,
         event("n0", EventKind::Updated, State::Alive),
     ];
-    assert_eq!(told(&events), []);
+    assert_eq!(violations_of(&events), []);
 }
 
 #[test]
-fn each_rule_of_events_is_looked_at() {
+fn each_event_rule_is_checked() {
     let one = |property| vec![(property, "n0".to_owned())];
     let twice = [reachable("n1"), reachable("n1")];
-    assert_eq!(told(&twice), one(Property::NoNewsTwice));
+    assert_eq!(violations_of(&twice), one(Property::NoNewsTwice));
 
     let itself = event("n0", EventKind::Reachable, State::Alive);
-    assert_eq!(told(&[itself]), one(Property::NoSelfReport));
+    assert_eq!(violations_of(&[itself]), one(Property::NoSelfReport));
     let mut other = event("n1", EventKind::Updated, State::Alive);
     other.member.is_self = true;
-    assert_eq!(told(&[other]), one(Property::NoSelfReport));
+    assert_eq!(violations_of(&[other]), one(Property::NoSelfReport));
 
     let mut older = reachable("n1");
     older.member.instance = Instance(4);
     let back = [reachable("n1"), older];
-    assert_eq!(told(&back), one(Property::InstanceNeverGoesBack));
+    assert_eq!(violations_of(&back), one(Property::InstanceNeverGoesBack));
 
     let unknown = event("n1", EventKind::Updated, State::Alive);
-    assert_eq!(told(&[unknown]), one(Property::EventsTellTheTable));
+    assert_eq!(violations_of(&[unknown]), one(Property::EventsTellTheTable));
     let wrong = event("n1", EventKind::Left, State::Alive);
-    assert_eq!(told(&[wrong]), one(Property::EventsTellTheTable));
+    assert_eq!(violations_of(&[wrong]), one(Property::EventsTellTheTable));
 }
 
 #[test]
-fn events_happen_now_and_nobody_is_woken_over_and_over() {
+fn stale_times_and_busy_loops_are_violations() {
     let (cluster, pids) = cluster(1, 1);
     let node = cluster.node(pids[0]);
     let now = cluster.now();
@@ -128,7 +128,7 @@ fn events_happen_now_and_nobody_is_woken_over_and_over() {
 }
 
 #[test]
-fn who_decides_tells_it_and_tells_it_again_after_a_lapse() {
+fn acting_as_coordinator_without_an_event_is_a_violation() {
     let (cluster, pids) = cluster(1, 1);
     let node = cluster.node(pids[0]);
     let now = cluster.now();
@@ -145,7 +145,7 @@ fn who_decides_tells_it_and_tells_it_again_after_a_lapse() {
 }
 
 #[test]
-fn a_table_that_was_not_told_is_a_violation_once() {
+fn a_member_without_an_event_is_a_violation_once() {
     let (cluster, pids) = cluster(1, 3);
     let node = cluster.node(pids[0]);
     let mut watch = Watch::new(node);
@@ -157,7 +157,7 @@ fn a_table_that_was_not_told_is_a_violation_once() {
 }
 
 #[test]
-fn a_table_that_differs_from_what_was_told_is_a_violation() {
+fn a_table_that_differs_from_the_events_is_a_violation() {
     let (cluster, pids) = cluster(1, 2);
     let node = cluster.node(pids[0]);
     let mut watch = Watch::new(node);
@@ -201,7 +201,7 @@ fn a_member_that_is_forgotten_too_early_is_a_violation() {
 }
 
 /// Two members that share a key, one with a different key, and one without a key.
-fn sealed_and_strangers() -> (Cluster, [Pid; 4]) {
+fn members_and_outsiders() -> (Cluster, [Pid; 4]) {
     let options = Options {
         fail_fast: false,
         ..Options::default()
@@ -211,12 +211,12 @@ fn sealed_and_strangers() -> (Cluster, [Pid; 4]) {
         Keyring::new(1, vec![(key, None)]).expect("a valid keyring")
     };
     let mut cluster = Cluster::new(1, options);
-    let door = Launch::numbered(0).addr;
+    let seed = Launch::numbered(0).addr;
     let [one, two, other] = [(0, 1), (1, 1), (2, 2)].map(|(at, number)| {
         let launch = Launch::numbered(at).keys(ring(number), Plaintext::Refuse);
-        cluster.launch(launch.seed(door))
+        cluster.launch(launch.seed(seed))
     });
-    let plain = cluster.launch(Launch::numbered(3).seed(door));
+    let plain = cluster.launch(Launch::numbered(3).seed(seed));
     cluster.run_for(30 * SECOND);
     assert_eq!(cluster.state(one, two), Some(State::Alive));
     assert_eq!(cluster.violations(), []);
@@ -224,45 +224,48 @@ fn sealed_and_strangers() -> (Cluster, [Pid; 4]) {
 }
 
 #[test]
-fn who_is_told_of_one_without_its_key_is_not_closed() {
-    let (cluster, [one, two, other, plain]) = sealed_and_strangers();
-    let told = |at: Pid, of: Pid, instance: Option<Instance>| {
+fn an_event_about_an_outsider_violates_closed() {
+    let (cluster, [one, two, other, plain]) = members_and_outsiders();
+    let violations_of = |at: Pid, of: Pid, instance: Option<Instance>| {
         let me = cluster.node(of).me();
         let mut event = reachable(me.name.as_str());
         event.member.instance = instance.unwrap_or(me.instance);
         event.member.is_self = false;
         let (launch, mut found) = (cluster.launched(at), Findings::new(false, false));
-        let circles = &cluster.circles;
-        circles.on_event((at, launch), &event, cluster.now(), &mut found);
+        let key_groups = &cluster.key_groups;
+        key_groups.on_event((at, launch), &event, cluster.now(), &mut found);
         let kept = found.kept().iter();
         kept.map(|seen| (seen.property, seen.process.clone()))
             .collect::<Vec<_>>()
     };
-    assert_eq!(told(one, two, None), []);
+    assert_eq!(violations_of(one, two, None), []);
     for (at, of, word) in [
         (one, other, "n0"),
         (two, plain, "n1"),
         (other, one, "n2"),
         (plain, one, "n3"),
     ] {
-        assert_eq!(told(at, of, None), [(Property::Closed, word.to_owned())]);
+        assert_eq!(
+            violations_of(at, of, None),
+            [(Property::Closed, word.to_owned())]
+        );
     }
-    let invented = told(one, two, Some(Instance(5)));
+    let invented = violations_of(one, two, Some(Instance(5)));
     assert_eq!(invented.len(), 1, "that instance never existed");
 }
 
 #[test]
-fn a_table_with_one_of_another_circle_is_not_closed() {
-    let (cluster, [one, two, other, _]) = sealed_and_strangers();
-    let look = |at: Pid, as_of: Pid| {
+fn an_outsider_in_the_table_violates_closed() {
+    let (cluster, [one, two, other, _]) = members_and_outsiders();
+    let check = |at: Pid, as_of: Pid| {
         let mut found = Findings::new(false, false);
         let (launch, node) = (cluster.launched(as_of), cluster.node(at));
-        let circles = &cluster.circles;
-        circles.look((as_of, launch), node, cluster.now(), &mut found);
+        let key_groups = &cluster.key_groups;
+        key_groups.check((as_of, launch), node, cluster.now(), &mut found);
         found.kept().to_vec()
     };
-    assert_eq!(look(one, two), []);
-    let seen = look(one, other);
+    assert_eq!(check(one, two), []);
+    let seen = check(one, other);
     assert!(seen.iter().all(|seen| seen.property == Property::Closed));
     let texts: Vec<&str> = seen.iter().map(|seen| seen.text.as_str()).collect();
     let has = |start: &str| texts.iter().any(|text| text.starts_with(start));
@@ -271,7 +274,7 @@ fn a_table_with_one_of_another_circle_is_not_closed() {
 }
 
 #[test]
-fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
+fn shared_credentials_merge_groups_permanently() {
     let launch = |name: &str, keys: &[u8], plaintext| {
         let keys = keys.iter().map(|number| (Key::new([*number; 32]), None));
         let keys: Vec<_> = keys.collect();
@@ -292,44 +295,44 @@ fn a_circle_is_all_that_ever_had_a_way_to_each_other() {
     let [one, two, both, elsewhere, plain, three] = [0, 1, 2, 3, 4, 5].map(Pid);
     let mut launches = launches.to_vec();
     launches[3].cluster = Name::new("other").expect("a valid name");
-    let starts = |circles: &mut Circles, pid: Pid| {
+    let starts = |key_groups: &mut KeyGroups, pid: Pid| {
         let launch = &launches[pid.0 as usize];
-        circles.on_launch(pid, launch);
-        circles.on_life(pid, &launch.name, Instance(1));
+        key_groups.on_launch(pid, launch);
+        key_groups.on_instance(pid, &launch.name, Instance(1));
     };
-    let knows = |circles: &Circles, at: Pid, of: Pid| {
+    let knows = |key_groups: &KeyGroups, at: Pid, of: Pid| {
         let mut found = Findings::new(false, false);
         let [at_launch, of_launch] = [at, of].map(|pid| &launches[pid.0 as usize]);
         let mut event = reachable(of_launch.name.as_str());
         event.member.instance = Instance(1);
-        circles.on_event((at, at_launch), &event, Time::ZERO, &mut found);
+        key_groups.on_event((at, at_launch), &event, Time::ZERO, &mut found);
         found.kept().is_empty()
     };
-    let mut circles = Circles::default();
-    starts(&mut circles, one);
-    starts(&mut circles, two);
-    assert!(!knows(&circles, one, two));
+    let mut key_groups = KeyGroups::default();
+    starts(&mut key_groups, one);
+    starts(&mut key_groups, two);
+    assert!(!knows(&key_groups, one, two));
     // A process with both keys relays gossip between the two.
-    starts(&mut circles, both);
-    assert!(knows(&circles, one, two) && knows(&circles, two, both));
-    starts(&mut circles, elsewhere);
-    assert!(!knows(&circles, one, elsewhere) && !knows(&circles, elsewhere, one));
-    starts(&mut circles, plain);
-    assert!(!knows(&circles, one, plain) && !knows(&circles, plain, one));
+    starts(&mut key_groups, both);
+    assert!(knows(&key_groups, one, two) && knows(&key_groups, two, both));
+    starts(&mut key_groups, elsewhere);
+    assert!(!knows(&key_groups, one, elsewhere) && !knows(&key_groups, elsewhere, one));
+    starts(&mut key_groups, plain);
+    assert!(!knows(&key_groups, one, plain) && !knows(&key_groups, plain, one));
     // Accepting plaintext once merges the groups permanently.
-    circles.on_keys(both, &launch("both", &[1, 2], Plaintext::Accept));
-    circles.on_keys(both, &launch("both", &[1, 2], refuse));
-    assert!(knows(&circles, one, plain) && knows(&circles, plain, one));
-    starts(&mut circles, three);
-    assert!(!knows(&circles, one, three));
-    circles.on_change(two, &KeyChange::Add(Key::new([3; 32])));
-    assert!(knows(&circles, one, three) && knows(&circles, three, two));
-    assert!(!knows(&circles, one, elsewhere));
+    key_groups.on_keys(both, &launch("both", &[1, 2], Plaintext::Accept));
+    key_groups.on_keys(both, &launch("both", &[1, 2], refuse));
+    assert!(knows(&key_groups, one, plain) && knows(&key_groups, plain, one));
+    starts(&mut key_groups, three);
+    assert!(!knows(&key_groups, one, three));
+    key_groups.on_change(two, &KeyChange::Add(Key::new([3; 32])));
+    assert!(knows(&key_groups, one, three) && knows(&key_groups, three, two));
+    assert!(!knows(&key_groups, one, elsewhere));
 }
 
 #[test]
 #[should_panic(expected = "no-news-twice was violated at 0.000000000s on n0")]
-fn the_first_violation_is_a_panic_where_tests_ask_for_it() {
+fn fail_fast_panics_at_the_first_violation() {
     let (cluster, pids) = cluster(1, 1);
     let mut watch = Watch::new(cluster.node(pids[0]));
     let mut found = Findings::new(true, false);
@@ -339,7 +342,7 @@ fn the_first_violation_is_a_panic_where_tests_ask_for_it() {
 }
 
 #[test]
-fn who_is_gone_must_be_missed_in_time() {
+fn completeness_requires_detection_in_time() {
     let (mut cluster, pids) = cluster(1, 4);
     let gone = [Gone {
         pid: pids[3],
@@ -360,7 +363,7 @@ fn who_is_gone_must_be_missed_in_time() {
 }
 
 #[test]
-fn a_death_of_one_that_is_well_is_inaccurate() {
+fn the_death_of_a_healthy_member_violates_accuracy() {
     let (mut cluster, pids) = cluster(1, 5);
     let since = cluster.now();
     let host = cluster.host(pids[4]);
@@ -368,8 +371,8 @@ fn a_death_of_one_that_is_well_is_inaccurate() {
     cluster.run_for(30 * SECOND);
     let others = &pids[..4];
     assert_eq!(accuracy(&cluster, others, others, since), []);
-    let told = accuracy(&cluster, others, &pids[4..], since);
-    assert_eq!(told.len(), 4, "{told:?}");
+    let violations_of = accuracy(&cluster, others, &pids[4..], since);
+    assert_eq!(violations_of.len(), 4, "{violations_of:?}");
     let now = cluster.now();
     assert_eq!(
         accuracy(&cluster, others, &pids[4..], now),
@@ -387,7 +390,7 @@ fn a_death_of_one_that_is_well_is_inaccurate() {
 }
 
 #[test]
-fn who_lives_must_be_held_alive_again_in_time() {
+fn refutation_requires_recovery_in_time() {
     let (mut cluster, pids) = cluster(1, 5);
     cluster.pause(pids[4]);
     cluster.run_for(30 * SECOND);
@@ -402,7 +405,7 @@ fn who_lives_must_be_held_alive_again_in_time() {
 }
 
 #[test]
-fn who_does_not_agree_is_told_with_what_is_held_of_whom() {
+fn healing_describes_the_disagreements() {
     let (mut cluster, pids) = cluster(1, 4);
     assert_eq!(disagreements(&cluster, 5), [""; 0]);
     cluster.partition(&pids[..1]);
@@ -429,7 +432,7 @@ fn who_does_not_agree_is_told_with_what_is_held_of_whom() {
 }
 
 #[test]
-fn disagreements_know_ghosts_strangers_and_differing_tables() {
+fn disagreements_cover_dead_and_unknown_members_and_differing_tables() {
     let (mut cluster, pids) = cluster(1, 3);
     cluster.crash(pids[2]);
     let words = disagreements(&cluster, 5);
@@ -460,7 +463,7 @@ fn disagreements_know_ghosts_strangers_and_differing_tables() {
 }
 
 #[test]
-fn what_costs_too_much_is_told() {
+fn traffic_above_the_budget_violates_constant_cost() {
     let (mut cluster, pids) = cluster(1, 4);
     let since = cluster.now();
     let before: Vec<_> = pids
@@ -487,7 +490,7 @@ fn what_costs_too_much_is_told() {
 }
 
 #[test]
-fn properties_have_names_of_their_own_and_a_sentence() {
+fn properties_have_unique_names_and_a_definition() {
     let mut names: Vec<&str> = Property::ALL
         .iter()
         .map(|property| property.name())

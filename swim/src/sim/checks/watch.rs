@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-use super::apps::AppsTold;
+use super::apps::ReportedApps;
 use super::{Findings, Property, Violation};
 use crate::agreement::Verdict;
 use crate::event::{Event, EventKind, MemberInfo, RemovedCause, State};
@@ -19,14 +19,14 @@ pub(in crate::sim) struct Watch {
     me: Name,
     instance: Instance,
     seen: HashMap<Name, Seen>,
-    apps: AppsTold,
+    apps: ReportedApps,
     /// The last instance of each member that was reported as up in the current history.
     ups: HashMap<Name, Instance>,
     family: Option<u64>,
     /// The node's own instances that it reported as removed by a verdict since the last step.
     removed: Vec<Instance>,
     /// Whether the node has reported that it is the coordinator since it last became one.
-    told_deciding: bool,
+    reported_coordinator: bool,
     /// The time of the last wakeup, and the number of wakeups at that time.
     wakes: (Time, u32),
     steps: usize,
@@ -55,11 +55,11 @@ impl Watch {
             me: identity.name.clone(),
             instance: identity.instance,
             seen: HashMap::new(),
-            apps: AppsTold::default(),
+            apps: ReportedApps::default(),
             ups: HashMap::new(),
             family: None,
             removed: Vec::new(),
-            told_deciding: false,
+            reported_coordinator: false,
             wakes: (Time::ZERO, 0),
             steps: 0,
             forgetful: node.config().forget_after < Duration::from_secs(3600),
@@ -97,7 +97,7 @@ impl Watch {
 
     /// Called before each step. `read` is the time on the node's own clock.
     pub(in crate::sim) fn before_step(&mut self, node: &Node, read: Time) {
-        self.told_deciding &= node.decides(read);
+        self.reported_coordinator &= node.decides(read);
     }
 
     /// Records which history the node is in.
@@ -126,7 +126,7 @@ impl Watch {
             self.report(Property::NoNewsTwice, now, text, found);
         }
         let member = &event.member;
-        self.told_deciding |= event.kind == EventKind::CoordinatorChanged && member.is_self;
+        self.reported_coordinator |= event.kind == EventKind::CoordinatorChanged && member.is_self;
         let (expected, of_itself) = expected_of(event);
         if event.kind == EventKind::Up {
             let before = self.ups.insert(member.name.clone(), member.instance);
@@ -152,11 +152,11 @@ impl Watch {
             let text = format!("emitted an event that contradicts the member's state: {event:?}");
             self.report(Property::EventsTellTheTable, now, text, found);
         }
-        let of_old_life = self
+        let of_old_instance = self
             .seen
             .get(&member.name)
             .is_some_and(|seen| seen.instance > member.instance);
-        if of_old_life && matches!(event.kind, EventKind::Dead { .. } | EventKind::Left) {
+        if of_old_instance && matches!(event.kind, EventKind::Dead { .. } | EventKind::Left) {
             // The verdict on an old instance may follow the first event about the new one.
             return;
         }
@@ -168,13 +168,13 @@ impl Watch {
     fn compare_with_before(
         &self,
         event: &Event,
-        tells_a_state: bool,
+        implies_state: bool,
         now: Time,
         found: &mut Findings,
     ) {
         let member = &event.member;
         let Some(before) = self.seen.get(&member.name) else {
-            if !tells_a_state {
+            if !implies_state {
                 let text =
                     format!("reported an update of a member that it had never reported: {event:?}");
                 self.report(Property::EventsTellTheTable, now, text, found);
@@ -214,17 +214,17 @@ impl Watch {
         read: Time,
         found: &mut Findings,
     ) -> bool {
-        if node.decides(read) && !self.told_deciding {
+        if node.decides(read) && !self.reported_coordinator {
             let text = "acts as coordinator, but has not reported that".to_owned();
             self.report(Property::EventsTellTheTable, now, text, found);
         }
-        self.told_deciding = node.decides(read);
+        self.reported_coordinator = node.decides(read);
         let instance = node.identity().instance;
         if instance < self.instance {
             let text = format!("became {instance:?} after {:?}", self.instance);
             self.report(Property::InstanceNeverGoesBack, now, text, found);
         }
-        self.look_at_own_life(node, instance, now, found);
+        self.check_own_removal(node, instance, now, found);
         self.instance = instance;
         if self.forgetful && node.remembered() <= self.seen.len() {
             self.forget(node, now, found);
@@ -242,7 +242,7 @@ impl Watch {
     }
 
     /// Checks that the node reports its own removal exactly when it learns of it.
-    fn look_at_own_life(
+    fn check_own_removal(
         &mut self,
         node: &Node,
         present: Instance,
@@ -250,28 +250,28 @@ impl Watch {
         found: &mut Findings,
     ) {
         let me = self.me.clone();
-        let condemned = |instance| {
+        let was_removed = |instance| {
             let verdict = node.verdict_on(me.as_str(), instance);
             verdict.is_some_and(|(verdict, _)| verdict != Verdict::Up)
         };
-        let lives = match node.lifecycle() {
+        let is_member = match node.lifecycle() {
             Lifecycle::Joining | Lifecycle::Member => true,
             Lifecycle::Leaving | Lifecycle::Left | Lifecycle::Removed => false,
         };
-        let told = std::mem::take(&mut self.removed);
-        if lives && condemned(present) {
+        let reported = std::mem::take(&mut self.removed);
+        if is_member && was_removed(present) {
             let text = format!(
                 "continues as {present:?}, although it knows that this instance was removed"
             );
             self.report(Property::SelfRemoved, now, text, found);
         }
-        if let Some(wrong) = told.iter().find(|instance| !condemned(**instance)) {
+        if let Some(wrong) = reported.iter().find(|instance| !was_removed(**instance)) {
             let text = format!("reported the removal of {wrong:?}, which was not removed");
             self.report(Property::SelfRemoved, now, text, found);
         }
         let up = self.ups.get(&me) == Some(&self.instance);
-        let silent = present > self.instance && up && !told.contains(&self.instance);
-        if lives && silent && condemned(self.instance) {
+        let silent = present > self.instance && up && !reported.contains(&self.instance);
+        if is_member && silent && was_removed(self.instance) {
             let text = format!(
                 "was removed as {:?}, but did not report that",
                 self.instance
@@ -287,7 +287,7 @@ impl Watch {
         }
         let mut remembered = 0;
         for member in node.members() {
-            if !self.apps.tells(node, &member) {
+            if !self.apps.matches(node, &member) {
                 let text =
                     format!("has different apps in its table than its events reported: {member:?}");
                 self.report(Property::EventsTellTheTable, now, text, found);
@@ -296,13 +296,13 @@ impl Watch {
                 continue;
             }
             remembered += 1;
-            let told = self.seen.get_mut(&member.name);
-            if let Some(told) = told.filter(|told| told.tells(&member)) {
-                told.incarnation = member.incarnation;
+            let reported = self.seen.get_mut(&member.name);
+            if let Some(reported) = reported.filter(|reported| reported.matches(&member)) {
+                reported.incarnation = member.incarnation;
                 continue;
             }
-            let told = self.seen.get(&member.name);
-            let text = format!("has {member:?} in its table, but its events reported {told:?}");
+            let reported = self.seen.get(&member.name);
+            let text = format!("has {member:?} in its table, but its events reported {reported:?}");
             self.report(Property::EventsTellTheTable, now, text, found);
             self.seen.insert(member.name.clone(), Seen::of(&member));
         }
@@ -379,7 +379,7 @@ impl Seen {
 
     /// Whether this matches the table's record. The record's incarnation may be higher, because a
     /// refutation raises it without an event.
-    fn tells(&self, held: &MemberInfo) -> bool {
+    fn matches(&self, held: &MemberInfo) -> bool {
         self.instance == held.instance
             && self.incarnation <= held.incarnation
             && (self.state, self.verdict, self.addr, &self.tags)

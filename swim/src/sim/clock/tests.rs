@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn a_clock_reads_what_it_was_asked_to_wait_for_and_not_a_moment_later() {
+fn world_returns_the_earliest_time_with_that_reading() {
     for ppm in [-10_000, -9_999, -1, 0, 1, 3, 10_000] {
         let clock = Clock::new(ppm);
         for nanos in [
@@ -24,7 +24,7 @@ fn a_clock_reads_what_it_was_asked_to_wait_for_and_not_a_moment_later() {
 }
 
 #[test]
-fn a_clock_is_off_by_as_much_as_told() {
+fn a_clock_runs_at_the_given_rate() {
     let hour = Time::from_nanos(3_600_000_000_000);
     assert_eq!(Clock::new(10_000).read(hour).as_nanos(), 3_636_000_000_000);
     assert_eq!(Clock::new(-10_000).read(hour).as_nanos(), 3_564_000_000_000);
@@ -33,12 +33,12 @@ fn a_clock_is_off_by_as_much_as_told() {
 
 #[test]
 #[should_panic(expected = "at most 10000 ppm")]
-fn no_clock_is_off_by_more_than_a_hundredth() {
+fn a_rate_error_above_one_percent_panics() {
     Clock::new(10_001);
 }
 
 #[test]
-fn a_clock_goes_on_from_where_it_is_when_its_rate_changes() {
+fn a_clock_is_continuous_when_its_rate_changes() {
     let hours = |count: u64| Time::from_nanos(count * 3_600_000_000_000);
     let seconds = |count: u64| Time::from_nanos(count * 1_000_000_000);
     let mut clock = Clock::new(0);

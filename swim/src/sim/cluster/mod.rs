@@ -1,12 +1,12 @@
 //! The simulated cluster, in which a scenario starts processes, injects faults and observes them.
 
-mod calling;
-mod copying;
-mod hurting;
-mod locking;
-mod looking;
-mod lying;
+mod calls;
+mod faults;
+mod forgery;
+mod inspection;
+mod locks;
 mod processes;
+mod snapshots;
 mod writing;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,12 +15,12 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-pub use copying::Snapshot;
-pub(in crate::sim) use copying::follow;
-pub use hurting::ClockJump;
+pub use faults::ClockJump;
+pub use snapshots::Snapshot;
+pub(in crate::sim) use snapshots::drive_twin;
 
 use super::agenda::Agenda;
-use super::checks::{Circles, Findings, Idle, Ledger};
+use super::checks::{AgreementCheck, Findings, KeyGroups, LivenessCheck};
 use super::dice::Dice;
 use super::disks::Disks;
 use super::drive::SimEvent;
@@ -110,7 +110,7 @@ pub struct Cluster {
     /// Whether new processes get a twin, which snapshots need.
     has_twins: bool,
     /// Host names that fail to resolve for a particular process.
-    unnamed: BTreeSet<(Pid, String)>,
+    unresolvable: BTreeSet<(Pid, String)>,
     /// The number of packets sent to each address.
     pub(super) sent_to: HashMap<SocketAddr, u64>,
     pub(super) buffer: Vec<u8>,
@@ -119,9 +119,9 @@ pub struct Cluster {
     pub(super) news: Vec<(Pid, Event)>,
     pub(super) findings: Findings,
     pub(super) disks: Disks,
-    pub(super) ledger: Ledger,
-    pub(super) circles: Circles,
-    idle: Idle,
+    pub(super) agreement_check: AgreementCheck,
+    pub(super) key_groups: KeyGroups,
+    liveness_check: LivenessCheck,
     /// The offset of each host's wall clock.
     wall_jumps_us: BTreeMap<IpAddr, i64>,
     /// Counts the outputs and exits that may change the result of a condition.
@@ -147,16 +147,16 @@ impl Cluster {
             rosters: RosterCache::shared(),
             names: BTreeMap::new(),
             has_twins: false,
-            unnamed: BTreeSet::new(),
+            unresolvable: BTreeSet::new(),
             sent_to: HashMap::new(),
             buffer: Vec::new(),
             spare: Vec::new(),
             news: Vec::new(),
             findings: Findings::new(options.fail_fast, options.every_step),
             disks: Disks::default(),
-            ledger: Ledger::default(),
-            circles: Circles::default(),
-            idle: Idle::default(),
+            agreement_check: AgreementCheck::default(),
+            key_groups: KeyGroups::default(),
+            liveness_check: LivenessCheck::default(),
             wall_jumps_us: BTreeMap::new(),
             changes: 0,
             options,
@@ -172,11 +172,11 @@ impl Cluster {
 
     /// Makes a name fail to resolve for one process.
     pub fn hide_name(&mut self, pid: Pid, seed: &str) {
-        self.unnamed.insert((pid, seed.to_owned()));
+        self.unresolvable.insert((pid, seed.to_owned()));
     }
 
     pub(super) fn look_up(&self, pid: Pid, seed: &str) -> Vec<SocketAddr> {
-        if self.unnamed.contains(&(pid, seed.to_owned())) {
+        if self.unresolvable.contains(&(pid, seed.to_owned())) {
             return Vec::new();
         }
         let literal = || seed.parse().ok().into_iter().collect();
@@ -212,13 +212,13 @@ impl Cluster {
     pub fn run_for(&mut self, duration: Duration) {
         let end = self.now() + duration;
         while let Some(event) = self.agenda.next_until(end) {
-            self.happen(event);
-            if self.options.watch && self.idle.is_due(self.now()) {
+            self.handle_event(event);
+            if self.options.watch && self.liveness_check.is_due(self.now()) {
                 let (now, disks) = (self.agenda.now(), &self.disks);
-                let is_well = |one: &Process| disks.is_well(one.launch.name.as_str());
+                let is_healthy = |one: &Process| disks.is_healthy(one.launch.name.as_str());
                 let found = &mut self.findings;
-                self.idle
-                    .look(&self.processes, &self.network, is_well, now, found);
+                self.liveness_check
+                    .check(&self.processes, &self.network, is_healthy, now, found);
             }
         }
     }

@@ -39,7 +39,7 @@ impl Cluster {
         } else {
             launch.keeping
         };
-        let memory = self.memory_of(launch.name.as_str(), keeping);
+        let memory = self.stored_state(launch.name.as_str(), keeping);
         let seed = self.dice.seed();
         let read = clock.read(now);
         let node = || {
@@ -58,9 +58,9 @@ impl Cluster {
             .note(now, pid, "launch", launch.name.as_str().as_bytes(), || {
                 &launch.name
             });
-        self.circles.on_launch(pid, &launch);
+        self.key_groups.on_launch(pid, &launch);
         let instance = node.identity().instance;
-        self.circles.on_life(pid, &launch.name, instance);
+        self.key_groups.on_instance(pid, &launch.name, instance);
         let seeds = launch.seeds.clone();
         let process = Process::new(pid, launch, node, clock);
         self.processes.push(Process { twin, ..process });
@@ -155,7 +155,7 @@ impl Cluster {
     pub fn confirm_view(&mut self, pid: Pid) -> Ticket {
         let ticket = self.drive_with(pid, |node, now| node.confirm_view(now));
         // Record the read before draining, because this process may answer it itself.
-        self.ledger.on_asked(pid, ticket);
+        self.agreement_check.on_asked(pid, ticket);
         self.drain(pid);
         ticket
     }
@@ -164,7 +164,7 @@ impl Cluster {
     pub fn set_keys(&mut self, pid: Pid, keys: Option<Keyring>, plaintext: Plaintext) {
         let launch = &mut self.processes[pid.0 as usize].launch;
         (launch.keys, launch.plaintext) = (keys.clone(), plaintext);
-        self.circles.on_keys(pid, launch);
+        self.key_groups.on_keys(pid, launch);
         self.command(pid, |node, now| node.set_keys(keys, plaintext, now));
     }
 
@@ -175,7 +175,7 @@ impl Cluster {
 
     /// Starts a cluster-wide key change.
     pub fn change_keys(&mut self, pid: Pid, change: KeyChange) -> Ticket {
-        self.circles.on_change(pid, &change);
+        self.key_groups.on_change(pid, &change);
         self.command(pid, |node, now| node.change_keys(change, now))
     }
 

@@ -1,7 +1,7 @@
 use super::*;
 
 #[test]
-fn topics_draw_apart_and_the_same_again() {
+fn topics_are_independent_and_repeatable() {
     let first = |seed, topic| Dice::of_topic(seed, topic).seed();
     assert_eq!(first(1, "crash"), first(1, "crash"));
     let all = [
@@ -16,7 +16,7 @@ fn topics_draw_apart_and_the_same_again() {
 }
 
 #[test]
-fn what_cannot_happen_draws_nothing() {
+fn certain_outcomes_consume_no_randomness() {
     let mut dice = Dice::new(1);
     assert!(!dice.chance(0.0));
     let moment = Duration::from_millis(3);

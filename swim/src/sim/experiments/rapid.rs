@@ -11,7 +11,7 @@ const PAPER: &str = "Rapid, USENIX ATC 2018";
 const MUSTER: &[Row] = &[row("Muster", Config::lan, false)];
 
 /// The number of faulty members.
-const HURT: usize = 10;
+const FAULTY: usize = 10;
 
 /// E5: bootstrap.
 pub(super) static BOOTSTRAP: Experiment = Experiment {
@@ -132,7 +132,7 @@ pub(super) static DEAF: Experiment = Experiment {
     repetitions: 1,
     rows: MUSTER,
     set_ups: |scale| {
-        let step = Step::once(Duration::ZERO, Whom::Some(HURT), loss(1.0, 0.0));
+        let step = Step::once(Duration::ZERO, Whom::Some(FAULTY), loss(1.0, 0.0));
         let step = step.lasting(Duration::from_secs(20));
         vec![lossy(
             scale,
@@ -163,7 +163,7 @@ pub(super) static MUTE: Experiment = Experiment {
     repetitions: 1,
     rows: MUSTER,
     set_ups: |scale| {
-        let step = Step::once(Duration::ZERO, Whom::Some(HURT), loss(0.0, 0.8));
+        let step = Step::once(Duration::ZERO, Whom::Some(FAULTY), loss(0.0, 0.8));
         vec![lossy(scale, 300, step)]
     },
     columns: FLAPPING,
@@ -241,7 +241,7 @@ fn settled(scale: Scale, seconds: u64) -> Scenario {
 fn crashes(scale: Scale) -> Vec<SetUp> {
     let faults = [Fault::Crash, loss(1.0, 1.0)];
     let set_up = |(key, fault): (usize, &Fault)| {
-        let step = Step::once(Duration::from_secs(1), Whom::Some(HURT), fault.clone());
+        let step = Step::once(Duration::from_secs(1), Whom::Some(FAULTY), fault.clone());
         SetUp {
             key: key as u64,
             scenario: settled(scale, 30).step(step),
@@ -285,7 +285,7 @@ fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
     // Members that are cut off see all others disappear, so count only sizes near the full size.
     let sizes = outcomes().map(|outcome| {
         let whole = outcome.sizes.keys().max().copied().unwrap_or(0);
-        let near = outcome.sizes.keys().filter(|size| **size + HURT >= whole);
+        let near = outcome.sizes.keys().filter(|size| **size + FAULTY >= whole);
         near.count()
     });
     let changes = outcomes().map(|outcome| outcome.changes.0).max();
@@ -307,7 +307,7 @@ fn crash_figures(results: &[Result<'_>]) -> Vec<String> {
 
 fn flapping_figures(results: &[Result<'_>]) -> Vec<String> {
     let outcomes = || results.iter().map(|result| result.outcome);
-    let first_time = || outcomes().flat_map(|outcome| outcome.fates.iter().take(HURT));
+    let first_time = || outcomes().flat_map(|outcome| outcome.fates.iter().take(FAULTY));
     let everywhere: Vec<_> = first_time().filter_map(|fate| fate.everywhere).collect();
     let all = everywhere.len() == first_time().count();
     let worst = everywhere.iter().max().copied().filter(|_| all);

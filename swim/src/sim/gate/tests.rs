@@ -3,7 +3,7 @@ use std::time::Duration;
 use crate::sim::{Cluster, Launch, Options};
 
 #[test]
-fn what_was_held_is_taken_one_after_the_other_with_timers_between() {
+fn held_messages_are_handled_one_at_a_time_between_timers() {
     let mut cluster = Cluster::new(
         1,
         Options {

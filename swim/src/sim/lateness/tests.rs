@@ -3,23 +3,23 @@ use super::*;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[test]
-fn asking_twice_does_not_make_a_wake_up_sooner() {
+fn the_delay_is_drawn_once_per_deadline() {
     let mut dice = Dice::new(1);
     let mut late = Lateness::new(SECOND..SECOND * 9, Range::default());
     let (one, other) = (Time::ZERO, Time::ZERO + SECOND);
-    let drawn = late.of_wake(one, &mut dice);
+    let drawn = late.wake_delay(one, &mut dice);
     assert!((SECOND..SECOND * 9).contains(&drawn));
-    assert!((0..100).all(|_| late.of_wake(one, &mut dice) == drawn));
-    assert_ne!(late.of_wake(other, &mut dice), drawn);
-    assert!(late.spares_inputs());
+    assert!((0..100).all(|_| late.wake_delay(one, &mut dice) == drawn));
+    assert_ne!(late.wake_delay(other, &mut dice), drawn);
+    assert!(late.has_no_input_delay());
 }
 
 #[test]
-fn what_arrives_meanwhile_waits_for_the_same_turn() {
+fn queued_inputs_share_one_turn() {
     let mut dice = Dice::new(1);
     let mut late = Lateness::new(Range::default(), SECOND..SECOND * 2);
-    assert!(!late.spares_inputs());
-    assert_eq!(late.of_wake(Time::ZERO, &mut dice), Duration::ZERO);
+    assert!(!late.has_no_input_delay());
+    assert_eq!(late.wake_delay(Time::ZERO, &mut dice), Duration::ZERO);
     let turn = late
         .next_turn(Time::ZERO, &mut dice)
         .expect("no turn is scheduled yet");

@@ -7,31 +7,31 @@ use crate::time::Time;
 /// When a link was last sampled, and whether it was in a burst then. Only packets sample it, so an
 /// idle link costs nothing.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Weather {
-    looked: Option<(Time, bool)>,
+pub(super) struct BurstState {
+    last_sample: Option<(Time, bool)>,
 }
 
-impl Weather {
+impl BurstState {
     /// Draws whether the link is in a burst at `now`, given the previous sample.
     ///
     /// The influence of the previous sample decays at the rate `1/lasts + 1/gap`.
-    pub(super) fn look(&mut self, burst: &Burst, now: Time, dice: &mut Dice) -> bool {
+    pub(super) fn sample(&mut self, burst: &Burst, now: Time, dice: &mut Dice) -> bool {
         let gap = burst.every.saturating_sub(burst.lasts).as_secs_f64();
         let lasts = burst.lasts.as_secs_f64();
         let often = lasts / (lasts + gap);
-        let probability = match self.looked {
+        let probability = match self.last_sample {
             None => often,
-            Some((before, stormy)) => {
+            Some((before, in_burst)) => {
                 let passed = now.since(before).as_secs_f64();
                 let remembers = e_to_minus(passed * (1.0 / lasts + 1.0 / gap));
-                let was = if stormy { 1.0 } else { 0.0 };
+                let was = if in_burst { 1.0 } else { 0.0 };
                 often + (was - often) * remembers
             }
         };
-        let stormy = dice.chance(probability);
-        let at = self.looked.map_or(now, |(before, _)| before.max(now));
-        self.looked = Some((at, stormy));
-        stormy
+        let in_burst = dice.chance(probability);
+        let at = self.last_sample.map_or(now, |(before, _)| before.max(now));
+        self.last_sample = Some((at, in_burst));
+        in_burst
     }
 }
 

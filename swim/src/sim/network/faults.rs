@@ -154,7 +154,7 @@ impl Quantiles {
 }
 
 /// The longest delay of a healthy network.
-const MILD: Duration = Duration::from_millis(300);
+const HEALTHY_DELAY_MAX: Duration = Duration::from_millis(300);
 
 /// The upper limit for `latency` and `reorder_by`.
 const DELAY_MAX: Duration = Duration::from_secs(60);
@@ -185,15 +185,19 @@ impl Faults {
         }
     }
 
-    /// Whether nearly all packets arrive within [`MILD`].
-    pub(super) fn are_mild(&self) -> bool {
+    /// Whether nearly all packets arrive within [`HEALTHY_DELAY_MAX`].
+    pub(super) fn are_healthy(&self) -> bool {
         let slowest = match &self.latency {
             Latency::Uniform(range) => range.end,
             Latency::Quantiles(quantiles) => quantiles.p99,
         };
-        let held_back = self.reorder > 0.01 && self.reorder_by > MILD;
+        let held_back = self.reorder > 0.01 && self.reorder_by > HEALTHY_DELAY_MAX;
         let lossless = self.datagram_loss == 0.0 && self.burst.is_none() && self.mtu.is_none();
-        self.loss <= 0.05 && lossless && self.bandwidth.is_none() && slowest <= MILD && !held_back
+        self.loss <= 0.05
+            && lossless
+            && self.bandwidth.is_none()
+            && slowest <= HEALTHY_DELAY_MAX
+            && !held_back
     }
 
     /// Returns an error for every value that is out of range, in field order.

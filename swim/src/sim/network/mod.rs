@@ -16,7 +16,7 @@ pub use faults::{Bandwidth, Burst, FaultError, Faults, Latency, Quantiles};
 
 use super::dice::Dice;
 use crate::time::Time;
-use burst::Weather;
+use burst::BurstState;
 use uplink::Uplink;
 
 /// A network of hosts, identified by IP address. Initially, all hosts can reach each other.
@@ -26,11 +26,11 @@ use uplink::Uplink;
 pub struct Network {
     everywhere: Faults,
     /// The index of each host that has ever needed its own state.
-    places: HashMap<IpAddr, Place>,
+    indexes: HashMap<IpAddr, HostIndex>,
     hosts: Vec<Host>,
-    links: HashMap<(Place, Place), Faults>,
-    cuts: HashSet<(Place, Place)>,
-    weather: HashMap<(Place, Place), Weather>,
+    links: HashMap<(HostIndex, HostIndex), Faults>,
+    cuts: HashSet<(HostIndex, HostIndex)>,
+    bursts: HashMap<(HostIndex, HostIndex), BurstState>,
     /// Whether any link or host has its own faults. If not, packets skip the lookups.
     mixed: bool,
     /// The number of hosts that are powered off.
@@ -38,7 +38,7 @@ pub struct Network {
 }
 
 /// An index into [`Network::hosts`].
-type Place = u32;
+type HostIndex = u32;
 
 /// The state of one host.
 #[derive(Clone, Debug, Default)]
@@ -89,7 +89,7 @@ impl Network {
 
     /// The faults of one link in one direction. The link stops following [`Network::faults`].
     pub fn link(&mut self, from: IpAddr, to: IpAddr) -> &mut Faults {
-        let link = (self.place(from), self.place(to));
+        let link = (self.index(from), self.index(to));
         self.mixed = true;
         self.links
             .entry(link)
@@ -98,7 +98,7 @@ impl Network {
 
     /// Drops all packets from one host to another. The reverse direction is unaffected.
     pub fn cut(&mut self, from: IpAddr, to: IpAddr) {
-        let link = (self.place(from), self.place(to));
+        let link = (self.index(from), self.index(to));
         self.mixed = true;
         self.cuts.insert(link);
     }
@@ -119,7 +119,7 @@ impl Network {
 
     /// Removes the cut and the faults of one link in one direction.
     pub fn mend(&mut self, from: IpAddr, to: IpAddr) {
-        let link = (self.place(from), self.place(to));
+        let link = (self.index(from), self.index(to));
         self.cuts.remove(&link);
         self.links.remove(&link);
     }
@@ -167,7 +167,7 @@ impl Network {
     pub fn heal(&mut self) {
         self.links.clear();
         self.cuts.clear();
-        self.weather.clear();
+        self.bursts.clear();
         for host in &mut self.hosts {
             *host = Host {
                 down: host.down,
@@ -182,14 +182,14 @@ impl Network {
     /// Routes a host's incoming streams through a local proxy, as a service mesh does. The host
     /// sees the proxy's address instead of the caller's.
     pub fn put_proxy_before(&mut self, host: IpAddr) {
-        let place = self.place(host);
-        self.hosts[place as usize].proxied = true;
+        let index = self.index(host);
+        self.hosts[index as usize].proxied = true;
     }
 
     /// The peer address that a process on `host` sees for an incoming stream.
-    pub(super) fn seen_caller(&self, caller: SocketAddr, host: IpAddr) -> SocketAddr {
-        let place = self.places.get(&host);
-        let proxied = place.is_some_and(|place| self.hosts[*place as usize].proxied);
+    pub(super) fn peer_address(&self, caller: SocketAddr, host: IpAddr) -> SocketAddr {
+        let index = self.indexes.get(&host);
+        let proxied = index.is_some_and(|index| self.hosts[*index as usize].proxied);
         let addr = if proxied {
             Ipv4Addr::new(127, 0, 0, 6).into()
         } else {
@@ -200,8 +200,8 @@ impl Network {
 
     /// Powers a host off or on.
     pub(super) fn set_down(&mut self, host: IpAddr, down: bool) {
-        let place = self.place(host);
-        let host = &mut self.hosts[place as usize];
+        let index = self.index(host);
+        let host = &mut self.hosts[index as usize];
         if host.down != down {
             host.down = down;
             self.down = if down { self.down + 1 } else { self.down - 1 };
@@ -228,13 +228,13 @@ impl Network {
     }
 
     /// Whether nearly all packets from one host to another arrive promptly.
-    pub(super) fn is_good(&self, from: IpAddr, to: IpAddr) -> bool {
+    pub(super) fn is_healthy(&self, from: IpAddr, to: IpAddr) -> bool {
         let loses = |host: Option<&Host>| host.is_some_and(|host| host.losses != (0.0, 0.0));
         self.is_open(from, to)
             && (from == to
                 || !loses(self.host(from))
                     && !loses(self.host(to))
-                    && self.faults_of(from, to).are_mild())
+                    && self.faults_of(from, to).are_healthy())
     }
 
     /// The delay of each copy of a datagram. Empty if it is lost.
@@ -295,7 +295,7 @@ impl Network {
     }
 
     /// Whether the bandwidth between two hosts is limited.
-    pub(super) fn is_narrow(&self, from: IpAddr, to: IpAddr) -> bool {
+    pub(super) fn is_bandwidth_limited(&self, from: IpAddr, to: IpAddr) -> bool {
         from != to && self.faults_of(from, to).bandwidth.is_some()
     }
 
@@ -339,15 +339,15 @@ impl Network {
             }
         }
         let Some(burst) = burst else { return false };
-        let link = (self.place(packet.from), self.place(packet.to));
-        let present = self.weather.entry(link).or_default();
+        let link = (self.index(packet.from), self.index(packet.to));
+        let present = self.bursts.entry(link).or_default();
         // A retransmission samples a future time, which must not affect packets sent before then.
         let mut future = *present;
-        let weather = match attempt {
+        let bursts = match attempt {
             Try::First => present,
             Try::Again => &mut future,
         };
-        weather.look(&burst, packet.at + after, dice) && dice.chance(burst.loss)
+        bursts.sample(&burst, packet.at + after, dice) && dice.chance(burst.loss)
     }
 
     fn faults_of(&self, from: IpAddr, to: IpAddr) -> &Faults {
@@ -364,13 +364,13 @@ impl Network {
         !self.cuts.is_empty() && link().is_some_and(|link| self.cuts.contains(&link))
     }
 
-    fn link_of(&self, from: IpAddr, to: IpAddr) -> Option<(Place, Place)> {
-        Some((*self.places.get(&from)?, *self.places.get(&to)?))
+    fn link_of(&self, from: IpAddr, to: IpAddr) -> Option<(HostIndex, HostIndex)> {
+        Some((*self.indexes.get(&from)?, *self.indexes.get(&to)?))
     }
 
     fn host(&self, host: IpAddr) -> Option<&Host> {
-        let place = self.places.get(&host)?;
-        self.hosts.get(*place as usize)
+        let index = self.indexes.get(&host)?;
+        self.hosts.get(*index as usize)
     }
 
     /// A host's state, for setting a fault.
@@ -380,17 +380,17 @@ impl Network {
     }
 
     fn host_at(&mut self, host: IpAddr) -> &mut Host {
-        let place = self.place(host);
-        &mut self.hosts[place as usize]
+        let index = self.index(host);
+        &mut self.hosts[index as usize]
     }
 
-    fn place(&mut self, host: IpAddr) -> Place {
-        let next = Place::try_from(self.hosts.len()).expect("fewer than 2^32 hosts");
-        let place = *self.places.entry(host).or_insert(next);
-        if place == next {
+    fn index(&mut self, host: IpAddr) -> HostIndex {
+        let next = HostIndex::try_from(self.hosts.len()).expect("fewer than 2^32 hosts");
+        let index = *self.indexes.entry(host).or_insert(next);
+        if index == next {
             self.hosts.push(Host::default());
         }
-        place
+        index
     }
 }
 

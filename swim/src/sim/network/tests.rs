@@ -19,7 +19,7 @@ fn packet(from: u8, to: u8, bytes: usize, at: Time) -> Packet {
 }
 
 #[test]
-fn datagrams_meet_the_faults_of_their_link() {
+fn link_faults_apply_to_datagrams() {
     let mut dice = Dice::new(1);
     let mut network = Network::default();
     let count = |network: &mut Network, dice: &mut Dice, from, to| {
@@ -102,7 +102,7 @@ fn arrive(network: &mut Network, count: usize, from: u8, to: u8) -> usize {
 }
 
 #[test]
-fn faults_that_are_off_draw_nothing() {
+fn disabled_faults_consume_no_randomness() {
     let mut dice = Dice::new(1);
     let mut network = exact(Faults::default());
     for _ in 0..10 {
@@ -127,7 +127,7 @@ fn a_loss_of_datagrams_leaves_streams_alone() {
 }
 
 #[test]
-fn a_host_can_lose_what_it_hears_or_what_it_says() {
+fn a_host_can_lose_incoming_or_outgoing_packets() {
     let mut network = exact(Faults::default());
     network.lose(host(1), 0.5, 0.2);
     let counts = |network: &mut Network| {
@@ -152,7 +152,7 @@ fn a_host_can_lose_what_it_hears_or_what_it_says() {
 }
 
 #[test]
-fn two_that_are_separated_both_reach_a_third() {
+fn separated_hosts_both_reach_a_third() {
     let mut network = Network::default();
     network.separate(&[host(1)], &[host(3), host(1)]);
     let open = |network: &Network| {
@@ -168,7 +168,7 @@ fn two_that_are_separated_both_reach_a_third() {
 }
 
 #[test]
-fn a_link_can_be_slower_than_all_others_and_is_mended() {
+fn a_link_can_have_its_own_latency_until_it_is_repaired() {
     let mut network = exact(Faults::default());
     network.link(host(1), host(2)).latency = (5 * MS..5 * MS).into();
     let delay = |network: &mut Network, from, to| {
@@ -181,7 +181,7 @@ fn a_link_can_be_slower_than_all_others_and_is_mended() {
 }
 
 #[test]
-fn bursts_lose_packets_in_a_row_on_each_link_by_itself() {
+fn bursts_lose_consecutive_packets_independently_per_link() {
     let mut network = exact(Faults {
         burst: Some(Burst {
             loss: 1.0,
@@ -226,7 +226,7 @@ fn bursts_lose_packets_in_a_row_on_each_link_by_itself() {
 }
 
 #[test]
-fn what_a_segment_meets_later_is_not_todays_weather() {
+fn a_retransmission_does_not_change_the_current_burst_state() {
     for seed in 0..200 {
         let mut network = exact(Faults {
             burst: Some(Burst {
@@ -258,7 +258,7 @@ fn narrow() -> Network {
 }
 
 #[test]
-fn datagrams_wait_behind_each_other_and_what_does_not_fit_is_dropped() {
+fn datagrams_queue_and_are_dropped_when_the_queue_is_full() {
     let mut network = narrow();
     let mut dice = Dice::new(1);
     let mut send = |at: Duration, from, to| {
@@ -281,7 +281,7 @@ fn datagrams_wait_behind_each_other_and_what_does_not_fit_is_dropped() {
 }
 
 #[test]
-fn segments_wait_without_end_and_leave_room_for_datagrams() {
+fn segments_are_never_dropped_and_leave_room_for_datagrams() {
     let mut network = narrow();
     let mut dice = Dice::new(1);
     let segment = |network: &mut Network, dice: &mut Dice| {
@@ -321,7 +321,7 @@ fn datagrams_larger_than_the_mtu_vanish() {
 }
 
 #[test]
-fn lost_packets_that_open_a_connection_cost_a_second() {
+fn lost_handshake_packets_back_off_from_one_second() {
     let mut network = exact(Faults {
         loss: 0.5,
         ..Faults::default()
@@ -337,7 +337,7 @@ fn lost_packets_that_open_a_connection_cost_a_second() {
 }
 
 #[test]
-fn quantiles_are_met() {
+fn drawn_latencies_match_the_quantiles() {
     let quantiles = Quantiles {
         min: 2 * MS,
         median: 10 * MS,
@@ -369,7 +369,7 @@ fn quantiles_are_met() {
 }
 
 #[test]
-fn every_fault_out_of_its_range_is_named() {
+fn every_value_out_of_range_is_reported() {
     assert_eq!(Faults::default().check(), []);
     let good = Faults {
         latency: Latency::Quantiles(Quantiles {

@@ -17,11 +17,11 @@ pub struct BuiltIn {
     pub members: usize,
     /// The minimum number of members.
     pub least: usize,
-    build: fn(&Surroundings<'_>) -> Plan,
+    build: fn(&Parameters<'_>) -> Plan,
 }
 
 /// The parameters that a scenario adapts to.
-struct Surroundings<'a> {
+struct Parameters<'a> {
     members: usize,
     config: &'a Config,
     network: &'a Faults,
@@ -120,7 +120,7 @@ impl BuiltIn {
 
     /// Builds the scenario for this cluster size, these settings and this network.
     pub fn scenario(&self, members: usize, config: &Config, network: &Faults) -> Scenario {
-        let Plan { duration, steps } = (self.build)(&Surroundings {
+        let Plan { duration, steps } = (self.build)(&Parameters {
             members,
             config,
             network,
@@ -158,29 +158,29 @@ impl Plan {
     }
 }
 
-fn crash(around: &Surroundings<'_>) -> Plan {
-    let some = Whom::Some(around.members.saturating_sub(1).clamp(1, 3));
+fn crash(parameters: &Parameters<'_>) -> Plan {
+    let some = Whom::Some(parameters.members.saturating_sub(1).clamp(1, 3));
     let killed = Step {
         spacing: SECOND * 5,
         ..Step::once(ONSET, some, Fault::Crash)
     };
-    Plan::of(SECOND * 15 + around.patience(), [killed])
+    Plan::of(SECOND * 15 + parameters.detection_time(), [killed])
 }
 
-fn mass_crash(around: &Surroundings<'_>) -> Plan {
+fn mass_crash(parameters: &Parameters<'_>) -> Plan {
     let off = Step::once(ONSET, Whom::Share(1.0 / 3.0), Fault::CrashHost);
-    Plan::of(ONSET + around.patience(), [off])
+    Plan::of(ONSET + parameters.detection_time(), [off])
 }
 
-fn partition(around: &Surroundings<'_>) -> Plan {
+fn partition(parameters: &Parameters<'_>) -> Plan {
     let apart = Step::once(ONSET, Whom::Share(0.5), Fault::Partition).lasting(SECOND * 60);
-    let healing = around.config.reconnect_interval.saturating_mul(2);
-    let duration = healing.saturating_add(SECOND * 65 + around.patience());
+    let healing = parameters.config.reconnect_interval.saturating_mul(2);
+    let duration = healing.saturating_add(SECOND * 65 + parameters.detection_time());
     Plan::of(duration, [apart])
 }
 
 /// From Rapid (USENIX ATC 2018, section 7.2), which toggles iptables rules on the INPUT chain.
-fn flip_flop(around: &Surroundings<'_>) -> Plan {
+fn flip_flop(parameters: &Parameters<'_>) -> Plan {
     let deaf = Fault::Loss {
         incoming: 1.0,
         outgoing: 0.0,
@@ -188,13 +188,13 @@ fn flip_flop(around: &Surroundings<'_>) -> Plan {
     let step = Step::once(ONSET, Whom::Share(0.1), deaf)
         .lasting(SECOND * 20)
         .repeated(SECOND * 40, Some(6));
-    Plan::of(SECOND * 245 + around.patience(), [step])
+    Plan::of(SECOND * 245 + parameters.detection_time(), [step])
 }
 
-fn lossy(around: &Surroundings<'_>) -> Plan {
+fn lossy(parameters: &Parameters<'_>) -> Plan {
     let datagrams = Faults {
         datagram_loss: 0.25,
-        ..around.network.clone()
+        ..parameters.network.clone()
     };
     let bursts = Faults {
         burst: Some(Burst {
@@ -202,34 +202,37 @@ fn lossy(around: &Surroundings<'_>) -> Plan {
             lasts: SECOND,
             every: SECOND * 10,
         }),
-        ..around.network.clone()
+        ..parameters.network.clone()
     };
     let steps = [(ONSET, datagrams), (SECOND * 70, bursts)]
         .map(|(at, faults)| Step::once(at, Whom::All, Fault::Network(faults)).lasting(SECOND * 60));
-    Plan::of(SECOND * 130 + around.patience(), steps)
+    Plan::of(SECOND * 130 + parameters.detection_time(), steps)
 }
 
-fn slow_members(around: &Surroundings<'_>) -> Plan {
+fn slow_members(parameters: &Parameters<'_>) -> Plan {
     let tenth = || Whom::Share(0.1);
     let starved = Step::once(ONSET, tenth(), Fault::Starve(SECOND / 2)).lasting(SECOND * 60);
     let stopped = Step::once(ONSET, tenth(), Fault::Pause)
         .lasting(SECOND * 2)
         .repeated(SECOND * 5 / 2, Some(24));
-    Plan::of(SECOND * 65 + around.patience(), [starved, stopped])
+    Plan::of(
+        SECOND * 65 + parameters.detection_time(),
+        [starved, stopped],
+    )
 }
 
 /// The restarts take two minutes in total, so their rate grows with the number of members.
-fn rolling_restart(around: &Surroundings<'_>) -> Plan {
-    let count = u32::try_from(around.members.max(1)).unwrap_or(u32::MAX);
+fn rolling_restart(parameters: &Parameters<'_>) -> Plan {
+    let count = u32::try_from(parameters.members.max(1)).unwrap_or(u32::MAX);
     let restarts = Step {
         spacing: SECOND * 120 / count,
         ..Step::once(ONSET, Whom::All, Fault::Restart)
     };
-    Plan::of(SECOND * 125 + around.patience(), [restarts])
+    Plan::of(SECOND * 125 + parameters.detection_time(), [restarts])
 }
 
-fn churn(around: &Surroundings<'_>) -> Plan {
-    let some = || Whom::Some((around.members / 50).max(1));
+fn churn(parameters: &Parameters<'_>) -> Plan {
+    let some = || Whom::Some((parameters.members / 50).max(1));
     let each_time = |at: u32, what: Fault| Step {
         redraw: true,
         ..Step::once(SECOND * at, some(), what).repeated(SECOND * 20, Some(9))
@@ -239,12 +242,12 @@ fn churn(around: &Surroundings<'_>) -> Plan {
         each_time(10, Fault::Crash).lasting(SECOND * 10),
         each_time(15, Fault::Leave),
     ];
-    Plan::of(SECOND * 180 + around.patience(), steps)
+    Plan::of(SECOND * 180 + parameters.detection_time(), steps)
 }
 
-impl Surroundings<'_> {
-    fn patience(&self) -> Duration {
-        patience(self.members, self.config)
+impl Parameters<'_> {
+    fn detection_time(&self) -> Duration {
+        detection_time(self.members, self.config)
     }
 }
 
@@ -252,13 +255,13 @@ impl Surroundings<'_> {
 /// allows for reconnecting to lost members and detecting dead ones, and is at least two minutes.
 pub fn time_to_agree(members: usize, config: &Config) -> Duration {
     let contacts = config.reconnect_interval.saturating_mul(4);
-    let all = contacts.saturating_add(patience(members, config));
-    all.clamp(SECOND * 120, PATIENCE_MAX)
+    let all = contacts.saturating_add(detection_time(members, config));
+    all.clamp(SECOND * 120, WAIT_MAX)
 }
 
 /// Enough time for all members to detect a silent host: the wait for its next probe, the direct and
 /// indirect probe timeouts, and the longest suspicion.
-fn patience(members: usize, config: &Config) -> Duration {
+fn detection_time(members: usize, config: &Config) -> Duration {
     // Suspicions grow with log10(members). The digit count is an upper bound that is the same on
     // every machine.
     let digits = members.max(10).to_string().len() as u32;
@@ -268,13 +271,13 @@ fn patience(members: usize, config: &Config) -> Duration {
     let all = rounds
         .saturating_add(config.probe_timeout_max.saturating_mul(2))
         .saturating_add(suspicion.saturating_mul(digits))
-        .min(PATIENCE_MAX);
+        .min(WAIT_MAX);
     // Whole seconds read better in a report.
     Duration::from_secs(all.as_secs()) + ONSET * 2
 }
 
 /// Longer than any valid settings require.
-const PATIENCE_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
+const WAIT_MAX: Duration = Duration::from_secs(365 * 24 * 3600);
 
 #[cfg(test)]
 mod tests;

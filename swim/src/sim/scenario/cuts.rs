@@ -3,13 +3,13 @@
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::faults::Lasting;
+use super::faults::ActiveFault;
 use super::run::{Due, Run};
 use super::{Fault, Whom};
 
 /// An active cut, and the step that caused it.
 #[derive(Clone, Debug)]
-pub(super) struct Severed {
+pub(super) struct ActiveCut {
     step: usize,
     these: Vec<usize>,
     others: Vec<usize>,
@@ -45,45 +45,45 @@ impl Run {
     }
 
     /// Begins a step's cut.
-    pub(super) fn sever(&mut self, step: usize, sides: &Sides, lasts: Option<Duration>) {
+    pub(super) fn begin_cut(&mut self, step: usize, sides: &Sides, lasts: Option<Duration>) {
         let now = self.cluster.now();
         let fault = self.scenario.steps[step].what.clone();
         // If some members are cut off from all others, the others still count as healthy.
         let all = fault.others() == Some(&Whom::All);
         let others = sides.others.iter().filter(|_| !all);
         for member in sides.these.iter().chain(others) {
-            self.measure.hurt(*member, fault.as_str(), now);
-            self.lasting[*member].push(Lasting::of(step, fault.clone()));
+            self.measure.fault_began(*member, fault.as_str(), now);
+            self.lasting[*member].push(ActiveFault::of(step, fault.clone()));
         }
-        self.severed.push(Severed {
+        self.cuts.push(ActiveCut {
             step,
             these: sides.these.clone(),
             others: sides.others.clone(),
             both_ways: matches!(fault, Fault::PartialPartition(_)),
         });
-        self.cut_as_severed();
+        self.apply_cuts();
         if let Some(lasts) = lasts {
             self.plan(now + lasts, Due::End(step, 0));
         }
     }
 
     /// Ends a step's cut.
-    pub(super) fn mend(&mut self, step: usize) {
-        self.severed.retain(|severed| severed.step != step);
-        self.cut_as_severed();
+    pub(super) fn end_cut(&mut self, step: usize) {
+        self.cuts.retain(|cuts| cuts.step != step);
+        self.apply_cuts();
         for member in 0..self.members.len() {
-            self.let_go(member, step);
+            self.clear_fault(member, step);
         }
     }
 
-    fn cut_as_severed(&mut self) {
+    fn apply_cuts(&mut self) {
         let host = |member: &usize| self.cluster.host(self.members[*member]);
         let mut pairs: Vec<(IpAddr, IpAddr)> = Vec::new();
-        for severed in &self.severed {
-            for one in severed.these.iter().map(host) {
-                for other in severed.others.iter().map(host) {
+        for cuts in &self.cuts {
+            for one in cuts.these.iter().map(host) {
+                for other in cuts.others.iter().map(host) {
                     pairs.push((one, other));
-                    if severed.both_ways {
+                    if cuts.both_ways {
                         pairs.push((other, one));
                     }
                 }

@@ -11,32 +11,32 @@ use crate::sim::{Condition, Pid};
 
 /// An active fault, and the step that caused it.
 #[derive(Clone, Debug)]
-pub(super) struct Lasting {
+pub(super) struct ActiveFault {
     step: usize,
     fault: Fault,
 }
 
-impl Lasting {
-    pub(super) fn of(step: usize, fault: Fault) -> Lasting {
-        Lasting { step, fault }
+impl ActiveFault {
+    pub(super) fn of(step: usize, fault: Fault) -> ActiveFault {
+        ActiveFault { step, fault }
     }
 }
 
 /// The interval for polling whether a leaving member has exited and can be restarted.
-const GOODBYE: Duration = Duration::from_millis(100);
+const LEAVE_POLL: Duration = Duration::from_millis(100);
 
 impl Run {
-    pub(super) fn part_from(&mut self, step: usize, chosen: &[usize]) {
+    pub(super) fn begin_partition(&mut self, step: usize, chosen: &[usize]) {
         let now = self.cluster.now();
         let lasts = self.scenario.steps[step].lasts;
         let pids: Vec<Pid> = chosen.iter().map(|at| self.members[*at]).collect();
         self.cluster.partition(&pids);
         for member in chosen {
-            self.measure.hurt(*member, "partition", now);
+            self.measure.fault_began(*member, "partition", now);
             let fault = Fault::Partition;
-            self.lasting[*member].push(Lasting { step, fault });
+            self.lasting[*member].push(ActiveFault { step, fault });
         }
-        self.measure.part(chosen);
+        self.measure.begin_partition(chosen);
         if let (Some(lasts), Some(first)) = (lasts, chosen.first()) {
             self.plan(now + lasts, Due::End(step, *first));
         }
@@ -47,12 +47,12 @@ impl Run {
         let step = &self.scenario.steps[number];
         let (fault, lasts) = (step.what.clone(), step.lasts);
         // Faults do not affect a member that is down, and a paused member cannot leave.
-        let goodbye = fault == Fault::Leave;
-        if !self.is_up(member) || (goodbye && !self.is_running(member)) {
+        let is_leave = fault == Fault::Leave;
+        if !self.is_up(member) || (is_leave && !self.is_running(member)) {
             return;
         }
         if !fault.is_harmless() {
-            self.measure.hurt(member, fault.as_str(), now);
+            self.measure.fault_began(member, fault.as_str(), now);
         }
         let pid = self.members[member];
         match &fault {
@@ -79,11 +79,11 @@ impl Run {
                 unreachable!("`occur` handles the faults that do not apply to a single member")
             }
         }
-        self.lasting[member].push(Lasting {
+        self.lasting[member].push(ActiveFault {
             step: number,
             fault,
         });
-        self.shape(member);
+        self.apply_faults(member);
         if let Some(lasts) = lasts {
             self.plan(now + lasts, Due::End(number, member));
         }
@@ -95,15 +95,15 @@ impl Run {
             Fault::Network(_) => *self.cluster.network().faults() = self.scenario.network.clone(),
             Fault::Partition => {
                 self.cluster.network().partition(&[]);
-                self.measure.unite(now);
+                self.measure.end_partition(now);
                 for member in 0..self.members.len() {
-                    self.let_go(member, number);
+                    self.clear_fault(member, number);
                 }
             }
-            Fault::Cut(_) | Fault::PartialPartition(_) => self.mend(number),
+            Fault::Cut(_) | Fault::PartialPartition(_) => self.end_cut(number),
             Fault::Leave if self.is_up(member) && self.has(member, number) => {
                 // The member is still leaving.
-                self.plan(now + GOODBYE, Due::End(number, member));
+                self.plan(now + LEAVE_POLL, Due::End(number, member));
             }
             Fault::Crash
             | Fault::CrashHost
@@ -117,7 +117,7 @@ impl Run {
             | Fault::ClockRate(_)
             | Fault::ClockJump(_)
             | Fault::Restart
-            | Fault::Join => self.let_go(member, number),
+            | Fault::Join => self.clear_fault(member, number),
         }
     }
 
@@ -128,7 +128,7 @@ impl Run {
     }
 
     /// Ends a step's fault for a member, if the member has it.
-    pub(super) fn let_go(&mut self, member: usize, step: usize) {
+    pub(super) fn clear_fault(&mut self, member: usize, step: usize) {
         if !self.has(member, step) {
             return;
         }
@@ -136,9 +136,9 @@ impl Run {
         if ends(&self.scenario.steps[step].what) && !self.is_up(member) {
             return self.restart(member);
         }
-        self.shape(member);
+        self.apply_faults(member);
         if !self.scenario.steps[step].what.is_harmless() {
-            self.if_well(member);
+            self.note_if_healthy(member);
         }
     }
 
@@ -153,14 +153,14 @@ impl Run {
             let of_process = matches!(fault, Fault::Pause | Fault::Block | Fault::BlockProber);
             !of_process && !ends(fault)
         });
-        self.shape(member);
-        self.if_well(member);
+        self.apply_faults(member);
+        self.note_if_healthy(member);
     }
 
-    fn if_well(&mut self, member: usize) {
+    fn note_if_healthy(&mut self, member: usize) {
         let mut lasting = self.lasting[member].iter();
         if lasting.all(|lasting| lasting.fault.is_harmless()) {
-            self.measure.well(member, self.cluster.now());
+            self.measure.recovered(member, self.cluster.now());
         }
     }
 
@@ -168,9 +168,9 @@ impl Run {
     pub(super) fn end_all(&mut self) {
         for member in 0..self.members.len() {
             self.lasting[member].retain(|lasting| ends(&lasting.fault));
-            self.shape(member);
+            self.apply_faults(member);
         }
-        self.severed.clear();
+        self.cuts.clear();
         self.cluster.network().heal();
         let links = self.scenario.network.without_loss();
         *self.cluster.network().faults() = links;
@@ -183,7 +183,7 @@ impl Run {
     }
 
     /// Brings a member's process into the state that its active faults require.
-    fn shape(&mut self, member: usize) {
+    fn apply_faults(&mut self, member: usize) {
         if !self.is_up(member) {
             return;
         }

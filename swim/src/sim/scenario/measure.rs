@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-use super::apart::Apart;
+use super::partition::PartitionTracker;
 use super::traffic::{bytes_received, bytes_sent, packets_sent, quiet_budget};
 use super::{Fate, Outcome, Scenario, Series};
 use crate::agreement::View;
@@ -20,15 +20,15 @@ pub(super) struct Measure {
     began: Option<Time>,
     ended: Option<Time>,
     others_start: Time,
-    members: Vec<Watched>,
+    members: Vec<MemberStats>,
     by_name: HashMap<String, usize>,
     by_pid: Vec<usize>,
-    fates: Vec<Open>,
+    fates: Vec<PendingFate>,
     /// How often a healthy observer has reported a subject dead, by `(subject, observer)`.
     deaths: BTreeMap<(usize, usize), u32>,
     /// The current suspicions, as `(observer, subject)`.
     suspected: BTreeSet<(usize, usize)>,
-    apart: Apart,
+    apart: PartitionTracker,
     /// Each process's counters at the start of the measured phase, and one second ago.
     before: Vec<Traffic>,
     second: Vec<Traffic>,
@@ -42,19 +42,19 @@ pub(super) struct Measure {
     /// The number of running members, summed over each whole second of the measured phase.
     up_seconds: u64,
     /// The first false positive reported by a healthy member, as `(observer, subject, time)`.
-    wrong: Option<(usize, usize, Time)>,
+    first_false_positive: Option<(usize, usize, Time)>,
     out: Outcome,
 }
 
 /// The true state of a member, and its statistics.
 #[derive(Debug)]
-struct Watched {
+struct MemberStats {
     name: String,
     pid: Pid,
     /// When its process started. It is not expected to report members that failed earlier.
     started: Time,
-    hurt: bool,
-    well_since: Option<Time>,
+    faulty: bool,
+    healthy_since: Option<Time>,
     down: bool,
     /// Its latest fault, as an index into `fates`, while detections still count for it.
     fate: Option<usize>,
@@ -67,13 +67,13 @@ struct Watched {
 
 /// A member's fault, and who has detected it so far.
 #[derive(Debug)]
-struct Open {
+struct PendingFate {
     subject: usize,
     fault: &'static str,
     onset: Time,
     first: Option<Time>,
     last: Option<Time>,
-    told: BTreeSet<usize>,
+    detected_by: BTreeSet<usize>,
     everywhere: bool,
 }
 
@@ -94,7 +94,7 @@ impl Measure {
             fates: Vec::new(),
             deaths: BTreeMap::new(),
             suspected: BTreeSet::new(),
-            apart: Apart::default(),
+            apart: PartitionTracker::default(),
             before: Vec::new(),
             second: Vec::new(),
             keep_series,
@@ -102,7 +102,7 @@ impl Measure {
             quiet: scenario.steps.is_empty(),
             verdicts: scenario.config.parts.verdicts,
             up_seconds: 0,
-            wrong: None,
+            first_false_positive: None,
             out: Outcome::of_seed(seed),
         }
     }
@@ -124,12 +124,12 @@ impl Measure {
     pub(super) fn member(&mut self, name: &str, pid: Pid, at: Time) {
         let number = self.members.len();
         self.by_name.insert(name.to_owned(), number);
-        self.members.push(Watched {
+        self.members.push(MemberStats {
             name: name.to_owned(),
             pid,
             started: at,
-            hurt: false,
-            well_since: None,
+            faulty: false,
+            healthy_since: None,
             down: false,
             fate: None,
             changed: None,
@@ -160,41 +160,41 @@ impl Measure {
 
     /// Records the start of a fault. If another fault is active, detections keep counting for that
     /// one, unless the new fault kills the member.
-    pub(super) fn hurt(&mut self, number: usize, fault: &'static str, at: Time) {
+    pub(super) fn fault_began(&mut self, number: usize, fault: &'static str, at: Time) {
         let ends = matches!(fault, "crash" | "crash-host");
         let member = &self.members[number];
-        if member.down || (member.hurt && !ends) {
+        if member.down || (member.faulty && !ends) {
             return;
         }
         self.close_fate(number);
         let member = &mut self.members[number];
-        member.hurt = true;
+        member.faulty = true;
         member.down = ends;
         if matches!(fault, "leave" | "restart") {
             return;
         }
         member.fate = Some(self.fates.len());
-        self.fates.push(Open {
+        self.fates.push(PendingFate {
             subject: number,
             fault,
             onset: at,
             first: None,
             last: None,
-            told: BTreeSet::new(),
+            detected_by: BTreeSet::new(),
             everywhere: false,
         });
     }
 
-    pub(super) fn well(&mut self, number: usize, at: Time) {
-        self.members[number].hurt = false;
-        self.members[number].well_since = Some(at);
+    pub(super) fn recovered(&mut self, number: usize, at: Time) {
+        self.members[number].faulty = false;
+        self.members[number].healthy_since = Some(at);
     }
 
-    pub(super) fn part(&mut self, members: &[usize]) {
-        self.apart = Apart::begin(members);
+    pub(super) fn begin_partition(&mut self, members: &[usize]) {
+        self.apart = PartitionTracker::begin(members);
     }
 
-    pub(super) fn unite(&mut self, at: Time) {
+    pub(super) fn end_partition(&mut self, at: Time) {
         self.apart.end(at, RECOVERY);
     }
 
@@ -219,20 +219,20 @@ impl Measure {
         }
     }
 
-    fn on_event(&mut self, teller: usize, event: &Event, cluster: &Cluster) {
+    fn on_event(&mut self, observer: usize, event: &Event, cluster: &Cluster) {
         let Some(&subject) = self.by_name.get(event.member.name.as_str()) else {
             return;
         };
-        if subject == teller {
+        if subject == observer {
             return;
         }
-        let pair = (teller, subject);
+        let pair = (observer, subject);
         let former = event.member.instance < cluster.first_life(self.members[subject].pid);
         match &event.kind {
             EventKind::Suspect { .. } => {
                 self.suspected.insert(pair);
-                let apart = self.apart.is_between(teller, subject, event.time);
-                if self.is_well(subject, event.time) && !apart {
+                let apart = self.apart.is_between(observer, subject, event.time);
+                if self.is_healthy(subject, event.time) && !apart {
                     self.out.false_suspicions += 1;
                 }
             }
@@ -245,20 +245,20 @@ impl Measure {
                     | UnreachableCause::Verdict => false,
                 };
                 if self.verdicts {
-                    self.on_hint(teller, subject, lost, event.time);
+                    self.on_hint(observer, subject, lost, event.time);
                     return;
                 }
-                self.change(teller, event.time);
-                self.change_of(teller, subject, event.time);
+                self.change(observer, event.time);
+                self.change_of(observer, subject, event.time);
                 if lost {
-                    let apart = self.apart.is_between(teller, subject, event.time);
+                    let apart = self.apart.is_between(observer, subject, event.time);
                     self.on_death(pair, former, apart, event.time);
                 }
             }
             EventKind::Dead { cause } => {
                 self.suspected.remove(&pair);
-                self.change(teller, event.time);
-                self.change_of(teller, subject, event.time);
+                self.change(observer, event.time);
+                self.change_of(observer, subject, event.time);
                 self.note_removal(subject, event.member.view);
                 let at = event.time;
                 let across = match cause {
@@ -269,18 +269,18 @@ impl Measure {
                     DeadCause::Unknown => self.apart.is_any(at),
                     DeadCause::Replaced { .. } => return,
                 };
-                let apart = across || self.apart.is_between(teller, subject, at);
+                let apart = across || self.apart.is_between(observer, subject, at);
                 self.on_death(pair, former, apart, at);
             }
             EventKind::Up | EventKind::Left => {
-                self.change(teller, event.time);
-                self.change_of(teller, subject, event.time);
+                self.change(observer, event.time);
+                self.change_of(observer, subject, event.time);
             }
             EventKind::Reachable => {
                 // A suspected member never left the membership, so its return is not a change.
                 if !self.suspected.remove(&pair) && !self.verdicts {
-                    self.change(teller, event.time);
-                    self.change_of(teller, subject, event.time);
+                    self.change(observer, event.time);
+                    self.change_of(observer, subject, event.time);
                 }
             }
             EventKind::Degraded { .. }
@@ -297,8 +297,8 @@ impl Measure {
     }
 
     /// Counts an `unreachable` hint if it is false.
-    fn on_hint(&mut self, teller: usize, subject: usize, lost: bool, at: Time) {
-        let well = self.is_well(subject, at) && !self.apart.is_between(teller, subject, at);
+    fn on_hint(&mut self, observer: usize, subject: usize, lost: bool, at: Time) {
+        let well = self.is_healthy(subject, at) && !self.apart.is_between(observer, subject, at);
         if lost && well && !self.members[subject].down {
             self.out.false_hints += 1;
         }
@@ -319,32 +319,33 @@ impl Measure {
     }
 
     fn on_death(&mut self, pair: (usize, usize), former: bool, apart: bool, at: Time) {
-        let (teller, subject) = pair;
-        let teller_is_well = self.is_well(teller, at);
+        let (observer, subject) = pair;
+        let observer_is_healthy = self.is_healthy(observer, at);
         if self.members[subject].down || former {
             // A true positive.
-        } else if !self.is_well(subject, at) {
+        } else if !self.is_healthy(subject, at) {
             self.out.deaths_of_hurt += 1;
         } else if !apart {
             self.out.false_deaths += 1;
-            self.out.false_deaths_at_healthy += u64::from(teller_is_well);
-            if teller_is_well {
-                self.wrong.get_or_insert((teller, subject, at));
+            self.out.false_deaths_at_healthy += u64::from(observer_is_healthy);
+            if observer_is_healthy {
+                self.first_false_positive
+                    .get_or_insert((observer, subject, at));
             }
         }
-        let Some(fate) = self.members[subject].fate.filter(|_| teller_is_well) else {
+        let Some(fate) = self.members[subject].fate.filter(|_| observer_is_healthy) else {
             return;
         };
-        *self.deaths.entry((subject, teller)).or_default() += 1;
+        *self.deaths.entry((subject, observer)).or_default() += 1;
         let fate = &mut self.fates[fate];
-        if fate.told.insert(teller) {
+        if fate.detected_by.insert(observer) {
             fate.first.get_or_insert(at);
             fate.last = Some(at);
         }
     }
 
-    fn change(&mut self, teller: usize, at: Time) {
-        let member = &mut self.members[teller];
+    fn change(&mut self, observer: usize, at: Time) {
+        let member = &mut self.members[observer];
         if member.changed != Some(at) {
             member.changed = Some(at);
             member.changes += 1;
@@ -352,17 +353,19 @@ impl Measure {
     }
 
     /// Counts flapping: after its second removal, a member should cause no more changes.
-    fn change_of(&mut self, teller: usize, subject: usize, at: Time) {
-        let deaths = self.deaths.get(&(subject, teller));
-        if deaths.is_some_and(|deaths| *deaths >= 2) && self.is_well(teller, at) {
+    fn change_of(&mut self, observer: usize, subject: usize, at: Time) {
+        let deaths = self.deaths.get(&(subject, observer));
+        if deaths.is_some_and(|deaths| *deaths >= 2) && self.is_healthy(observer, at) {
             self.out.changes_after_second_death += 1;
         }
     }
 
-    fn is_well(&self, number: usize, at: Time) -> bool {
+    fn is_healthy(&self, number: usize, at: Time) -> bool {
         let member = &self.members[number];
-        let recovered = member.well_since.is_none_or(|since| at > since + RECOVERY);
-        !member.hurt && recovered
+        let recovered = member
+            .healthy_since
+            .is_none_or(|since| at > since + RECOVERY);
+        !member.faulty && recovered
     }
 
     /// Takes the per-second measurements.
@@ -465,21 +468,24 @@ impl Measure {
     /// Checks the whole-run properties that apply to this measured phase.
     fn check(&mut self, cluster: &Cluster) {
         let began = self.began.unwrap_or_default();
-        let never_hurt = |member: &&Watched| !member.hurt && member.well_since.is_none();
+        let never_faulty = |member: &&MemberStats| !member.faulty && member.healthy_since.is_none();
         let well: Vec<Pid> = self
             .members
             .iter()
-            .filter(never_hurt)
+            .filter(never_faulty)
             .map(|m| m.pid)
             .collect();
         let one_at_most = self.members.len() <= well.len() + 1;
-        if let Some((teller, subject, at)) = self.wrong.filter(|_| self.clean && one_at_most) {
+        if let Some((observer, subject, at)) = self
+            .first_false_positive
+            .filter(|_| self.clean && one_at_most)
+        {
             let count = self.out.false_deaths_at_healthy;
             let subject = &self.members[subject].name;
             self.out.violations.push(Violation {
                 property: Property::Accuracy,
                 at,
-                process: self.members[teller].name.clone(),
+                process: self.members[observer].name.clone(),
                 text: format!(
                     "reported the healthy member {subject} as dead; false positives in total: \
                      {count}"
@@ -519,13 +525,15 @@ impl Measure {
         let everywhere = others.all(|other| {
             let watched = &self.members[other];
             let was_there = other != number && !watched.down && watched.started <= onset;
-            !was_there || !self.is_well(other, at) || self.fates[fate].told.contains(&other)
+            !was_there
+                || !self.is_healthy(other, at)
+                || self.fates[fate].detected_by.contains(&other)
         });
         self.fates[fate].everywhere = everywhere;
     }
 
     /// Ends the recovery phase, because all members agree or the time is up.
-    pub(super) fn afterwards(&mut self, agreed: bool, cluster: &Cluster) {
+    pub(super) fn end_recovery(&mut self, agreed: bool, cluster: &Cluster) {
         let since = self.ended.unwrap_or_default();
         let took = cluster.now().since(since);
         self.out.without_quorum = self.verdicts && !cluster.has_quorum();

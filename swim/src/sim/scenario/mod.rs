@@ -3,7 +3,6 @@
 //! A [`Scenario`] is plain data. [`Run::new`] starts one run of it from a seed, and [`Summary`]
 //! aggregates the [`Outcome`]s of many runs.
 
-mod apart;
 mod arrivals;
 pub mod builtin;
 mod check;
@@ -11,6 +10,7 @@ mod cuts;
 mod faults;
 mod measure;
 mod outcome;
+mod partition;
 mod run;
 mod summary;
 #[cfg(test)]
@@ -230,7 +230,7 @@ impl Step {
 
 impl Fault {
     /// Whether the action is instantaneous, and so cannot have a duration.
-    pub(super) fn is_over_at_once(&self) -> bool {
+    pub(super) fn is_instantaneous(&self) -> bool {
         matches!(
             self,
             Fault::Restart | Fault::Join | Fault::ResetStreams | Fault::ClockJump(_)
@@ -238,7 +238,7 @@ impl Fault {
     }
 
     /// Whether the fault affects all its members together, and so cannot have a spacing.
-    pub(super) fn is_of_all_at_once(&self) -> bool {
+    pub(super) fn affects_all_together(&self) -> bool {
         self.others().is_some() || matches!(self, Fault::Partition | Fault::Network(_))
     }
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::cuts::{Severed, Sides};
-use super::faults::Lasting;
+use super::cuts::{ActiveCut, Sides};
+use super::faults::ActiveFault;
 use super::measure::Measure;
 use super::{Fault, Outcome, Scenario, ScenarioError, Step, Whom};
 use crate::agreement::readmission_wait;
@@ -41,7 +41,7 @@ impl Default for RunOptions {
 pub struct Run {
     pub(super) scenario: Scenario,
     pub(super) cluster: Cluster,
-    part: Part,
+    phase: Phase,
     /// The scheduled actions, ordered by time and then by insertion.
     plan: BTreeMap<(Time, u64), Due>,
     planned: u64,
@@ -50,15 +50,15 @@ pub struct Run {
     /// The current process of each member, by member number.
     pub(super) members: Vec<Pid>,
     /// The active faults of each member, which ensures that each fault is ended once.
-    pub(super) lasting: Vec<Vec<Lasting>>,
+    pub(super) lasting: Vec<Vec<ActiveFault>>,
     /// The active cuts.
-    pub(super) severed: Vec<Severed>,
+    pub(super) cuts: Vec<ActiveCut>,
     pub(super) measure: Measure,
 }
 
 /// A phase of a run.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Part {
+enum Phase {
     /// The members are joining, and have until this time to agree.
     Settling {
         until: Time,
@@ -73,7 +73,7 @@ enum Part {
         until: Time,
     },
     /// The faults have ended.
-    Afterwards {
+    Recovery {
         until: Time,
     },
     Over,
@@ -157,14 +157,14 @@ impl Run {
             },
         );
         Ok(Run {
-            part: Part::Settling { until: Time::ZERO },
+            phase: Phase::Settling { until: Time::ZERO },
             cluster,
             plan: BTreeMap::new(),
             planned: 0,
             drawn: vec![None; scenario.steps.len()],
             members: Vec::new(),
             lasting: Vec::new(),
-            severed: Vec::new(),
+            cuts: Vec::new(),
             measure: Measure::new(seed, options.series, is_clean(scenario), scenario),
             scenario: scenario.clone(),
         })
@@ -173,23 +173,23 @@ impl Run {
     /// Advances the run by a slice of virtual time. Returns false when the run is over.
     pub fn advance(&mut self) -> bool {
         let end = self.cluster.now() + SLICE;
-        while self.part != Part::Over {
+        while self.phase != Phase::Over {
             let next = self.plan.first_key_value().map(|((at, _), _)| *at);
-            let stop = next.map_or(end, |next| next.min(end)).min(self.part_end());
+            let stop = next.map_or(end, |next| next.min(end)).min(self.phase_end());
             self.cluster.run_for(stop - self.cluster.now());
             self.measure.read(&mut self.cluster);
             while let Some(entry) = self.plan.first_entry()
                 && entry.key().0 <= stop
             {
                 let due = entry.remove();
-                self.happen(due);
+                self.execute(due);
             }
-            self.turn_part();
+            self.advance_phase();
             if stop == end {
                 break;
             }
         }
-        self.part != Part::Over
+        self.phase != Phase::Over
     }
 
     /// The progress from 0 to 1, in virtual time, assuming that the run does not end early.
@@ -199,12 +199,12 @@ impl Run {
         let joining = start.head_start + start.spacing * others;
         let quiet = start.settle.as_ref().map_or(Duration::ZERO, |s| s.quiet);
         let whole = (joining + quiet + self.scenario.duration).as_secs_f64();
-        let done = match self.part {
-            Part::Settling { .. } | Part::Quiet { .. } => {
+        let done = match self.phase {
+            Phase::Settling { .. } | Phase::Quiet { .. } => {
                 self.cluster.now().since(Time::ZERO).min(joining + quiet)
             }
-            Part::Measured { from, .. } => joining + quiet + self.cluster.now().since(from),
-            Part::Afterwards { .. } | Part::Over => return 1.0,
+            Phase::Measured { from, .. } => joining + quiet + self.cluster.now().since(from),
+            Phase::Recovery { .. } | Phase::Over => return 1.0,
         };
         (done.as_secs_f64() / whole.max(1e-9)).min(1.0)
     }
@@ -239,26 +239,26 @@ impl Run {
         match &self.scenario.start.settle {
             Some(settle) => {
                 let until = last + settle.within;
-                self.part = Part::Settling { until };
+                self.phase = Phase::Settling { until };
             }
             None => self.begin_measured(),
         }
     }
 
-    fn part_end(&self) -> Time {
+    fn phase_end(&self) -> Time {
         let look = self.cluster.now() + LOOK;
-        match self.part {
-            Part::Settling { until } | Part::Afterwards { until } => until.min(look),
-            Part::Measured { until, .. } if self.scenario.end_when_agreed => until.min(look),
-            Part::Quiet { until } | Part::Measured { until, .. } => until,
-            Part::Over => self.cluster.now(),
+        match self.phase {
+            Phase::Settling { until } | Phase::Recovery { until } => until.min(look),
+            Phase::Measured { until, .. } if self.scenario.end_when_agreed => until.min(look),
+            Phase::Quiet { until } | Phase::Measured { until, .. } => until,
+            Phase::Over => self.cluster.now(),
         }
     }
 
-    fn turn_part(&mut self) {
+    fn advance_phase(&mut self) {
         let now = self.cluster.now();
-        match self.part {
-            Part::Settling { until } => {
+        match self.phase {
+            Phase::Settling { until } => {
                 let all = self.members.len() == self.scenario.members;
                 let agreed = all && self.agrees();
                 if agreed {
@@ -267,11 +267,11 @@ impl Run {
                 if agreed || now >= until {
                     let settle = self.scenario.start.settle.as_ref();
                     let quiet = settle.map_or(Duration::ZERO, |settle| settle.quiet);
-                    self.part = Part::Quiet { until: now + quiet };
+                    self.phase = Phase::Quiet { until: now + quiet };
                 }
             }
-            Part::Quiet { until } if now >= until => self.begin_measured(),
-            Part::Measured { until, .. } => {
+            Phase::Quiet { until } if now >= until => self.begin_measured(),
+            Phase::Measured { until, .. } => {
                 if self.scenario.start.settle.is_none()
                     && self.members.len() == self.scenario.members
                     && !self.measure.has_settled()
@@ -284,14 +284,14 @@ impl Run {
                     self.end_measured();
                 }
             }
-            Part::Afterwards { until } => {
+            Phase::Recovery { until } => {
                 let agreed = self.agrees();
                 if agreed || now >= until {
-                    self.measure.afterwards(agreed, &self.cluster);
-                    self.part = Part::Over;
+                    self.measure.end_recovery(agreed, &self.cluster);
+                    self.phase = Phase::Over;
                 }
             }
-            Part::Quiet { .. } | Part::Over => {}
+            Phase::Quiet { .. } | Phase::Over => {}
         }
     }
 
@@ -322,7 +322,7 @@ impl Run {
     fn begin_measured(&mut self) {
         let from = self.cluster.now();
         let until = from + self.scenario.duration;
-        self.part = Part::Measured { from, until };
+        self.phase = Phase::Measured { from, until };
         self.measure.begin(&self.cluster);
         for step in 0..self.scenario.steps.len() {
             let at = from + self.scenario.steps[step].at;
@@ -341,7 +341,7 @@ impl Run {
         self.plan.clear();
         self.measure.end(&self.cluster);
         let Some(within) = self.scenario.agree_within else {
-            self.part = Part::Over;
+            self.phase = Phase::Over;
             return;
         };
         self.end_all();
@@ -352,7 +352,7 @@ impl Run {
             removals => readmission_wait(config.readmission, removals),
         };
         let until = self.cluster.now() + within + readmission;
-        self.part = Part::Afterwards { until };
+        self.phase = Phase::Recovery { until };
     }
 
     // Scheduled actions
@@ -362,7 +362,7 @@ impl Run {
         self.plan.insert((at, self.planned), due);
     }
 
-    fn happen(&mut self, due: Due) {
+    fn execute(&mut self, due: Due) {
         let now = self.cluster.now();
         match due {
             Due::Launch => self.launch(),
@@ -434,9 +434,9 @@ impl Run {
                 None => self.sides(&step.whom, step.what.others()),
             };
             if step.what == Fault::Partition {
-                self.part_from(number, &sides.these);
+                self.begin_partition(number, &sides.these);
             } else if step.what.others().is_some() {
-                self.sever(number, &sides, step.lasts);
+                self.begin_cut(number, &sides, step.lasts);
             } else {
                 for (place, member) in sides.these.iter().enumerate() {
                     self.plan(
@@ -450,7 +450,7 @@ impl Run {
         let next = time + 1;
         if let Some(every) = step.every
             && step.times.is_none_or(|times| next < times)
-            && !matches!(self.part, Part::Measured { until, .. } if now + every >= until)
+            && !matches!(self.phase, Phase::Measured { until, .. } if now + every >= until)
         {
             self.plan(now + every, Due::Step(number, next));
         }
@@ -500,6 +500,6 @@ fn is_clean(scenario: &Scenario) -> bool {
         latency: scenario.network.latency.clone(),
         ..Faults::default()
     };
-    let hurts = |step: &Step| step.what.is_of_all_at_once();
+    let hurts = |step: &Step| step.what.affects_all_together();
     scenario.network == clean && !scenario.steps.iter().any(hurts)
 }

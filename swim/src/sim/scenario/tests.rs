@@ -48,7 +48,7 @@ fn is_open(run: &mut Run, from: usize, to: usize) -> bool {
 }
 
 #[test]
-fn a_cut_closes_one_way_until_it_ends() {
+fn a_cut_blocks_one_direction_until_it_ends() {
     let cut = |at, lasts| {
         let cut = Fault::Cut(named(&["n4"]));
         Step::once(secs(at), named(&["n3"]), cut).lasting(secs(lasts))
@@ -63,7 +63,7 @@ fn a_cut_closes_one_way_until_it_ends() {
 }
 
 #[test]
-fn a_partial_partition_closes_both_ways_and_leaves_a_way_round() {
+fn a_partial_partition_blocks_both_directions_but_not_third_members() {
     let apart = Fault::PartialPartition(Whom::Some(3));
     let step = Step::once(secs(5), named(&["n1", "n2"]), apart).lasting(secs(10));
     let mut run = run_at(vec![step.clone()], 10);
@@ -86,7 +86,7 @@ fn a_partial_partition_closes_both_ways_and_leaves_a_way_round() {
 }
 
 #[test]
-fn clocks_may_be_off_by_a_hundredth_and_nobody_dies() {
+fn clock_errors_of_one_percent_cause_no_false_positives() {
     let fast = Step::once(secs(5), named(&["n3"]), Fault::ClockRate(10_000));
     let run = run_at(vec![fast.clone().lasting(secs(20))], 45);
     let ahead = run.cluster.clock(run.members[3]).since(run.cluster.now());
@@ -99,7 +99,7 @@ fn clocks_may_be_off_by_a_hundredth_and_nobody_dies() {
 }
 
 #[test]
-fn an_instance_is_made_from_the_wall_clock_as_it_stands() {
+fn the_instance_number_follows_the_wall_clock() {
     let instance = |jump: Option<ClockJump>| {
         let restart = Step::once(secs(10), named(&["n3"]), Fault::Restart);
         let jump = jump.map(|jump| Step::once(secs(5), named(&["n3"]), Fault::ClockJump(jump)));

@@ -16,7 +16,7 @@ pub(super) struct Link {
     pub(super) established: bool,
     pub(super) attempts: u32,
     pub(super) ends: [End; 2],
-    pub(super) ways: [Way; 2],
+    pub(super) directions: [Direction; 2],
 }
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(super) struct End {
 
 /// The segments in flight in one direction.
 #[derive(Debug, Default)]
-pub(super) struct Way {
+pub(super) struct Direction {
     pub(super) segments: VecDeque<(Time, Segment)>,
     pub(super) moving: bool,
     pub(super) closed: bool,
@@ -55,7 +55,7 @@ impl Link {
             established: false,
             attempts: 0,
             ends: [end(Some(pid)), end(None)],
-            ways: [Way::default(), Way::default()],
+            directions: [Direction::default(), Direction::default()],
         }
     }
 
@@ -67,7 +67,7 @@ impl Link {
     }
 
     /// Closes one end. Returns the notification for its process, unless that had already closed it.
-    pub(super) fn told(
+    pub(super) fn close_end(
         &mut self,
         id: Connection,
         side: Side,
@@ -80,19 +80,19 @@ impl Link {
     }
 
     pub(super) fn push_data(&mut self, side: Side, bytes: &[u8], medium: &mut Medium<'_>) {
-        if bytes.is_empty() || self.ways[side.index()].closed {
+        if bytes.is_empty() || self.directions[side.index()].closed {
             return;
         }
         let (from, to) = (self.host(side), self.host(side.other()));
         let most = medium.network.segment_bytes(from, to).unwrap_or(READ_BYTES);
         // Like TCP, sometimes coalesce the bytes with an earlier segment that is still in flight.
-        let way = &mut self.ways[side.index()];
-        if let Some((ready, Segment::Data(waiting))) = way.segments.back_mut()
+        let direction = &mut self.directions[side.index()];
+        if let Some((ready, Segment::Data(waiting))) = direction.segments.back_mut()
             && waiting.len() + bytes.len() <= most
             && medium.dice.chance(0.5)
         {
             waiting.extend_from_slice(bytes);
-            if medium.network.is_narrow(from, to) {
+            if medium.network.is_bandwidth_limited(from, to) {
                 let delay = medium.segment(from, to, bytes.len());
                 *ready = (*ready).max(medium.agenda.now() + delay);
             }
@@ -104,8 +104,8 @@ impl Link {
     }
 
     pub(super) fn push_close(&mut self, side: Side, medium: &mut Medium<'_>) {
-        if !self.ways[side.index()].closed {
-            self.ways[side.index()].closed = true;
+        if !self.directions[side.index()].closed {
+            self.directions[side.index()].closed = true;
             self.push(side, Segment::Close, medium);
         }
     }
@@ -117,19 +117,22 @@ impl Link {
             Segment::Open | Segment::Close => 0,
         };
         let ready = medium.agenda.now() + medium.segment(from, to, bytes);
-        let way = &mut self.ways[side.index()];
-        let after = way.segments.back().map_or(Time::ZERO, |(ready, _)| *ready);
-        way.segments.push_back((ready.max(after), segment));
+        let direction = &mut self.directions[side.index()];
+        let after = direction
+            .segments
+            .back()
+            .map_or(Time::ZERO, |(ready, _)| *ready);
+        direction.segments.push_back((ready.max(after), segment));
     }
 
     /// Schedules the arrival of the next segment from `side`, unless one is already scheduled.
     pub(super) fn start(&mut self, id: Connection, side: Side, medium: &mut Medium<'_>) {
-        let way = &mut self.ways[side.index()];
-        if !self.established || way.moving {
+        let direction = &mut self.directions[side.index()];
+        if !self.established || direction.moving {
             return;
         }
-        if let Some((ready, _)) = way.segments.front() {
-            way.moving = true;
+        if let Some((ready, _)) = direction.segments.front() {
+            direction.moving = true;
             medium
                 .agenda
                 .at(*ready, SimEvent::Stream(Arrival::Segment(id, side)));
@@ -158,16 +161,20 @@ impl Link {
                 pid,
                 Input::Opened {
                     id,
-                    from: medium.network.seen_caller(self.caller, self.callee.ip()),
+                    from: medium.network.peer_address(self.caller, self.callee.ip()),
                 },
             )),
             Segment::Data(bytes) => Some((pid, Input::Data { id, side, bytes })),
-            Segment::Close => self.told(id, side, StreamEnd::Closed),
+            Segment::Close => self.close_end(id, side, StreamEnd::Closed),
         }
     }
 
     pub(super) fn is_over(&self) -> bool {
         let still = self.ends.iter().any(|end| end.held);
-        !still && self.ways.iter().all(|way| way.segments.is_empty())
+        !still
+            && self
+                .directions
+                .iter()
+                .all(|direction| direction.segments.is_empty())
     }
 }

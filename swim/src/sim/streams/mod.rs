@@ -30,9 +30,9 @@ pub(super) enum Side {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Arrival {
     /// The caller's SYN arrives at the callee's host.
-    Knock(Connection),
+    Syn(Connection),
     /// The callee's SYN-ACK (true) or RST (false) arrives at the caller's host.
-    Answer(Connection, bool),
+    SynReply(Connection, bool),
     /// The next segment from this side arrives at the other side.
     Segment(Connection, Side),
 }
@@ -75,7 +75,7 @@ pub(super) struct Streams {
 }
 
 /// Linux's attempts to open a connection (`tcp_syn_retries`). The last one is made after 63 s.
-const KNOCKS: u32 = 7;
+const SYN_ATTEMPTS: u32 = 7;
 
 /// The attempts to deliver a segment before the kernel drops the connection (`tcp_retries2`).
 const RETRANSMITS: u32 = 15;
@@ -120,7 +120,7 @@ impl Streams {
         let delay = medium.opening(from, to.ip());
         medium
             .agenda
-            .after(delay, SimEvent::Stream(Arrival::Knock(id)));
+            .after(delay, SimEvent::Stream(Arrival::Syn(id)));
         self.links.insert(id, link);
         id
     }
@@ -175,16 +175,16 @@ impl Streams {
 
     /// Resets all established streams of a process. Returns the notifications for both ends.
     pub(super) fn reset(&mut self, pid: Pid) -> Vec<(Pid, Input)> {
-        let standing =
+        let established =
             |link: &Link, side: Side| link.established && link.ends[side.index()].pid == Some(pid);
-        let mut told = Vec::new();
-        for (id, _) in self.held_by(standing) {
+        let mut notification = Vec::new();
+        for (id, _) in self.held_by(established) {
             if let Some(mut link) = self.links.remove(&id) {
                 let both = [Side::Caller, Side::Callee];
-                told.extend(both.map(|side| link.told(id, side, StreamEnd::Reset)));
+                notification.extend(both.map(|side| link.close_end(id, side, StreamEnd::Reset)));
             }
         }
-        told.into_iter().flatten().collect()
+        notification.into_iter().flatten().collect()
     }
 
     /// Drops the streams and unsent data of a host that was powered off, without notifying peers.
@@ -194,7 +194,7 @@ impl Streams {
                 continue;
             };
             link.ends[side.index()].held = false;
-            link.ways[side.index()].segments.clear();
+            link.directions[side.index()].segments.clear();
             if side == Side::Caller && !link.established {
                 self.links.remove(&id);
             }
@@ -232,13 +232,13 @@ impl Streams {
         medium: &mut Medium<'_>,
     ) -> Vec<(Pid, Input)> {
         match arrival {
-            Arrival::Knock(id) => self.knock(id, listener, medium),
-            Arrival::Answer(id, accepted) => self.answer(id, accepted, medium),
+            Arrival::Syn(id) => self.on_syn(id, listener, medium),
+            Arrival::SynReply(id, accepted) => self.answer(id, accepted, medium),
             Arrival::Segment(id, side) => self.segment(id, side, medium),
         }
     }
 
-    fn knock(
+    fn on_syn(
         &mut self,
         id: Connection,
         listener: Option<Pid>,
@@ -249,30 +249,30 @@ impl Streams {
         };
         let (from, to) = (link.host(Side::Caller), link.host(Side::Callee));
         if !medium.network.is_open(from, to) {
-            return self.knock_again(id, medium);
+            return self.retry_syn(id, medium);
         }
         link.ends[Side::Callee.index()].pid = listener;
         let delay = medium.opening(to, from);
-        let answer = Arrival::Answer(id, listener.is_some());
+        let answer = Arrival::SynReply(id, listener.is_some());
         medium.agenda.after(delay, SimEvent::Stream(answer));
         Vec::new()
     }
 
-    fn knock_again(&mut self, id: Connection, medium: &mut Medium<'_>) -> Vec<(Pid, Input)> {
+    fn retry_syn(&mut self, id: Connection, medium: &mut Medium<'_>) -> Vec<(Pid, Input)> {
         let Some(link) = self.links.get_mut(&id) else {
             return Vec::new();
         };
         link.attempts += 1;
-        if link.attempts < KNOCKS {
+        if link.attempts < SYN_ATTEMPTS {
             let wait = Duration::from_secs(1 << (link.attempts - 1));
             medium
                 .agenda
-                .after(wait, SimEvent::Stream(Arrival::Knock(id)));
+                .after(wait, SimEvent::Stream(Arrival::Syn(id)));
             return Vec::new();
         }
-        let told = link.told(id, Side::Caller, StreamEnd::Failed);
+        let notification = link.close_end(id, Side::Caller, StreamEnd::Failed);
         self.links.remove(&id);
-        told.into_iter().collect()
+        notification.into_iter().collect()
     }
 
     fn answer(
@@ -288,21 +288,21 @@ impl Streams {
             .network
             .is_open(link.host(Side::Callee), link.host(Side::Caller))
         {
-            return self.knock_again(id, medium);
+            return self.retry_syn(id, medium);
         }
         if !accepted {
-            let told = link.told(id, Side::Caller, StreamEnd::Refused);
+            let notification = link.close_end(id, Side::Caller, StreamEnd::Refused);
             self.links.remove(&id);
-            return told.into_iter().collect();
+            return notification.into_iter().collect();
         }
         link.established = true;
         let now = medium.agenda.now();
         let delay = medium.segment(link.host(Side::Caller), link.host(Side::Callee), 0);
-        let way = &mut link.ways[Side::Caller.index()];
-        for (ready, _) in &mut way.segments {
+        let direction = &mut link.directions[Side::Caller.index()];
+        for (ready, _) in &mut direction.segments {
             *ready = (*ready).max(now + delay);
         }
-        way.segments.push_front((now + delay, Segment::Open));
+        direction.segments.push_front((now + delay, Segment::Open));
         link.start(id, Side::Caller, medium);
         link.start(id, Side::Callee, medium);
         let caller = link.ends[Side::Caller.index()].pid;
@@ -322,13 +322,13 @@ impl Streams {
             return Vec::new();
         };
         let (from, to) = (link.host(side), link.host(side.other()));
-        let way = &mut link.ways[side.index()];
-        way.moving = false;
-        if !medium.network.is_open(from, to) && !way.segments.is_empty() {
+        let direction = &mut link.directions[side.index()];
+        direction.moving = false;
+        if !medium.network.is_open(from, to) && !direction.segments.is_empty() {
             return self.retransmit(id, side, medium);
         }
-        way.attempts = 0;
-        let Some((_, segment)) = way.segments.pop_front() else {
+        direction.attempts = 0;
+        let Some((_, segment)) = direction.segments.pop_front() else {
             return Vec::new();
         };
         let input = link.receive(id, side.other(), segment, medium);
@@ -354,22 +354,22 @@ impl Streams {
         } else {
             ORPHAN_RETRANSMITS
         };
-        let way = &mut link.ways[side.index()];
-        way.attempts += 1;
-        if way.attempts < most {
-            let wait = (RETRANSMIT_MIN * (1 << (way.attempts - 1))).min(RETRANSMIT_MAX);
-            way.moving = true;
+        let direction = &mut link.directions[side.index()];
+        direction.attempts += 1;
+        if direction.attempts < most {
+            let wait = (RETRANSMIT_MIN * (1 << (direction.attempts - 1))).min(RETRANSMIT_MAX);
+            direction.moving = true;
             medium
                 .agenda
                 .after(wait, SimEvent::Stream(Arrival::Segment(id, side)));
             return Vec::new();
         }
         let both = [Side::Caller, Side::Callee];
-        let told = both
+        let notification = both
             .iter()
-            .filter_map(|side| link.told(id, *side, StreamEnd::Reset))
+            .filter_map(|side| link.close_end(id, *side, StreamEnd::Reset))
             .collect();
         self.links.remove(&id);
-        told
+        notification
     }
 }

@@ -12,7 +12,7 @@ use crate::support::*;
 use crate::verdicts::agreed_with;
 
 #[derive(Default)]
-struct Book {
+struct History {
     /// The pending writes, and the number that each one writes.
     open: BTreeMap<(Pid, LedgerTicket), u32>,
     /// The last acknowledged number of each ledger.
@@ -20,13 +20,13 @@ struct Book {
     /// The number of copies at each ledger's last acknowledged write.
     copies: BTreeMap<LedgerId, usize>,
     /// The most members that failed together since each ledger's last write.
-    hurt: BTreeMap<LedgerId, usize>,
+    failed: BTreeMap<LedgerId, usize>,
     /// The number that was read from each ledger. No higher one may be acknowledged afterwards.
     read: BTreeMap<LedgerId, u32>,
     last: u32,
 }
 
-impl Book {
+impl History {
     fn write(&mut self, cluster: &mut Cluster, writer: Pid, copies: usize) {
         self.last += 1;
         let ledger = new(&self.last.to_le_bytes().repeat(50), copies);
@@ -35,7 +35,7 @@ impl Book {
         }
     }
 
-    fn hear(&mut self, cluster: &mut Cluster, seed: u64) {
+    fn read_answers(&mut self, cluster: &mut Cluster, seed: u64) {
         let open = std::mem::take(&mut self.open);
         for ((pid, ticket), number) in open {
             match cluster.take_ledger(pid, ticket) {
@@ -44,7 +44,7 @@ impl Book {
                 }
                 Some(Ok(LedgerAnswer::Written { id, copies, .. })) => {
                     self.copies.insert(id.clone(), copies);
-                    self.hurt.insert(id.clone(), 0);
+                    self.failed.insert(id.clone(), 0);
                     let read = self.read.get(&id);
                     assert!(
                         read.is_none_or(|read| *read >= number),
@@ -70,15 +70,15 @@ fn number(body: &[u8]) -> u32 {
 
 /// The fault of the writer and the holders.
 #[derive(Clone, Copy, Debug)]
-enum Blow {
+enum Fault {
     Kill,
-    SwitchOff,
-    Stop,
+    PowerOff,
+    Pause,
     CutOff,
 }
 
 #[test]
-fn what_was_written_is_read_after_all_but_one_are_gone() {
+fn acknowledged_writes_survive_while_one_holder_does() {
     let mut counts = (0, 0);
     for seed in seeds(0..25) {
         // With seven voters, any three members can fail without losing the quorum.
@@ -87,7 +87,7 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
             launch.config.voters = 7;
             launch
         });
-        let mut book = Book::default();
+        let mut history = History::default();
         for round in 0..4 {
             let loss = cluster.dice().number(0..3) as f64 / 20.0;
             cluster.network().faults().datagram_loss = loss;
@@ -95,43 +95,43 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
             let at = cluster.dice().number(0..pids.len());
             let writer = pids[at];
             for _ in 0..cluster.dice().number(1..60) {
-                book.write(&mut cluster, writer, copies);
+                history.write(&mut cluster, writer, copies);
                 let pause = cluster.dice().number(0..20) as u64;
                 cluster.run_for(ms(pause));
-                book.hear(&mut cluster, seed);
+                history.read_answers(&mut cluster, seed);
             }
-            let mut hurt: Vec<Pid> = pids.clone();
-            hurt.retain(|pid| *pid != writer && cluster.holds_ledger(*pid));
-            hurt.truncate(copies - 1);
-            hurt.push(writer);
-            for most in book.hurt.values_mut() {
-                *most = hurt.len().max(*most);
+            let mut failed: Vec<Pid> = pids.clone();
+            failed.retain(|pid| *pid != writer && cluster.holds_ledger(*pid));
+            failed.truncate(copies - 1);
+            failed.push(writer);
+            for most in history.failed.values_mut() {
+                *most = failed.len().max(*most);
             }
-            let life = cluster.node(writer).me().instance;
-            let blows = [Blow::Kill, Blow::SwitchOff, Blow::Stop, Blow::CutOff];
-            let blow = blows[cluster.dice().number(0..blows.len())];
-            match blow {
-                Blow::Kill => hurt.iter().for_each(|pid| cluster.crash(*pid)),
-                Blow::SwitchOff => hurt.iter().for_each(|pid| cluster.crash_host(*pid)),
-                Blow::Stop => hurt.iter().for_each(|pid| cluster.pause(*pid)),
-                Blow::CutOff => cluster.partition(&hurt),
+            let instance = cluster.node(writer).me().instance;
+            let faults = [Fault::Kill, Fault::PowerOff, Fault::Pause, Fault::CutOff];
+            let fault = faults[cluster.dice().number(0..faults.len())];
+            match fault {
+                Fault::Kill => failed.iter().for_each(|pid| cluster.crash(*pid)),
+                Fault::PowerOff => failed.iter().for_each(|pid| cluster.crash_host(*pid)),
+                Fault::Pause => failed.iter().for_each(|pid| cluster.pause(*pid)),
+                Fault::CutOff => cluster.partition(&failed),
             }
             let others: Vec<Pid> = pids
                 .iter()
                 .copied()
-                .filter(|pid| !hurt.contains(pid))
+                .filter(|pid| !failed.contains(pid))
                 .collect();
             let reader = others[cluster.dice().number(0..others.len())];
             let name = cluster.launched(writer).name.clone();
             // The writer keeps writing if it can.
             for _ in 0..600 {
-                if matches!(blow, Blow::CutOff) {
-                    book.write(&mut cluster, writer, copies);
+                if matches!(fault, Fault::CutOff) {
+                    history.write(&mut cluster, writer, copies);
                 }
                 cluster.run_for(ms(20));
-                book.hear(&mut cluster, seed);
+                history.read_answers(&mut cluster, seed);
             }
-            let mine = book.written.keys().filter(|id| id.member == name);
+            let mine = history.written.keys().filter(|id| id.member == name);
             let mine: Vec<LedgerId> = mine.cloned().collect();
             for id in mine {
                 let ticket = cluster.read_ledger(
@@ -144,46 +144,47 @@ fn what_was_written_is_read_after_all_but_one_are_gone() {
                     },
                 );
                 let answer = super::answer(&mut cluster, reader, ticket);
-                let written = book.written[&id];
+                let written = history.written[&id];
                 match answer {
                     Ok(LedgerAnswer::Read { body, .. }) => {
                         let read = number(&body);
                         assert!(
                             read >= written,
-                            "seed {seed}, round {round}, {blow:?}: {read} of {written}"
+                            "seed {seed}, round {round}, {fault:?}: {read} of {written}"
                         );
-                        let before = book.read.insert(id, read);
+                        let before = history.read.insert(id, read);
                         assert!(
                             before.is_none_or(|before| before == read),
-                            "seed {seed}, round {round}, {blow:?}: {before:?}, then {read} of {written}"
+                            "seed {seed}, round {round}, {fault:?}: {before:?}, then {read} of {written}"
                         );
                         counts.0 += 1;
                     }
                     // An earlier instance's ledger may have lost all its copies in a later round.
                     Err(LedgerError::Lost { .. })
-                        if id.instance != life && book.copies[&id] <= book.hurt[&id] =>
+                        if id.instance != instance
+                            && history.copies[&id] <= history.failed[&id] =>
                     {
-                        book.written.remove(&id);
+                        history.written.remove(&id);
                     }
                     other => {
-                        panic!("seed {seed}, round {round}, {blow:?}: {written}, and {other:?}")
+                        panic!("seed {seed}, round {round}, {fault:?}: {written}, and {other:?}")
                     }
                 }
             }
             cluster.network().heal();
-            for pid in hurt {
-                match blow {
-                    Blow::Kill | Blow::SwitchOff => {
+            for pid in failed {
+                match fault {
+                    Fault::Kill | Fault::PowerOff => {
                         let place = pids.iter().position(|known| *known == pid);
                         pids[place.expect("a known process")] = cluster.restart(pid);
                     }
-                    Blow::Stop => cluster.resume(pid),
-                    Blow::CutOff => {}
+                    Fault::Pause => cluster.resume(pid),
+                    Fault::CutOff => {}
                 }
             }
             for _ in 0..1000 {
                 cluster.run_for(ms(20));
-                book.hear(&mut cluster, seed);
+                history.read_answers(&mut cluster, seed);
             }
             counts.1 += 1;
         }

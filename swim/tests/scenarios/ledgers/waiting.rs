@@ -9,7 +9,7 @@ use crate::verdicts::agreed_with;
 /// Before the verdict on a failed writer, a list must either contain its ledger or name it as
 /// silent.
 #[test]
-fn who_asks_at_once_when_a_host_is_off_hears_what_it_left_behind() {
+fn a_list_right_after_a_host_failure_does_not_miss_its_ledger() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 6);
         write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
@@ -26,7 +26,7 @@ fn who_asks_at_once_when_a_host_is_off_hears_what_it_left_behind() {
 
 /// The removed member is still waiting for readmission.
 #[test]
-fn who_was_removed_hears_so() {
+fn a_write_on_a_removed_member_fails() {
     let config = Config {
         readmission: secs(30),
         ..Config::default()
@@ -46,7 +46,7 @@ fn who_was_removed_hears_so() {
 
 /// The restarted member remembers the cluster, but has not rejoined yet.
 #[test]
-fn who_was_restarted_writes_as_soon_as_it_is_a_member() {
+fn a_write_on_a_restarted_member_waits_until_it_has_rejoined() {
     for seed in seeds(0..40) {
         let (mut cluster, pids) = agreed(seed, 4);
         cluster.crash(pids[3]);
@@ -61,7 +61,7 @@ fn who_was_restarted_writes_as_soon_as_it_is_a_member() {
 }
 
 #[test]
-fn who_has_just_been_started_may_write_and_read() {
+fn a_member_that_has_just_started_can_write_and_read() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 3);
         write(&mut cluster, pids[1], new(b"old", 2)).expect("all members are up");
@@ -86,7 +86,7 @@ fn who_has_just_been_started_may_write_and_read() {
 
 /// A ledger must not be missing from the list because no other member could be asked.
 #[test]
-fn who_asks_while_it_is_cut_off_for_a_moment_gets_the_whole_answer() {
+fn a_list_during_a_brief_partition_is_complete() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 6);
         write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
@@ -111,7 +111,7 @@ fn who_asks_while_it_is_cut_off_for_a_moment_gets_the_whole_answer() {
 
 /// Without a quorum, a list fails after a few seconds instead of being empty.
 #[test]
-fn who_hears_no_majority_says_so() {
+fn requests_fail_without_a_quorum() {
     let (mut cluster, pids) = agreed(3, 6);
     write(&mut cluster, pids[2], new(b"jobs", 2)).expect("all members are up");
     cluster.crash(pids[2]);

@@ -3,7 +3,7 @@
 use muster_swim::sim::Launch;
 use muster_swim::{Config, LockNews};
 
-use super::{coordinator, hear, new};
+use super::{coordinator, new, next_news};
 use crate::support::*;
 use crate::verdicts::agreed_with;
 
@@ -23,7 +23,7 @@ fn a_lease_setting_above_the_default_lengthens_the_lease_of_locks() {
         let leader = coordinator(&cluster, &pids);
         let holder = *pids.iter().find(|pid| **pid != leader).expect("a member");
         let lock = cluster.lock(holder, new(None)).expect("a valid request");
-        let granted = (0..3).find_map(|_| match hear(&mut cluster, holder, lock, 5_000)? {
+        let granted = (0..3).find_map(|_| match next_news(&mut cluster, holder, lock, 5_000)? {
             LockNews::Held { lease, .. } => Some(lease),
             LockNews::Waits { .. }
             | LockNews::Lost { .. }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use muster_swim::sim::{Cluster, Condition, Dice, Pid};
 use muster_swim::{LockId, LockNews, LockSecret, Name, NewLock, Time};
 
-use super::judge::{Histories, Note};
+use super::checker::{Histories, Note};
 use crate::support::ms;
 
 pub(crate) struct Programs {
@@ -18,7 +18,7 @@ pub(crate) struct Programs {
     resumed: usize,
     most: usize,
     /// Whether programs are occasionally suspended.
-    some_stop: bool,
+    may_pause: bool,
     running: BTreeMap<(Pid, LockId), Program>,
     last: u64,
     histories: Histories,
@@ -29,28 +29,28 @@ struct Program {
     lock: Name,
     /// When the program releases the lock or stops waiting.
     ends: Time,
-    has_it: bool,
+    holds_lock: bool,
     /// The secret for resuming the lock, and the end of the lease.
     resumes: Option<(LockSecret, Time)>,
     /// Whether a request to resume the lock is pending.
     is_resuming: bool,
     /// Whether the program is suspended, and reads nothing.
-    is_stopped: bool,
+    is_paused: bool,
     /// The notifications that it has not read yet.
     unread: Vec<(Time, LockNews)>,
     /// The lock's name, followed by the history that granted it. Members that lost all their
     /// storage form a new cluster, whose locks are unrelated.
-    called: String,
+    qualified_name: String,
 }
 
 impl Programs {
-    pub(crate) fn new(seed: u64, most: usize, some_stop: bool) -> Programs {
+    pub(crate) fn new(seed: u64, most: usize, may_pause: bool) -> Programs {
         Programs {
             dice: Dice::of_topic(seed, "locks"),
             nonces: Dice::of_topic(seed, "resume"),
             resumed: 0,
             most,
-            some_stop,
+            may_pause,
             running: BTreeMap::new(),
             last: 0,
             histories: Histories::default(),
@@ -79,11 +79,11 @@ impl Programs {
                 };
                 if let Some(program) = self.running.get_mut(&(*pid, *lock)) {
                     let is_held = |news: &LockNews| matches!(news, LockNews::Held { .. });
-                    let had =
-                        program.has_it || program.unread.iter().any(|(_, before)| is_held(before));
+                    let had = program.holds_lock
+                        || program.unread.iter().any(|(_, before)| is_held(before));
                     if !had && is_held(&news) {
                         let family = of.map_or(0, |of| of.family);
-                        program.called = format!("{} of {family:x}", program.lock);
+                        program.qualified_name = format!("{} of {family:x}", program.lock);
                     }
                     program.unread.push((at, news));
                 }
@@ -91,7 +91,7 @@ impl Programs {
         }
         let keys: Vec<(Pid, LockId)> = self.running.keys().copied().collect();
         for key in keys {
-            self.go_on(key, cluster);
+            self.advance(key, cluster);
         }
         let up: Vec<Pid> = pids
             .iter()
@@ -128,33 +128,33 @@ impl Programs {
         self.last += 1;
         let program = Program {
             number: self.last,
-            called: lock.to_string(),
+            qualified_name: lock.to_string(),
             lock,
             ends: cluster.now() + ms(self.dice.number(10..30_000) as u64),
-            has_it: false,
+            holds_lock: false,
             resumes: None,
             is_resuming: false,
-            is_stopped: false,
+            is_paused: false,
             unread: Vec::new(),
         };
         self.running.insert((pid, id), program);
     }
 
-    fn go_on(&mut self, (pid, id): (Pid, LockId), cluster: &mut Cluster) {
+    fn advance(&mut self, (pid, id): (Pid, LockId), cluster: &mut Cluster) {
         let (now, up) = (cluster.now(), Self::runs(cluster, pid));
         let Some(program) = self.running.get_mut(&(pid, id)) else {
             return;
         };
-        if self.some_stop && self.dice.chance(0.002) {
-            program.is_stopped = !program.is_stopped;
+        if self.may_pause && self.dice.chance(0.002) {
+            program.is_paused = !program.is_paused;
         }
         let mut is_over = false;
-        if !program.is_stopped {
+        if !program.is_paused {
             for (at, news) in std::mem::take(&mut program.unread) {
                 let note = match news {
                     LockNews::Waits { .. } => Note::Waits,
                     LockNews::Held { token, until, .. } => {
-                        if !std::mem::replace(&mut program.has_it, true) {
+                        if !std::mem::replace(&mut program.holds_lock, true) {
                             let held = ms(self.dice.number(1..2_000) as u64);
                             program.ends = now + held;
                         }
@@ -178,7 +178,7 @@ impl Programs {
                     LockNews::Changed(_) => continue,
                 };
                 self.histories
-                    .note(at.as_nanos(), program.number, &program.called, note);
+                    .note(at.as_nanos(), program.number, &program.qualified_name, note);
             }
             is_over |= program.ends <= now;
         }
@@ -189,7 +189,7 @@ impl Programs {
             .as_ref()
             .is_some_and(|(_, until)| now < *until);
         if gone && !is_over && can_resume {
-            if !program.is_stopped {
+            if !program.is_paused {
                 self.resume((pid, id), cluster);
             }
         } else if is_over && !up && !gone {
@@ -202,8 +202,12 @@ impl Programs {
             if up {
                 cluster.unlock(pid, id);
             }
-            self.histories
-                .note(now.as_nanos(), program.number, &program.called, note);
+            self.histories.note(
+                now.as_nanos(),
+                program.number,
+                &program.qualified_name,
+                note,
+            );
         }
     }
 
@@ -239,7 +243,7 @@ impl Programs {
                 cluster.unlock(pid, id);
                 let at = cluster.now().as_nanos();
                 self.histories
-                    .note(at, program.number, &program.called, Note::Over);
+                    .note(at, program.number, &program.qualified_name, Note::Over);
             } else {
                 // Its agent is not running, so a later call has to release the lock.
                 self.running.insert((pid, id), program);

@@ -4,7 +4,7 @@ use muster_swim::sim::{Cluster, Condition, Launch, Pid};
 use muster_swim::{LockError, LockId, LockNews, LockSecret, LostCause, Time, Token};
 
 use super::programs::Programs;
-use super::{hear, new, read_for, until_held};
+use super::{new, next_news, read_for, until_held};
 use crate::support::*;
 use crate::verdicts::{agreed, agreed_with, coordinator};
 
@@ -21,7 +21,7 @@ fn acquire(cluster: &mut Cluster, pid: Pid) -> Holder {
         .lock_resumably(pid, new(None), 0x5ec2e7)
         .expect("a valid request");
     until_held(cluster, pid, id, 5000).expect("the lock is free");
-    let Some(LockNews::Held { token, until, .. }) = hear(cluster, pid, id, 300) else {
+    let Some(LockNews::Held { token, until, .. }) = next_news(cluster, pid, id, 300) else {
         panic!("the lock was not renewed");
     };
     let secret = cluster.node(pid).lock_secret(id).expect("the lock is held");
@@ -51,7 +51,7 @@ fn stop(cluster: &mut Cluster, pid: Pid, gracefully: bool) {
 
 fn resume(cluster: &mut Cluster, pid: Pid, holder: &Holder) -> Option<LockNews> {
     let id = cluster.resume_lock(pid, new(None), &holder.secret, holder.until);
-    hear(cluster, pid, id.expect("the lease has not expired"), 3000)
+    next_news(cluster, pid, id.expect("the lease has not expired"), 3000)
 }
 
 fn follower(cluster: &Cluster, pids: &[Pid]) -> Pid {
@@ -147,14 +147,14 @@ fn only_the_holder_resumes_and_only_a_lock_that_it_still_has() {
 }
 
 #[test]
-fn a_member_that_leaves_for_good_keeps_no_lock() {
+fn a_member_that_leaves_permanently_keeps_no_lock() {
     let (mut cluster, pids) = agreed(1, 3);
     let at = follower(&cluster, &pids);
     let holder = acquire(&mut cluster, at);
     cluster.retire(at);
     let (lock, cause) = (holder.id, LostCause::Leaving);
     assert_eq!(
-        hear(&mut cluster, at, lock, 100),
+        next_news(&mut cluster, at, lock, 100),
         Some(LockNews::Lost { lock, cause })
     );
 }
@@ -176,7 +176,7 @@ fn with_a_voter_of_release_0_2_the_lock_is_lost() {
 /// Checks mutual exclusion while agents restart at every point of a renewal, and before, during and
 /// after a change of coordinator.
 #[test]
-fn one_program_has_each_lock_wherever_a_restart_falls() {
+fn mutual_exclusion_holds_whenever_an_agent_restarts() {
     let mut resumed = 0;
     for seed in seeds(0..100) {
         let (mut cluster, pids) = agreed(seed, 5);

@@ -5,13 +5,13 @@ use std::time::Duration;
 use muster_swim::Config;
 use muster_swim::sim::{Bandwidth, Burst, Dice, Faults, Keeping, Latency, Quantiles};
 
-use super::kept::{KEPT, KEPT_OF_ONE_RELEASE};
+use super::regressions::{REGRESSIONS, SINGLE_RELEASE_REGRESSIONS};
 use crate::locks::programs::Programs;
 use crate::support::*;
 
 /// For a mixed cluster, the generator that decides which processes use the protocol of release 0.1.
 pub(super) fn earlier(seed: u64) -> Option<Dice> {
-    let mut kept = KEPT[..KEPT_OF_ONE_RELEASE].iter();
+    let mut kept = REGRESSIONS[..SINGLE_RELEASE_REGRESSIONS].iter();
     let mut dice = Dice::of_topic(seed, "releases");
     let mixed = dice.chance(0.25) && !kept.any(|(kept, _)| *kept == seed);
     mixed.then_some(dice)
@@ -23,7 +23,7 @@ pub(super) fn faults(dice: &mut Dice) -> Faults {
     let tail = dice.chance(0.25);
     let loss = *dice.pick(&[0.0, 0.0, 0.0, 0.05, 0.25, 0.5]);
     let datagram_loss = *dice.pick(&[0.0, 0.0, 0.0, 0.0, 0.3, 1.0]);
-    let storms = *dice.pick(&[None, None, None, Some(0.8), Some(1.0)]);
+    let burst_loss = *dice.pick(&[None, None, None, Some(0.8), Some(1.0)]);
     let lasts = dice.duration(&(ms(20)..secs(3)));
     let calm = dice.duration(&(secs(1)..secs(30)));
     let duplicate = *dice.pick(&[0.0, 0.0, 0.1]);
@@ -35,7 +35,7 @@ pub(super) fn faults(dice: &mut Dice) -> Faults {
         latency: latency(slowest, tail),
         loss,
         datagram_loss,
-        burst: storms.map(|loss| Burst {
+        burst: burst_loss.map(|loss| Burst {
             loss,
             lasts,
             every: lasts + calm,
@@ -131,7 +131,7 @@ pub(super) fn keeping(seed: u64, size: usize) -> Vec<Keeping> {
 /// The lock programs, in half of the runs. Regression seeds have none, so that they keep
 /// reproducing their original runs.
 pub(super) fn programs(seed: u64) -> Option<Programs> {
-    let kept = KEPT.iter().any(|(kept, _)| *kept == seed);
+    let kept = REGRESSIONS.iter().any(|(kept, _)| *kept == seed);
     let are_there = !kept && Dice::of_topic(seed, "programs").chance(0.5);
     are_there.then(|| Programs::new(seed, 8, true))
 }

@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::*;
 
 #[test]
-fn the_power_is_the_power() {
+fn e_to_minus_matches_exp() {
     for step in 0..400 {
         let x = f64::from(step) / 10.0;
         let (ours, exact) = (e_to_minus(x), (-x).exp());
@@ -16,15 +16,15 @@ fn the_power_is_the_power() {
 }
 
 /// Samples a link `count` times, at intervals of `step`.
-fn weather(burst: &Burst, step: Duration, count: usize) -> Vec<bool> {
+fn bursts(burst: &Burst, step: Duration, count: usize) -> Vec<bool> {
     let mut dice = Dice::new(7);
-    let mut weather = Weather::default();
+    let mut bursts = BurstState::default();
     let mut now = Time::ZERO;
-    let mut look = || {
+    let mut sample = || {
         now += step;
-        weather.look(burst, now, &mut dice)
+        bursts.sample(burst, now, &mut dice)
     };
-    (0..count).map(|_| look()).collect()
+    (0..count).map(|_| sample()).collect()
 }
 
 const BURST: Burst = Burst {
@@ -34,14 +34,14 @@ const BURST: Burst = Burst {
 };
 
 #[test]
-fn bursts_are_as_long_and_as_often_as_told_however_often_one_looks() {
+fn burst_length_and_frequency_do_not_depend_on_the_sampling_rate() {
     for step_ms in [1, 20] {
         let step = Duration::from_millis(step_ms);
-        let seen = weather(&BURST, step, 2_000_000 / step_ms as usize);
+        let seen = bursts(&BURST, step, 2_000_000 / step_ms as usize);
         let starts = seen.windows(2).filter(|pair| pair[1] && !pair[0]).count();
-        let stormy = seen.iter().filter(|stormy| **stormy).count();
+        let in_burst = seen.iter().filter(|in_burst| **in_burst).count();
         let every = 2_000_000.0 / starts as f64;
-        let lasts = stormy as f64 * step_ms as f64 / starts as f64;
+        let lasts = in_burst as f64 * step_ms as f64 / starts as f64;
         // Infrequent sampling misses the shortest bursts and gaps.
         let seldom = step_ms as f64;
         assert!((1900.0..2100.0 + 14.0 * seldom).contains(&every), "{every}");
@@ -50,25 +50,25 @@ fn bursts_are_as_long_and_as_often_as_told_however_often_one_looks() {
 }
 
 #[test]
-fn the_weather_forgets() {
+fn distant_samples_are_independent() {
     // Samples 20 s apart are independent, so 10% of them fall into a burst.
-    let seen = weather(&BURST, Duration::from_secs(20), 20_000);
-    let stormy = seen.iter().filter(|stormy| **stormy).count();
-    assert!((1800..2200).contains(&stormy), "{stormy} of 20,000");
+    let seen = bursts(&BURST, Duration::from_secs(20), 20_000);
+    let in_burst = seen.iter().filter(|in_burst| **in_burst).count();
+    assert!((1800..2200).contains(&in_burst), "{in_burst} of 20,000");
     let again = seen.windows(2).filter(|pair| pair[0] && pair[1]).count();
     assert!(
-        again < stormy / 5,
-        "{again} of {stormy} samples in a burst follow another one"
+        again < in_burst / 5,
+        "{again} of {in_burst} samples in a burst follow another one"
     );
 }
 
 #[test]
-fn the_past_is_as_the_present_was() {
+fn sampling_an_earlier_time_repeats_the_last_sample() {
     let mut dice = Dice::new(3);
-    let mut weather = Weather::default();
+    let mut bursts = BurstState::default();
     let later = Time::ZERO + Duration::from_secs(100);
-    let stormy = weather.look(&BURST, later, &mut dice);
+    let in_burst = bursts.sample(&BURST, later, &mut dice);
     for _ in 0..1000 {
-        assert_eq!(weather.look(&BURST, Time::ZERO, &mut dice), stormy);
+        assert_eq!(bursts.sample(&BURST, Time::ZERO, &mut dice), in_burst);
     }
 }

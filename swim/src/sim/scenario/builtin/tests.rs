@@ -8,7 +8,7 @@ fn configs() -> [Config; 3] {
 }
 
 #[test]
-fn all_can_be_run_with_any_number_of_members() {
+fn all_are_valid_at_any_cluster_size() {
     for built_in in &ALL {
         for config in configs() {
             for members in [built_in.least, 3, 4, 11, built_in.members, 1000] {
@@ -26,7 +26,7 @@ fn all_can_be_run_with_any_number_of_members() {
 }
 
 #[test]
-fn names_are_words_and_differ() {
+fn names_are_simple_and_unique() {
     let names: BTreeSet<&str> = ALL.iter().map(|built_in| built_in.name).collect();
     assert_eq!(names.len(), ALL.len());
     for built_in in &ALL {
@@ -46,7 +46,7 @@ fn names_are_words_and_differ() {
 }
 
 #[test]
-fn settings_in_any_range_make_a_scenario() {
+fn extreme_settings_do_not_overflow() {
     let mut config = Config::wan();
     config.reconnect_interval = Duration::MAX;
     config.suspicion = Duration::MAX;
@@ -58,7 +58,7 @@ fn settings_in_any_range_make_a_scenario() {
 }
 
 #[test]
-fn patient_settings_make_longer_scenarios() {
+fn longer_timeouts_give_longer_scenarios() {
     let crash = BuiltIn::named("crash").expect("it exists");
     let [lan, wan, local] =
         configs().map(|config| crash.scenario(50, &config, &Faults::default()).duration);
@@ -66,7 +66,7 @@ fn patient_settings_make_longer_scenarios() {
 }
 
 #[test]
-fn what_the_network_is_like_stays_so_while_it_loses_packets() {
+fn lossy_keeps_the_configured_latency() {
     let latency = Latency::Uniform(SECOND..SECOND);
     let network = Faults {
         latency: latency.clone(),

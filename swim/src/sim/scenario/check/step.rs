@@ -61,7 +61,7 @@ impl StepCheck<'_> {
                 self.push("whom", "all".to_owned(), allowed.to_owned());
             }
             (whom, what) => {
-                self.some_of_all("whom", whom, 0);
+                self.selection("whom", whom, 0);
                 if *what == Fault::Partition {
                     self.partition(whom);
                 }
@@ -73,7 +73,7 @@ impl StepCheck<'_> {
     }
 
     /// Checks a selection of members, when `taken` members are unavailable for a random choice.
-    fn some_of_all(&mut self, field: &str, whom: &Whom, taken: usize) {
+    fn selection(&mut self, field: &str, whom: &Whom, taken: usize) {
         match whom {
             Whom::All => {}
             Whom::Named(names) => self.named(field, names),
@@ -98,31 +98,31 @@ impl StepCheck<'_> {
             }
             (Whom::Some(_) | Whom::Share(_), Whom::Named(names)) => {
                 self.named("others", names);
-                self.some_of_all("whom", whom, names.len());
+                self.selection("whom", whom, names.len());
             }
-            (whom, others) => self.some_of_all("others", others, self.count(whom)),
+            (whom, others) => self.selection("others", others, self.count(whom)),
         }
     }
 
     /// The number of members that exist when the step first runs.
-    fn there(&self) -> usize {
+    fn existing(&self) -> usize {
         self.arrivals.at(self.step.at)
     }
 
     /// The number of members that `whom` selects.
     fn count(&self, whom: &Whom) -> usize {
-        let there = self.there();
+        let existing = self.existing();
         match whom {
-            Whom::All => there,
+            Whom::All => existing,
             Whom::Named(names) => names.len(),
             Whom::Some(count) => *count,
-            Whom::Share(part) => (part * there as f64).ceil() as usize,
+            Whom::Share(part) => (part * existing as f64).ceil() as usize,
         }
     }
 
     /// Text such as ` at 5s` if more members join after the step, and empty otherwise.
-    fn when(&self) -> String {
-        if self.there() < self.arrivals.all() {
+    fn time_suffix(&self) -> String {
+        if self.existing() < self.arrivals.all() {
             format!(" at {}", written(self.step.at))
         } else {
             String::new()
@@ -130,16 +130,16 @@ impl StepCheck<'_> {
     }
 
     fn named(&mut self, list: &str, names: &[String]) {
-        let there = self.there();
-        let (last, when) = (there.saturating_sub(1), self.when());
+        let existing = self.existing();
+        let (last, time_suffix) = (existing.saturating_sub(1), self.time_suffix());
         for (place, name) in names.iter().enumerate() {
             let number = number_of(name).filter(|number| *number < self.arrivals.all());
             let start = number.and_then(|number| self.arrivals.start_of(number));
             let wrong = if number.is_none() {
-                format!("which does not exist; the members{when} are n0 to n{last}")
+                format!("which does not exist; the members{time_suffix} are n0 to n{last}")
             } else if let Some(start) = start.filter(|start| *start >= self.step.at) {
                 let start = written(start);
-                format!("which joins at {start}; the members{when} are n0 to n{last}")
+                format!("which joins at {start}; the members{time_suffix} are n0 to n{last}")
             } else if names[..place].contains(name) {
                 "which is listed twice".to_owned()
             } else {
@@ -159,36 +159,36 @@ impl StepCheck<'_> {
             return;
         };
         let listed: BTreeSet<usize> = names.iter().filter_map(|name| number_of(name)).collect();
-        if !names.is_empty() && (0..self.there()).all(|number| listed.contains(&number)) {
+        if !names.is_empty() && (0..self.existing()).all(|number| listed.contains(&number)) {
             let allowed = "which leaves the other side empty; leave out at least one member";
             self.push("whom", whom.written(), allowed.to_owned());
         }
     }
 
     fn some(&mut self, field: &str, count: usize, taken: usize) {
-        let drawable = self.there().saturating_sub(1 + taken);
+        let drawable = self.existing().saturating_sub(1 + taken);
         if drawable == 0 {
             self.nobody_to_draw(field, count.to_string());
         } else if count == 0 || count > drawable {
-            let when = self.when();
-            let allowed = format!("but{when} must be 1 to {drawable} (n0 is never chosen)");
+            let time_suffix = self.time_suffix();
+            let allowed = format!("but{time_suffix} must be 1 to {drawable} (n0 is never chosen)");
             self.push(field, count.to_string(), allowed);
         }
     }
 
     fn share(&mut self, field: &str, part: f64, taken: usize) {
-        let there = self.there();
-        let drawable = there.saturating_sub(1 + taken);
+        let existing = self.existing();
+        let drawable = existing.saturating_sub(1 + taken);
         let given = Whom::Share(part).written();
         if drawable == 0 {
             self.nobody_to_draw(field, given);
-        } else if !(part > 0.0 && (part * there as f64).ceil() <= drawable as f64) {
-            let most = drawable as f64 / there as f64;
+        } else if !(part > 0.0 && (part * existing as f64).ceil() <= drawable as f64) {
+            let most = drawable as f64 / existing as f64;
             // Round down, so that the printed limit is itself allowed.
             let percent = (most * 1000.0).floor() / 10.0;
-            let when = self.when();
+            let time_suffix = self.time_suffix();
             let allowed = format!(
-                "but{when} must be more than 0% and at most {percent}%, or {drawable} members (n0 \
+                "but{time_suffix} must be more than 0% and at most {percent}%, or {drawable} members (n0 \
                  is never chosen)"
             );
             self.push(field, given, allowed);
@@ -196,9 +196,10 @@ impl StepCheck<'_> {
     }
 
     fn nobody_to_draw(&mut self, field: &str, given: String) {
-        let when = self.when();
-        let allowed =
-            format!("but no member can be chosen{when} (n0 is never chosen); increase members");
+        let time_suffix = self.time_suffix();
+        let allowed = format!(
+            "but no member can be chosen{time_suffix} (n0 is never chosen); increase members"
+        );
         self.push(field, given, allowed);
     }
 
@@ -259,8 +260,8 @@ impl StepCheck<'_> {
         let Some(lasts) = self.step.lasts else {
             return;
         };
-        if self.step.what.is_over_at_once() {
-            let allowed = format!("but {} is instantaneous; remove lasts", self.word());
+        if self.step.what.is_instantaneous() {
+            let allowed = format!("but {} is instantaneous; remove lasts", self.fault_name());
             self.push("lasts", written(lasts), allowed);
         } else if lasts.is_zero() {
             let allowed = "but must be longer than 0s; omit it to last until the end";
@@ -307,10 +308,10 @@ impl StepCheck<'_> {
         if spacing.is_zero() {
             return;
         }
-        if step.what.is_of_all_at_once() {
+        if step.what.affects_all_together() {
             let allowed = format!(
                 "but {} affects all its members at once; remove spacing",
-                self.word()
+                self.fault_name()
             );
             self.push("spacing", written(spacing), allowed);
             return;
@@ -331,7 +332,7 @@ impl StepCheck<'_> {
         }
     }
 
-    fn word(&self) -> &'static str {
+    fn fault_name(&self) -> &'static str {
         self.step.what.as_str()
     }
 

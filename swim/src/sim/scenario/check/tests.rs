@@ -32,7 +32,7 @@ fn found_of(step: Step) -> Vec<String> {
 }
 
 #[test]
-fn what_can_be_run_is_not_refused() {
+fn valid_scenarios_are_accepted() {
     assert_eq!(found(&ten()), [""; 0]);
     let deaf = Fault::Loss {
         incoming: 1.0,
@@ -70,7 +70,7 @@ fn what_can_be_run_is_not_refused() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once() {
+fn all_errors_are_reported_together() {
     let mut scenario = Scenario::quiet(0, Config::lan());
     scenario.config.rings = 9;
     scenario.network.loss = 1.5;
@@ -90,7 +90,7 @@ fn everything_that_is_wrong_is_told_at_once() {
 }
 
 #[test]
-fn whom_must_be_somebody_and_not_more_than_there_are() {
+fn whom_must_select_existing_members() {
     let cases = [
         (named(&[]), "[] but must list at least one member"),
         (
@@ -138,7 +138,7 @@ fn whom_must_be_somebody_and_not_more_than_there_are() {
 }
 
 #[test]
-fn whom_a_step_names_is_there_when_it_happens() {
+fn selected_members_must_have_joined_when_the_step_runs() {
     let growing = || ten().step(Step::once(seconds(20), Whom::Some(5), Fault::Join));
     let of = |step: Step| found(&growing().step(step));
     for (step, expected) in [
@@ -180,7 +180,7 @@ fn whom_a_step_names_is_there_when_it_happens() {
 }
 
 #[test]
-fn who_still_starts_is_not_there_yet() {
+fn members_that_start_later_cannot_be_selected() {
     let mut scenario = ten();
     scenario.start.settle = None;
     scenario.start.spacing = seconds(2);
@@ -194,7 +194,7 @@ fn who_still_starts_is_not_there_yet() {
 }
 
 #[test]
-fn a_cut_has_two_sides_and_nobody_is_on_both() {
+fn a_cut_needs_two_disjoint_sides() {
     let cut = |whom: Whom, others: Whom| found_of(once(whom, Fault::Cut(others)));
     for (whom, others, expected) in [
         (
@@ -273,7 +273,7 @@ fn two_partitions_do_not_overlap() {
 }
 
 #[test]
-fn a_step_is_in_time() {
+fn a_step_must_run_before_the_end() {
     let crash = || once(Whom::Some(1), Fault::Crash);
     let late = Step {
         at: seconds(60),
@@ -302,7 +302,7 @@ fn a_step_is_in_time() {
 }
 
 #[test]
-fn repetitions_do_not_run_into_each_other() {
+fn repetitions_must_not_overlap() {
     let pause = || once(Whom::Some(1), Fault::Pause).lasting(seconds(20));
     assert_eq!(
         found_of(pause().repeated(seconds(10), None)),
@@ -337,7 +337,7 @@ fn repetitions_do_not_run_into_each_other() {
 }
 
 #[test]
-fn parameters_belong_to_what_happens_and_are_in_their_ranges() {
+fn parameters_must_suit_the_fault_and_be_in_range() {
     let some = || Whom::Some(1);
     let loss = |incoming, outgoing| Fault::Loss { incoming, outgoing };
     let network = Faults {
@@ -416,7 +416,7 @@ fn parameters_belong_to_what_happens_and_are_in_their_ranges() {
 }
 
 #[test]
-fn numbers_beyond_all_measure_are_refused_and_nothing_overflows() {
+fn huge_numbers_are_rejected_without_overflow() {
     let mut scenario = Scenario::quiet(usize::MAX, Config::lan());
     scenario.duration = Duration::MAX;
     let step = Step {
@@ -438,7 +438,7 @@ fn numbers_beyond_all_measure_are_refused_and_nothing_overflows() {
 }
 
 #[test]
-fn who_would_wait_for_more_than_ever_come_is_refused() {
+fn fewer_members_than_expect_are_rejected() {
     let mut scenario = ten();
     scenario.config.expect = 20;
     assert_eq!(

@@ -101,7 +101,7 @@ fn sums_means_and_worst_of_three_runs() {
 }
 
 #[test]
-fn what_did_not_happen_is_counted_and_in_no_spread() {
+fn missing_durations_are_counted_but_not_in_the_distributions() {
     let mut unsettled = outcome(1);
     unsettled.settled_after = None;
     unsettled.agreed_after = None;
@@ -123,7 +123,7 @@ fn what_did_not_happen_is_counted_and_in_no_spread() {
 }
 
 #[test]
-fn nothing_of_no_runs() {
+fn no_runs_give_the_default_summary() {
     assert_eq!(Summary::of(&[]), Summary::default());
 }
 
@@ -172,7 +172,7 @@ fn quantiles_are_nearest_ranks() {
 }
 
 #[test]
-fn a_median_of_runs_is_one_of_them() {
+fn the_median_of_an_even_count_is_the_lower_one() {
     let of = |numbers: &[u32]| median(numbers.iter().copied());
     assert_eq!(
         (of(&[]), of(&[9]), of(&[9, 1]), of(&[5, 9, 1])),

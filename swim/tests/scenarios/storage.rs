@@ -3,12 +3,12 @@
 use muster_swim::sim::{Cluster, Launch, Pid};
 use muster_swim::{Quorum, State};
 
-use crate::decided::{all_but, voting};
 use crate::support::*;
 use crate::verdicts::{agreed_with, agreed_with_three_voters, quorum, view};
+use crate::verdicts_under_faults::{all_but, voting};
 
 #[test]
-fn those_that_never_voted_begin_no_other_history_without_the_voters() {
+fn non_voting_members_form_no_new_cluster_without_the_voters() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 8, |at| {
             let mut launch = Launch::numbered(at);
@@ -46,7 +46,7 @@ fn those_that_never_voted_begin_no_other_history_without_the_voters() {
 }
 
 #[test]
-fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
+fn a_lone_survivor_recovers_the_quorum_and_removes_the_others() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 3, Launch::numbered);
         let survivor = *cluster
@@ -63,7 +63,7 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
             }
         }
         must(&mut cluster, secs(60), "the quorum is lost", |cluster| {
-            all_hold(cluster, &[survivor], &gone, State::Unreachable)
+            all_see_state(cluster, &[survivor], &gone, State::Unreachable)
                 && quorum(cluster, survivor) == Quorum::Lost
         });
         let name = cluster.launched(survivor).name.clone();
@@ -74,7 +74,7 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
             &mut cluster,
             secs(10),
             "the others are removed",
-            |cluster| all_hold(cluster, &[survivor], &gone, State::Dead),
+            |cluster| all_see_state(cluster, &[survivor], &gone, State::Dead),
         );
         for pid in &gone {
             cluster.restart(*pid);
@@ -87,7 +87,7 @@ fn a_lone_survivor_that_rebuilds_the_quorum_removes_those_given_up() {
 /// The returning member knows none of the current voters' keys, and lacks more cuts than any member
 /// retains. In half of the runs it also restarts, and loads its old roster from disk.
 #[test]
-fn who_was_away_while_all_voters_were_replaced_comes_back() {
+fn a_member_rejoins_after_all_voters_were_replaced() {
     for seed in seeds(0..4) {
         let (mut cluster, pids) = agreed_with_three_voters(seed, 9);
         let away = all_but(&pids, &voting(&cluster, &pids))[0];

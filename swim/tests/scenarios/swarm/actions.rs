@@ -5,11 +5,11 @@ use std::time::Duration;
 use muster_swim::sim::{ClockJump, Condition, Dice, Keeping, Launch, Pid};
 use muster_swim::{AppHealth, Ending};
 
-use super::{ANCHORS, Swarm, draws, late, strangers};
+use super::{ANCHORS, Swarm, draws, outsiders, reordering};
 use crate::support::*;
 
 /// One scheduled action.
-pub(super) struct Blow {
+pub(super) struct Action {
     /// The time since the start of the safety phase.
     pub(super) at: Duration,
     kind: &'static Kind,
@@ -18,8 +18,8 @@ pub(super) struct Blow {
 
 /// A kind of action. Its name is the topic of its generator, so it must not change.
 struct Kind {
-    word: &'static str,
-    strike: fn(&mut Swarm, &mut Dice),
+    name: &'static str,
+    apply: fn(&mut Swarm, &mut Dice),
 }
 
 /// Add new kinds at the end: simultaneous actions run in this order.
@@ -35,7 +35,7 @@ static KINDS: [Kind; 56] = [
     kind("partition", partition),
     kind("separate", separate),
     kind("heal", heal),
-    kind("weather", weather),
+    kind("weather", network_faults),
     kind("deaf", |swarm, dice| {
         with_host(swarm, dice, |network, host| network.deafen(host));
     }),
@@ -72,22 +72,22 @@ static KINDS: [Kind; 56] = [
     kind("attach again", attach),
     kind("app ends", end_app),
     kind("app reports", report_app),
-    kind("other key", strangers::other_key),
-    kind("no key", strangers::no_key),
-    kind("other cluster", strangers::other_cluster),
-    kind("add key", strangers::add_key),
-    kind("use key", strangers::use_key),
-    kind("remove key", strangers::remove_key),
+    kind("other key", outsiders::other_key),
+    kind("no key", outsiders::no_key),
+    kind("other cluster", outsiders::other_cluster),
+    kind("add key", outsiders::add_key),
+    kind("use key", outsiders::use_key),
+    kind("remove key", outsiders::remove_key),
     kind("disk hangs", disk_hangs),
     kind("disk slow", disk_slow),
     kind("disk answers", disk_answers),
     kind("leave for good", retire),
-    kind("change hands", change_hands),
-    kind("overtaken", late::overtaken),
+    kind("change hands", reassign_address),
+    kind("overtaken", reordering::overtaken),
 ];
 
-const fn kind(word: &'static str, strike: fn(&mut Swarm, &mut Dice)) -> Kind {
-    Kind { word, strike }
+const fn kind(name: &'static str, apply: fn(&mut Swarm, &mut Dice)) -> Kind {
+    Kind { name, apply }
 }
 
 /// The most times that one kind occurs in a run.
@@ -95,10 +95,10 @@ const TIMES: usize = 4;
 
 /// Draws the actions for a safety phase of this length. Each run omits about half of the kinds, so
 /// that they do not mask the effects of the others.
-pub(super) fn draw_blows(seed: u64, length: Duration) -> Vec<Blow> {
-    let mut blows = Vec::new();
+pub(super) fn draw_actions(seed: u64, length: Duration) -> Vec<Action> {
+    let mut actions = Vec::new();
     for kind in &KINDS {
-        let mut dice = Dice::of_topic(seed, kind.word);
+        let mut dice = Dice::of_topic(seed, kind.name);
         let times = dice.number(1..TIMES + 1);
         if dice.chance(0.5) {
             continue;
@@ -106,20 +106,20 @@ pub(super) fn draw_blows(seed: u64, length: Duration) -> Vec<Blow> {
         for _ in 0..times {
             let at = dice.duration(&(ms(0)..length));
             let dice = Dice::new(dice.seed());
-            blows.push(Blow { at, kind, dice });
+            actions.push(Action { at, kind, dice });
         }
     }
-    blows.sort_by_key(|blow| blow.at);
-    blows
+    actions.sort_by_key(|action| action.at);
+    actions
 }
 
-impl Blow {
-    pub(super) fn word(&self) -> &str {
-        self.kind.word
+impl Action {
+    pub(super) fn name(&self) -> &str {
+        self.kind.name
     }
 
-    pub(super) fn strike(&mut self, swarm: &mut Swarm) {
-        (self.kind.strike)(swarm, &mut self.dice);
+    pub(super) fn apply(&mut self, swarm: &mut Swarm) {
+        (self.kind.apply)(swarm, &mut self.dice);
     }
 }
 
@@ -211,18 +211,18 @@ fn heal(swarm: &mut Swarm, _: &mut Dice) {
     swarm.cluster.network().heal();
 }
 
-fn weather(swarm: &mut Swarm, dice: &mut Dice) {
+fn network_faults(swarm: &mut Swarm, dice: &mut Dice) {
     *swarm.cluster.network().faults() = draws::faults(dice);
 }
 
 fn with_host(
     swarm: &mut Swarm,
     dice: &mut Dice,
-    hurt: impl Fn(&mut muster_swim::sim::Network, std::net::IpAddr),
+    fault: impl Fn(&mut muster_swim::sim::Network, std::net::IpAddr),
 ) {
     if let Some(pid) = victim(swarm, dice) {
         let host = swarm.cluster.host(pid);
-        hurt(swarm.cluster.network(), host);
+        fault(swarm.cluster.network(), host);
     }
 }
 
@@ -435,7 +435,7 @@ fn retire(swarm: &mut Swarm, dice: &mut Dice) {
 
 /// Restarts two members, the second at the address of the first. The first gets the second's
 /// address or a new one.
-fn change_hands(swarm: &mut Swarm, dice: &mut Dice) {
+fn reassign_address(swarm: &mut Swarm, dice: &mut Dice) {
     let swap = dice.chance(0.5);
     let moves = |pid: &Pid| {
         let name = &swarm.cluster.launched(*pid).name;

@@ -68,15 +68,15 @@ mod tests {
     };
 
     /// For each log state in turn, whether it is a violation.
-    fn said(seen: &[(&str, u32, VoterLog)]) -> Vec<bool> {
+    fn violations(seen: &[(&str, u32, VoterLog)]) -> Vec<bool> {
         let mut logs = Logs::default();
         let lineage = Lineage {
             family: 1,
             generation: 0,
         };
-        let see = |(name, life, log): &(&str, u32, VoterLog)| {
+        let see = |(name, pid_number, log): &(&str, u32, VoterLog)| {
             let name = Name::new(name).expect("a valid name");
-            logs.see((&name, Pid(*life)), lineage, *log).is_some()
+            logs.see((&name, Pid(*pid_number)), lineage, *log).is_some()
         };
         seen.iter().map(see).collect()
     }
@@ -88,21 +88,33 @@ mod tests {
             accepted: (2, 3),
             ..shorter
         };
-        assert_eq!(said(&[("n1", 1, THREE), ("n1", 1, shorter)]), [false, true]);
-        assert_eq!(said(&[("n1", 1, THREE), ("n1", 1, of_another)]), [false; 2]);
-        assert_eq!(said(&[("n1", 1, THREE), ("n1", 2, shorter)]), [false; 2]);
+        assert_eq!(
+            violations(&[("n1", 1, THREE), ("n1", 1, shorter)]),
+            [false, true]
+        );
+        assert_eq!(
+            violations(&[("n1", 1, THREE), ("n1", 1, of_another)]),
+            [false; 2]
+        );
+        assert_eq!(
+            violations(&[("n1", 1, THREE), ("n1", 2, shorter)]),
+            [false; 2]
+        );
     }
 
     #[test]
-    fn what_was_committed_is_kept_by_most_voters() {
+    fn a_majority_stores_committed_entries() {
         let committed = VoterLog {
             committed: 2,
             ..THREE
         };
         let lacks = VoterLog { length: 1, ..THREE };
-        assert_eq!(said(&[("n1", 1, THREE), ("n2", 1, committed)]), [false; 2]);
         assert_eq!(
-            said(&[("n1", 1, lacks), ("n2", 1, committed)]),
+            violations(&[("n1", 1, THREE), ("n2", 1, committed)]),
+            [false; 2]
+        );
+        assert_eq!(
+            violations(&[("n1", 1, lacks), ("n2", 1, committed)]),
             [false, true]
         );
     }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 /// Requests within this many nanoseconds of each other count as simultaneous.
-const NEARLY: u64 = 100_000_000;
+const SIMULTANEOUS_NS: u64 = 100_000_000;
 
 /// An entry in a program's history.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -128,7 +128,7 @@ impl Histories {
                     };
                     let others = waits.iter().filter(|((of, _), _)| *of == name);
                     for ((_, other), waiting) in others {
-                        if waiting + NEARLY < since {
+                        if waiting + SIMULTANEOUS_NS < since {
                             faults.push(format!("{program} got {name} before {other}"));
                         }
                     }

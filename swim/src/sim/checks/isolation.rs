@@ -16,7 +16,7 @@ use crate::wire::encryption::{KeyId, Plaintext};
 /// A credential that lets two processes communicate: a cluster name, together with a key or with
 /// permission to use plaintext.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-struct Way {
+struct Credential {
     cluster: Name,
     /// `None` means plaintext.
     key: Option<KeyId>,
@@ -29,41 +29,44 @@ struct Way {
 /// received from another process does not, because an intruder that got in without a key would
 /// receive it too.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct Circles {
+pub(in crate::sim) struct KeyGroups {
     /// The group of each credential.
-    ways: BTreeMap<Way, usize>,
+    credentials: BTreeMap<Credential, usize>,
     /// One credential of each process. All its credentials are in the same group.
-    homes: BTreeMap<Pid, Way>,
+    credential_of: BTreeMap<Pid, Credential>,
     /// The processes that have run as each instance. Normally there is one.
-    lives: HashMap<(Name, Instance), Vec<Pid>>,
+    instances: HashMap<(Name, Instance), Vec<Pid>>,
     /// Whether there is more than one group.
     several: bool,
 }
 
-impl Circles {
+impl KeyGroups {
     /// Records the credentials of a new process.
     pub(in crate::sim) fn on_launch(&mut self, pid: Pid, launch: &Launch) {
-        self.join(ways_of(launch).collect());
-        self.homes
-            .extend(ways_of(launch).next().map(|way| (pid, way)));
+        self.merge(credentials_of(launch).collect());
+        self.credential_of.extend(
+            credentials_of(launch)
+                .next()
+                .map(|credential| (pid, credential)),
+        );
     }
 
     /// Records keys that an operator gave to a running process.
     pub(in crate::sim) fn on_keys(&mut self, pid: Pid, launch: &Launch) {
-        let home = self.homes.get(&pid).cloned();
-        self.join(home.into_iter().chain(ways_of(launch)).collect());
+        let own = self.credential_of.get(&pid).cloned();
+        self.merge(own.into_iter().chain(credentials_of(launch)).collect());
     }
 
     /// Records a cluster-wide key change that an operator requested at a process.
     pub(in crate::sim) fn on_change(&mut self, pid: Pid, change: &KeyChange) {
-        let home = self.homes.get(&pid).cloned();
+        let own = self.credential_of.get(&pid).cloned();
         match change {
             KeyChange::Add(key) => {
-                let added = home.clone().map(|home| Way {
+                let added = own.clone().map(|own| Credential {
                     key: Some(key.id()),
-                    ..home
+                    ..own
                 });
-                self.join(home.into_iter().chain(added).collect());
+                self.merge(own.into_iter().chain(added).collect());
             }
             KeyChange::Look
             | KeyChange::Spread(_)
@@ -73,26 +76,29 @@ impl Circles {
     }
 
     /// Merges the groups of these credentials.
-    fn join(&mut self, of_one: Vec<Way>) {
-        let fresh = self.ways.len();
-        let known = of_one.iter().filter_map(|way| self.ways.get(way).copied());
+    fn merge(&mut self, of_one: Vec<Credential>) {
+        let fresh = self.credentials.len();
+        let known = of_one
+            .iter()
+            .filter_map(|credential| self.credentials.get(credential).copied());
         let joined: Vec<usize> = known.collect();
         let first = joined.iter().copied().min().unwrap_or(fresh);
-        for circle in self.ways.values_mut() {
-            if joined.contains(circle) {
-                *circle = first;
+        for group in self.credentials.values_mut() {
+            if joined.contains(group) {
+                *group = first;
             }
         }
-        self.ways.extend(of_one.into_iter().map(|way| (way, first)));
-        let mut circles = self.ways.values();
-        let one = circles.next();
-        self.several = circles.any(|circle| Some(circle) != one);
+        self.credentials
+            .extend(of_one.into_iter().map(|credential| (credential, first)));
+        let mut key_groups = self.credentials.values();
+        let one = key_groups.next();
+        self.several = key_groups.any(|group| Some(group) != one);
     }
 
     /// Records that a process now runs as this instance.
-    pub(in crate::sim) fn on_life(&mut self, pid: Pid, name: &Name, instance: Instance) {
-        let lived = self.lives.entry((name.clone(), instance));
-        lived.or_default().push(pid);
+    pub(in crate::sim) fn on_instance(&mut self, pid: Pid, name: &Name, instance: Instance) {
+        let ran_as = self.instances.entry((name.clone(), instance));
+        ran_as.or_default().push(pid);
     }
 
     /// Checks that an event is about a member of the process's own group.
@@ -105,7 +111,7 @@ impl Circles {
     ) {
         let member = &event.member;
         // A node's own new instance is only recorded at the end of the step.
-        if member.is_self || !self.is_looked_at(launch) {
+        if member.is_self || !self.is_checked(launch) {
             return;
         }
         if !self.includes(pid, &member.name, member.instance) {
@@ -119,14 +125,14 @@ impl Circles {
     }
 
     /// Checks every member in a node's table and view.
-    pub(in crate::sim) fn look(
+    pub(in crate::sim) fn check(
         &self,
         (pid, launch): (Pid, &Launch),
         node: &Node,
         now: Time,
         found: &mut Findings,
     ) {
-        if !self.is_looked_at(launch) {
+        if !self.is_checked(launch) {
             return;
         }
         let outside = |name: &Name, instance| !self.includes(pid, name, instance);
@@ -148,28 +154,32 @@ impl Circles {
 
     /// With a single group, only processes that require encryption are checked: they must never
     /// learn of an instance that did not exist.
-    fn is_looked_at(&self, launch: &Launch) -> bool {
+    fn is_checked(&self, launch: &Launch) -> bool {
         self.several || launch.keys.is_some() && launch.plaintext == Plaintext::Refuse
     }
 
     /// Whether an instance has ever run in the same group as `pid`.
     fn includes(&self, pid: Pid, name: &Name, instance: Instance) -> bool {
-        let circle = |pid| self.homes.get(pid).and_then(|home| self.ways.get(home));
-        let lived = self.lives.get(&(name.clone(), instance));
-        lived.is_some_and(|pids| pids.iter().any(|of| circle(of) == circle(&pid)))
+        let group = |pid| {
+            self.credential_of
+                .get(pid)
+                .and_then(|own| self.credentials.get(own))
+        };
+        let ran_as = self.instances.get(&(name.clone(), instance));
+        ran_as.is_some_and(|pids| pids.iter().any(|of| group(of) == group(&pid)))
     }
 }
 
 /// The credentials of a process, including expired keys.
-fn ways_of(launch: &Launch) -> impl Iterator<Item = Way> + '_ {
+fn credentials_of(launch: &Launch) -> impl Iterator<Item = Credential> + '_ {
     let keys = launch.keys.iter().flat_map(|ring| ring.infos());
     let keys = keys.map(|info| Some(info.id));
     let takes_plaintext = match launch.plaintext {
         Plaintext::Refuse => launch.keys.is_none(),
         Plaintext::Accept | Plaintext::Send => true,
     };
-    let ways = keys.chain(takes_plaintext.then_some(None));
-    ways.map(|key| Way {
+    let credentials = keys.chain(takes_plaintext.then_some(None));
+    credentials.map(|key| Credential {
         cluster: launch.cluster.clone(),
         key,
     })

@@ -8,14 +8,14 @@ use crate::time::Time;
 
 /// The members that a partition separates from all others.
 #[derive(Debug, Default)]
-pub(super) struct Apart {
+pub(super) struct PartitionTracker {
     members: BTreeSet<usize>,
     until: Option<Time>,
 }
 
-impl Apart {
-    pub(super) fn begin(members: &[usize]) -> Apart {
-        Apart {
+impl PartitionTracker {
+    pub(super) fn begin(members: &[usize]) -> PartitionTracker {
+        PartitionTracker {
             members: members.iter().copied().collect(),
             until: None,
         }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 
 use hashbrown::HashMap;
 
-use super::kept::Logs;
+use super::voter_logs::Logs;
 use super::{Findings, Property, Violation};
 use crate::agreement::{Epoch, Lineage, View};
 use crate::event::{Event, EventKind};
@@ -16,11 +16,11 @@ use crate::time::Time;
 
 /// Everything that any process has ever shown to be committed.
 #[derive(Debug, Default)]
-pub(in crate::sim) struct Ledger {
+pub(in crate::sim) struct AgreementCheck {
     /// The hash of all cuts up to a view.
     chains: BTreeMap<(Lineage, View), u64>,
     /// The coordinator of each epoch.
-    offices: BTreeMap<(Lineage, Epoch), (Name, Instance)>,
+    coordinators: BTreeMap<(Lineage, Epoch), (Name, Instance)>,
     /// The latest view and epoch of each lineage.
     last: BTreeMap<Lineage, (View, Epoch)>,
     /// The last mark seen at each process.
@@ -28,9 +28,9 @@ pub(in crate::sim) struct Ledger {
     /// The first and last view seen in each epoch, across all generations of a history.
     terms: BTreeMap<(u64, Epoch), (View, View)>,
     /// The view that removed each instance.
-    condemned: BTreeMap<(Lineage, Name, Instance), View>,
+    removed_in: BTreeMap<(Lineage, Name, Instance), View>,
     /// When a voter last had a route to each other voter.
-    ways: HashMap<(Pid, Name), Time>,
+    routes: HashMap<(Pid, Name), Time>,
     /// The latest views that had been seen when each consistent read began.
     asked: BTreeMap<(Pid, Ticket), BTreeMap<Lineage, View>>,
     /// The processes that were acting as coordinator when they were last checked.
@@ -38,7 +38,7 @@ pub(in crate::sim) struct Ledger {
     logs: Logs,
 }
 
-impl Ledger {
+impl AgreementCheck {
     /// Checks a process after a step. `decides` returns whether another process is acting as
     /// coordinator now.
     pub(in crate::sim) fn on_step(
@@ -67,12 +67,12 @@ impl Ledger {
             }
             self.compare(pid, mark, &mut report);
         }
-        self.note_ways(pid, node, now, open);
+        self.note_routes(pid, node, now, open);
         if !node.decides(read) {
             self.deciding.remove(&pid);
             return;
         }
-        self.look_at_decider(pid, node, now, &mut report);
+        self.check_coordinator(pid, node, now, &mut report);
         for other in self.deciding.clone() {
             let lineage = |pid| self.shown.get(pid).map(|mark| mark.lineage);
             if other == pid || lineage(&other) != lineage(&pid) {
@@ -90,7 +90,7 @@ impl Ledger {
 
     /// Records which other voters this voter can reach now. Doing so at its own steps is enough,
     /// because it only requests a lease during one of them.
-    fn note_ways(&mut self, pid: Pid, node: &Node, now: Time, open: impl Fn(SocketAddr) -> bool) {
+    fn note_routes(&mut self, pid: Pid, node: &Node, now: Time, open: impl Fn(SocketAddr) -> bool) {
         let Some(electorate) = node.electorate() else {
             return;
         };
@@ -102,12 +102,12 @@ impl Ledger {
         for voter in electorate.voters.iter().filter(|voter| voter.name != *me) {
             let addr = node.record_of(voter.name.as_str()).map(|known| known.addr);
             if addr.is_some_and(&open) {
-                self.ways.insert((pid, voter.name.clone()), now);
+                self.routes.insert((pid, voter.name.clone()), now);
             }
         }
     }
 
-    fn look_at_decider(
+    fn check_coordinator(
         &self,
         pid: Pid,
         node: &Node,
@@ -132,8 +132,8 @@ impl Ledger {
         let lease = node.config().lease * 102 / 100;
         let me = &node.identity().name;
         let near = electorate.voters.iter().filter(|voter| {
-            let way = self.ways.get(&(pid, voter.name.clone()));
-            voter.name == *me || way.is_some_and(|at| now.since(*at) <= lease)
+            let route = self.routes.get(&(pid, voter.name.clone()));
+            voter.name == *me || route.is_some_and(|at| now.since(*at) <= lease)
         });
         if near.count() <= electorate.voters.len() / 2 {
             let text =
@@ -155,22 +155,22 @@ impl Ledger {
         let key = || (lineage, member.name.clone(), member.instance);
         match event.kind {
             EventKind::Dead { .. } | EventKind::Left => {
-                self.condemned.entry(key()).or_insert(member.view);
+                self.removed_in.entry(key()).or_insert(member.view);
             }
             EventKind::Up => {
-                let condemned = self.condemned.get(&key());
-                if condemned.is_some_and(|view| *view <= member.view) {
+                let removed_in = self.removed_in.get(&key());
+                if removed_in.is_some_and(|view| *view <= member.view) {
                     found.push(Violation {
                         property: Property::VerdictsAreFinal,
                         at: now,
                         process: at.to_string(),
-                        text: format!("reported an instance as up after its removal in {condemned:?}: {event:?}"),
+                        text: format!("reported an instance as up after its removal in {removed_in:?}: {event:?}"),
                     });
                 }
             }
             EventKind::CoordinatorChanged => {
                 let named = (member.name.clone(), member.instance);
-                let known = self.offices.entry((lineage, event.epoch));
+                let known = self.coordinators.entry((lineage, event.epoch));
                 let known = known.or_insert_with(|| named.clone());
                 if *known != named {
                     found.push(Violation {
@@ -263,7 +263,7 @@ impl Ledger {
             report(Property::AgreedOrder, text);
         }
         if let Some(holder) = coordinator {
-            let known = self.offices.entry((lineage, epoch));
+            let known = self.coordinators.entry((lineage, epoch));
             let known = known.or_insert_with(|| holder.clone());
             if known != holder {
                 let text = format!("epoch {epoch} has two coordinators: {holder:?} and {known:?}");
@@ -302,7 +302,7 @@ impl Ledger {
     pub(in crate::sim) fn on_end(&mut self, pid: Pid) {
         self.deciding.remove(&pid);
         self.shown.remove(&pid);
-        self.ways.retain(|(of, _), _| *of != pid);
+        self.routes.retain(|(of, _), _| *of != pid);
         self.asked.retain(|(of, _), _| *of != pid);
     }
 }

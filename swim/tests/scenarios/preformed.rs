@@ -5,8 +5,8 @@ use muster_swim::sim::scenario::{BuiltIn, Outcome, Run, RunOptions};
 use muster_swim::sim::{Cluster, Faults, Launch, Options};
 use muster_swim::{Config, State};
 
-use crate::decided::{all_but, voting};
 use crate::support::*;
+use crate::verdicts_under_faults::{all_but, voting};
 
 fn outcome(mut run: Run) -> Outcome {
     while run.advance() {}
@@ -14,7 +14,7 @@ fn outcome(mut run: Run) -> Outcome {
 }
 
 #[test]
-fn a_formed_cluster_costs_and_notices_as_much_as_one_that_came_together() {
+fn a_formed_cluster_has_normal_traffic_and_detection_times() {
     for name in ["quiet", "crash"] {
         let built_in = BuiltIn::named(name).expect("it exists");
         let scenario = built_in.scenario(200, &Config::lan(), &Faults::default());
@@ -31,7 +31,7 @@ fn a_formed_cluster_costs_and_notices_as_much_as_one_that_came_together() {
 }
 
 #[test]
-fn members_of_a_formed_cluster_die_come_back_and_take_in_others() {
+fn a_formed_cluster_handles_crashes_restarts_and_joins() {
     let options = Options {
         watch: false,
         ..options()
@@ -49,7 +49,7 @@ fn members_of_a_formed_cluster_die_come_back_and_take_in_others() {
     let dead = [pids[0], pids[77]];
     dead.iter().for_each(|pid| cluster.crash_host(*pid));
     must(&mut cluster, secs(5), "both are removed", |cluster| {
-        all_hold(cluster, &all_but(&pids, &dead), &dead, State::Dead)
+        all_see_state(cluster, &all_but(&pids, &dead), &dead, State::Dead)
     });
     for at in [0, 77, 200] {
         cluster.launch(seeded(at));

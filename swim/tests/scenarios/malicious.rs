@@ -37,15 +37,15 @@ fn verdicts(cluster: &Cluster, pids: &[Pid], since: Time) -> Vec<String> {
 }
 
 #[test]
-fn one_that_lies_about_all_others_convicts_nobody() {
+fn false_accusations_get_nobody_removed() {
     for seed in 0..6 {
         let (mut cluster, pids) = settled(seed, 12);
         let since = cluster.now();
-        let lives = |cluster: &Cluster| -> Vec<Instance> {
+        let instances = |cluster: &Cluster| -> Vec<Instance> {
             let each = pids.iter();
             each.map(|pid| cluster.node(*pid).me().instance).collect()
         };
-        let before = lives(&cluster);
+        let before = instances(&cluster);
         let mut others = pids.clone();
         let liar = others.remove(cluster.dice().number(0..pids.len()));
         for _ in 0..200 {
@@ -62,7 +62,7 @@ fn one_that_lies_about_all_others_convicts_nobody() {
             "seed {seed}"
         );
         assert_eq!(
-            lives(&cluster),
+            instances(&cluster),
             before,
             "no member had to rejoin as a new instance"
         );
@@ -78,7 +78,7 @@ fn one_that_lies_about_all_others_convicts_nobody() {
 
 /// The liar never answers under the invented names.
 #[test]
-fn one_that_invents_members_costs_no_member_its_place() {
+fn invented_members_displace_no_real_member() {
     for seed in 0..3 {
         let (mut cluster, pids) = settled(seed, 8);
         let since = cluster.now();
@@ -107,7 +107,7 @@ fn one_that_invents_members_costs_no_member_its_place() {
 
 /// The verdict is `left`, even if the leave message cannot reach the coordinator directly.
 #[test]
-fn a_leaver_is_agreed_to_have_left_however_the_coordinator_hears_of_it() {
+fn a_leave_is_committed_even_if_the_coordinator_learns_of_it_indirectly() {
     for seed in 0..6 {
         for cut in [false, true] {
             let (mut cluster, pids) = settled(seed, 9);
@@ -126,7 +126,7 @@ fn a_leaver_is_agreed_to_have_left_however_the_coordinator_hears_of_it() {
             }
             cluster.leave(leaver);
             let (rest, name) = (but(leaver), cluster.node(leaver).me().name);
-            let told = |cluster: &Cluster| {
+            let all_reported = |cluster: &Cluster| {
                 rest.iter().all(|pid| {
                     let mut events = cluster.events(*pid).iter();
                     events.any(|event| {
@@ -136,7 +136,7 @@ fn a_leaver_is_agreed_to_have_left_however_the_coordinator_hears_of_it() {
                 })
             };
             let within = if cut { secs(20) } else { secs(1) };
-            let took = cluster.run_until(within, told);
+            let took = cluster.run_until(within, all_reported);
             assert!(
                 took.is_some(),
                 "seed {seed}, cut {cut}: all report that the member left"

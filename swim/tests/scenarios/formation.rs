@@ -4,13 +4,13 @@
 use muster_swim::sim::{Cluster, Condition, Launch, Pid};
 use muster_swim::{Awaited, EventKind, Lineage, Name, Quorum};
 
-use crate::decided::{all_but, voting};
 use crate::support::*;
 use crate::verdicts::{agreed, quorum};
+use crate::verdicts_under_faults::{all_but, voting};
 
 /// Three hosts have the same seed names. One is powered off, and another cannot resolve its name.
 #[test]
-fn a_name_that_one_host_cannot_look_up_keeps_the_others_from_nothing() {
+fn a_cluster_forms_although_one_host_cannot_resolve_a_seed() {
     for seed in seeds(0..20) {
         let mut cluster = Cluster::new(seed, options());
         let names = ["one:7946", "two:7946", "three:7946"];
@@ -29,11 +29,11 @@ fn a_name_that_one_host_cannot_look_up_keeps_the_others_from_nothing() {
             &mut cluster,
             secs(40),
             "two of three have a quorum",
-            |cluster| all_decide(cluster, &here),
+            |cluster| all_have_quorum(cluster, &here),
         );
         let last = cluster.launch(launch(off));
         must(&mut cluster, secs(20), "the third one joins", |cluster| {
-            all_decide(cluster, &[here[0], here[1], last])
+            all_have_quorum(cluster, &[here[0], here[1], last])
         });
         cluster.check();
     }
@@ -54,7 +54,7 @@ fn voters(cluster: &Cluster, pid: Pid) -> Vec<Name> {
     cluster.node(pid).agreement(cluster.clock(pid)).voters
 }
 
-fn all_decide(cluster: &Cluster, pids: &[Pid]) -> bool {
+fn all_have_quorum(cluster: &Cluster, pids: &[Pid]) -> bool {
     let mut pids = pids.iter();
     pids.all(|pid| quorum(cluster, *pid) == Quorum::Held)
 }
@@ -77,7 +77,7 @@ fn hosts_with_one_list_of_seeds_form_one_cluster() {
             cluster.run_for(ms(seed * 37 % 500));
         }
         must(&mut cluster, secs(15), "the cluster forms", |cluster| {
-            cluster.is_unanimous() && all_decide(cluster, &pids)
+            cluster.is_unanimous() && all_have_quorum(cluster, &pids)
         });
         if count >= 3 {
             // The voters must be added immediately, because a member could die right after forming.
@@ -90,7 +90,7 @@ fn hosts_with_one_list_of_seeds_form_one_cluster() {
 
 /// `expect` is set on some hosts and missing on others.
 #[test]
-fn hosts_of_one_list_form_a_cluster_also_when_some_expect_a_number() {
+fn a_cluster_forms_although_only_some_hosts_set_expect() {
     for seed in seeds(0..24) {
         let mut cluster = Cluster::new(seed, options());
         let launch = |at| {
@@ -103,7 +103,7 @@ fn hosts_of_one_list_form_a_cluster_also_when_some_expect_a_number() {
         };
         let pids: Vec<Pid> = (0..3).map(launch).collect();
         must(&mut cluster, secs(25), "the cluster forms", |cluster| {
-            cluster.is_unanimous() && all_decide(cluster, &pids)
+            cluster.is_unanimous() && all_have_quorum(cluster, &pids)
         });
         cluster.check();
     }
@@ -121,18 +121,18 @@ fn most_hosts_of_a_list_form_a_cluster_and_the_others_join_it() {
             &mut cluster,
             secs(15),
             "two of three form the cluster",
-            |cluster| all_decide(cluster, &pids),
+            |cluster| all_have_quorum(cluster, &pids),
         );
         pids.push(start(&mut cluster, 1, 3));
         must(&mut cluster, secs(15), "the third one joins", |cluster| {
-            cluster.is_unanimous() && all_decide(cluster, &pids)
+            cluster.is_unanimous() && all_have_quorum(cluster, &pids)
         });
         cluster.check();
     }
 }
 
 #[test]
-fn half_of_a_list_forms_nothing_and_says_for_whom_it_waits() {
+fn half_of_a_seed_list_forms_no_cluster_and_reports_the_missing_seeds() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let pids = [0, 1].map(|at| start(&mut cluster, at, 4));
@@ -152,7 +152,7 @@ fn half_of_a_list_forms_nothing_and_says_for_whom_it_waits() {
 
 /// The first member has all three as seeds, and the others have only the first.
 #[test]
-fn members_with_different_lists_say_that_they_need_the_same() {
+fn members_with_different_seed_lists_report_that() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let first = Launch::numbered(0).addr;
@@ -168,7 +168,7 @@ fn members_with_different_lists_say_that_they_need_the_same() {
 }
 
 #[test]
-fn members_whose_seed_stands_for_several_say_that_they_need_a_number() {
+fn members_whose_seed_has_several_addresses_ask_for_expect() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let hosts: Vec<_> = (0..3).map(|at| Launch::numbered(at).addr).collect();
@@ -186,7 +186,7 @@ fn members_whose_seed_stands_for_several_say_that_they_need_a_number() {
 /// The two restarted members have only each other as seeds, so they find no running cluster and
 /// form their own.
 #[test]
-fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
+fn members_that_lost_their_storage_abandon_their_new_cluster() {
     for seed in seeds(0..10) {
         let mut cluster = Cluster::new(seed, options());
         let pids: Vec<Pid> = (0..7)
@@ -196,7 +196,7 @@ fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
             })
             .collect();
         must(&mut cluster, secs(30), "the cluster forms", |cluster| {
-            cluster.is_unanimous() && all_decide(cluster, &pids)
+            cluster.is_unanimous() && all_have_quorum(cluster, &pids)
         });
         cluster.run_for(secs(5));
         let formed = lineage(&cluster, pids[6]);
@@ -224,7 +224,7 @@ fn who_came_back_without_memory_and_formed_a_cluster_gives_it_up_for_its_own() {
 }
 
 #[test]
-fn when_all_three_are_stopped_at_once_any_two_go_on() {
+fn any_two_voters_have_a_quorum_after_all_three_stopped_together() {
     for seed in seeds(0..30) {
         let (mut cluster, pids) = three(seed);
         let known = cluster.last_view();
@@ -241,7 +241,7 @@ fn when_all_three_are_stopped_at_once_any_two_go_on() {
         let others: Vec<Pid> = others.map(|(_, pid)| *pid).collect();
         let again: Vec<Pid> = others.into_iter().map(|pid| cluster.restart(pid)).collect();
         must(&mut cluster, secs(20), "two regain the quorum", |cluster| {
-            all_decide(cluster, &again)
+            all_have_quorum(cluster, &again)
         });
         assert!(
             cluster
@@ -254,7 +254,7 @@ fn when_all_three_are_stopped_at_once_any_two_go_on() {
 }
 
 #[test]
-fn when_they_are_stopped_one_by_one_the_last_one_is_waited_for() {
+fn after_voters_stopped_one_by_one_the_last_is_needed() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = three(seed);
         for pid in &pids {
@@ -275,14 +275,14 @@ fn when_they_are_stopped_one_by_one_the_last_one_is_waited_for() {
             &mut cluster,
             secs(5),
             "the last voter restores the quorum",
-            |cluster| all_decide(cluster, &all),
+            |cluster| all_have_quorum(cluster, &all),
         );
         cluster.check();
     }
 }
 
 #[test]
-fn of_three_the_one_that_was_away_for_long_takes_the_place_of_the_next_that_dies() {
+fn the_slot_of_a_long_dead_voter_stays_reserved() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = three(seed);
         let (away, dies) = (pids[seed as usize % 3], pids[(seed as usize + 1) % 3]);
@@ -296,7 +296,7 @@ fn of_three_the_one_that_was_away_for_long_takes_the_place_of_the_next_that_dies
             &mut cluster,
             secs(20),
             "two of three have a quorum",
-            |cluster| all_decide(cluster, &[back, stays]),
+            |cluster| all_have_quorum(cluster, &[back, stays]),
         );
         cluster.check();
     }
@@ -329,7 +329,7 @@ fn a_slot_goes_to_a_spare_when_its_owner_dies_and_not_when_it_restarts_quickly()
 }
 
 #[test]
-fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
+fn a_voter_with_a_failed_disk_keeps_its_slot_if_there_is_no_spare() {
     for seed in seeds(0..12) {
         let (mut cluster, pids) = three(seed);
         let bad = pids[seed as usize % 3];
@@ -344,11 +344,11 @@ fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
             },
         );
         let others = all_but(&pids, &[bad]);
-        let seats = |cluster: &Cluster| voters(cluster, others[0]).len();
+        let slots = |cluster: &Cluster| voters(cluster, others[0]).len();
         let keeps = |cluster: &mut Cluster, when: &str| {
             cluster.run_for(secs(5));
-            assert_eq!(seats(cluster), 3, "seed {seed}: {when}");
-            assert!(all_decide(cluster, &others), "seed {seed}: {when}");
+            assert_eq!(slots(cluster), 3, "seed {seed}: {when}");
+            assert!(all_have_quorum(cluster, &others), "seed {seed}: {when}");
         };
         keeps(&mut cluster, "while its disk hangs");
         match seed % 3 {
@@ -364,7 +364,7 @@ fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
         let back = cluster.restart(bad);
         let all = [back, others[0], others[1]];
         must(&mut cluster, secs(20), "the voter votes again", |cluster| {
-            all_decide(cluster, &all) && voting(cluster, &all).len() == 3
+            all_have_quorum(cluster, &all) && voting(cluster, &all).len() == 3
         });
         // Any two of the three are a majority again.
         cluster.crash(others[0]);
@@ -372,14 +372,14 @@ fn a_seat_waits_for_a_disk_that_failed_where_no_other_member_can_take_it() {
             &mut cluster,
             secs(20),
             "two of three have a quorum",
-            |cluster| all_decide(cluster, &[back, others[1]]),
+            |cluster| all_have_quorum(cluster, &[back, others[1]]),
         );
         cluster.check();
     }
 }
 
 #[test]
-fn who_leaves_for_good_leaves_its_seat() {
+fn a_permanent_leave_releases_the_voter_slot() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = three(seed);
         for left in [2, 1] {
@@ -388,14 +388,14 @@ fn who_leaves_for_good_leaves_its_seat() {
                 *cluster.condition(pids[left]) != Condition::Running
             });
             assert_eq!(voters(&cluster, pids[0]).len(), 1, "seed {seed}");
-            assert!(all_decide(&cluster, &pids[..left]));
+            assert!(all_have_quorum(&cluster, &pids[..left]));
         }
         cluster.check();
     }
 }
 
 #[test]
-fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
+fn a_stopping_coordinator_notifies_its_clients_first_and_leaves_no_gap() {
     for seed in seeds(0..20) {
         let (mut cluster, pids) = agreed(seed, 5);
         let decides =
@@ -437,7 +437,7 @@ fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
                 })
                 .collect::<Vec<_>>()
         };
-        let (told, next, heir) = changes(&old)
+        let (reported_at, next, successor) = changes(&old)
             .first()
             .cloned()
             .expect("the old coordinator reports the change");
@@ -447,8 +447,11 @@ fn a_coordinator_that_stops_tells_its_clients_first_and_leaves_no_gap() {
                 .first()
                 .cloned()
                 .expect("the other members report the change");
-            assert!(at >= told + ms(20), "seed {seed}: {told:?}, then {at:?}");
-            assert_eq!((epoch, &name), (next, &heir));
+            assert!(
+                at >= reported_at + ms(20),
+                "seed {seed}: {reported_at:?}, then {at:?}"
+            );
+            assert_eq!((epoch, &name), (next, &successor));
         }
         cluster.check();
     }

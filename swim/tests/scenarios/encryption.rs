@@ -6,13 +6,13 @@ use muster_swim::{Key, Keyring, Plaintext, State, Stop};
 
 use crate::support::*;
 
-fn sealed(launch: Launch) -> Launch {
+fn encrypted(launch: Launch) -> Launch {
     let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)]).expect("a valid keyring");
     launch.keys(ring, Plaintext::Refuse)
 }
 
-fn hinting_sealed(at: usize) -> Launch {
-    sealed(hinting(at))
+fn non_voting_encrypted(at: usize) -> Launch {
+    encrypted(non_voting(at))
 }
 
 fn forged(cluster: &Cluster) -> u64 {
@@ -22,10 +22,10 @@ fn forged(cluster: &Cluster) -> u64 {
 
 /// A seed is only an address, so the joining member does not know its name.
 #[test]
-fn a_newcomer_joins_through_the_address_of_whomever() {
+fn a_new_member_joins_without_knowing_the_name_of_its_seed() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = settled_with(seed, options(), 5, hinting_sealed);
-        let late = hinting_sealed(9).seed(cluster.launched(pids[3]).addr);
+        let (mut cluster, pids) = settled_with(seed, options(), 5, non_voting_encrypted);
+        let late = non_voting_encrypted(9).seed(cluster.launched(pids[3]).addr);
         let late = cluster.launch(late);
         must(&mut cluster, secs(5), "the member joins", Cluster::agrees);
         assert_eq!(cluster.state(late, pids[0]), Some(State::Alive));
@@ -35,16 +35,16 @@ fn a_newcomer_joins_through_the_address_of_whomever() {
 }
 
 #[test]
-fn a_member_under_another_name_at_the_address_of_a_dead_one_is_told_from_it() {
+fn a_member_at_the_address_of_a_dead_one_is_not_mistaken_for_it() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = settled_with(seed, options(), 8, hinting_sealed);
+        let (mut cluster, pids) = settled_with(seed, options(), 8, non_voting_encrypted);
         cluster.crash(pids[4]);
-        let mut launch = hinting_sealed(20).seed(cluster.launched(pids[0]).addr);
+        let mut launch = non_voting_encrypted(20).seed(cluster.launched(pids[0]).addr);
         launch.addr = cluster.launched(pids[4]).addr;
-        let heir = cluster.launch(launch);
+        let successor = cluster.launch(launch);
         let others = cluster.up();
         must(&mut cluster, secs(20), "the crash is detected", |cluster| {
-            all_hold(cluster, &others, &pids[4..5], State::Unreachable)
+            all_see_state(cluster, &others, &pids[4..5], State::Unreachable)
         });
         must(
             &mut cluster,
@@ -52,7 +52,7 @@ fn a_member_under_another_name_at_the_address_of_a_dead_one_is_told_from_it() {
             "the new member is known",
             Cluster::agrees,
         );
-        assert!(all_hold(&cluster, &others, &[heir], State::Alive));
+        assert!(all_see_state(&cluster, &others, &[successor], State::Alive));
         assert!(
             forged(&cluster) > 0,
             "it received datagrams meant for the dead member"
@@ -64,23 +64,25 @@ fn a_member_under_another_name_at_the_address_of_a_dead_one_is_told_from_it() {
 
 /// The new member knows nobody, but the others keep contacting their seeds (design: Healing).
 #[test]
-fn one_without_seeds_at_the_address_of_a_seed_is_found_by_those_that_have_it() {
+fn a_member_without_seeds_at_a_seed_address_is_discovered() {
     for seed in seeds(0..10) {
-        let (mut cluster, pids) = settled_with(seed, options(), 5, hinting_sealed);
+        let (mut cluster, pids) = settled_with(seed, options(), 5, non_voting_encrypted);
         let gone = pids[0];
         cluster.crash(gone);
         let others = cluster.up();
         must(&mut cluster, secs(20), "the crash is detected", |cluster| {
-            all_hold(cluster, &others, &[gone], State::Unreachable)
+            all_see_state(cluster, &others, &[gone], State::Unreachable)
         });
-        let mut launch = hinting_sealed(20);
+        let mut launch = non_voting_encrypted(20);
         launch.addr = cluster.launched(gone).addr;
-        let heir = cluster.launch(launch);
+        let successor = cluster.launch(launch);
         must(
             &mut cluster,
             secs(120),
             "the new member is known",
-            |cluster| cluster.agrees() && all_hold(cluster, &others, &[heir], State::Alive),
+            |cluster| {
+                cluster.agrees() && all_see_state(cluster, &others, &[successor], State::Alive)
+            },
         );
         cluster.check();
     }
@@ -88,15 +90,15 @@ fn one_without_seeds_at_the_address_of_a_seed_is_found_by_those_that_have_it() {
 
 /// The path between two members is cut. Relays ping for them, and encrypt those pings themselves.
 #[test]
-fn relays_reach_whom_their_asker_does_not() {
+fn indirect_probes_work_with_encryption() {
     for seed in seeds(0..5) {
-        let (mut cluster, pids) = settled_with(seed, options(), 6, hinting_sealed);
+        let (mut cluster, pids) = settled_with(seed, options(), 6, non_voting_encrypted);
         let [one, other] = [pids[1], pids[4]].map(|pid| cluster.launched(pid).addr.ip());
         let since = cluster.now();
         cluster.network().cut_both_ways(one, other);
         cluster.run_for(secs(60));
         for kind in ["member-suspect", "member-unreachable"] {
-            assert_eq!(all_told(&cluster, kind, since), [], "{kind}");
+            assert_eq!(all_events(&cluster, kind, since), [], "{kind}");
         }
         assert_eq!(forged(&cluster), 0);
     }
@@ -104,18 +106,18 @@ fn relays_reach_whom_their_asker_does_not() {
 
 /// If most members have restarted since the older one was cut off, the older one loses the name.
 #[test]
-fn of_two_live_members_with_one_name_the_one_that_answers_for_it_stays() {
+fn a_duplicate_name_stays_with_the_member_that_answers() {
     for (seed, meets) in seeds(0..20)
         .into_iter()
         .zip([false, true].into_iter().cycle())
     {
-        let (mut cluster, pids) = settled_with(seed, options(), 9, hinting_sealed);
+        let (mut cluster, pids) = settled_with(seed, options(), 9, non_voting_encrypted);
         let older = pids[4];
         if !meets {
             cluster.partition(&[older]);
             cluster.run_for(secs(30));
         }
-        let mut launch = hinting_sealed(4).seed(cluster.launched(pids[0]).addr);
+        let mut launch = non_voting_encrypted(4).seed(cluster.launched(pids[0]).addr);
         launch.addr = Launch::numbered(44).addr;
         let newer = cluster.launch(launch);
         if !meets {

@@ -29,7 +29,7 @@ fn named(name: &str) -> Whom {
 
 /// The removed half learns of its own verdicts after the partition ends.
 #[test]
-fn nobody_is_wronged_by_a_partition() {
+fn a_partition_causes_no_false_positives() {
     for seed in 1..=6 {
         let parted = Step::once(secs(5), Whom::Share(0.5), Fault::Partition).lasting(secs(40));
         let mut scenario = quiet(20).step(parted);
@@ -40,11 +40,11 @@ fn nobody_is_wronged_by_a_partition() {
 
 /// The latency exceeds an election round, and the time that a lagging voter is given.
 #[test]
-fn hosts_far_apart_have_a_coordinator_and_another_after_it() {
-    for way in [80, 150, 300] {
-        let way = Duration::from_millis(way);
+fn failover_works_with_high_latency() {
+    for latency in [80, 150, 300] {
+        let latency = Duration::from_millis(latency);
         let mut scenario = quiet(10).step(Step::once(secs(5), named("n0"), Fault::Crash));
-        scenario.network.latency = Latency::Uniform(way..way + Duration::from_millis(1));
+        scenario.network.latency = Latency::Uniform(latency..latency + Duration::from_millis(1));
         scenario.duration = secs(30);
         for seed in 1..=4 {
             assert_sound(scenario.clone(), seed);
@@ -54,7 +54,7 @@ fn hosts_far_apart_have_a_coordinator_and_another_after_it() {
 
 /// The fourth readmission takes five minutes.
 #[test]
-fn one_that_comes_and_goes_is_waited_for() {
+fn the_recovery_phase_allows_for_readmission_delays() {
     let parted = Step::once(secs(10), named("n5"), Fault::Partition).lasting(secs(20));
     let mut scenario = quiet(8).step(parted.repeated(secs(150), None));
     scenario.duration = secs(540);
@@ -62,7 +62,7 @@ fn one_that_comes_and_goes_is_waited_for() {
 }
 
 #[test]
-fn what_hurts_nobody_costs_what_it_costs() {
+fn harmless_steps_are_exempt_from_the_idle_budget() {
     let reset = Step::once(secs(10), Whom::All, Fault::ResetStreams);
     let join = Step::once(secs(5), Whom::Some(5), Fault::Join);
     for step in [reset, join] {
@@ -80,7 +80,7 @@ fn when_all_are_gone_nobody_disagrees() {
 }
 
 #[test]
-fn who_was_degraded_when_the_quorum_was_lost_stays_so() {
+fn a_degraded_member_without_a_quorum_is_no_violation() {
     let mut slow = quiet(12).network.clone();
     slow.latency = Latency::Uniform(Duration::from_millis(200)..secs(1));
     let mut scenario = quiet(12)
@@ -93,7 +93,7 @@ fn who_was_degraded_when_the_quorum_was_lost_stays_so() {
 }
 
 #[test]
-fn who_comes_when_the_seed_of_all_is_gone_gets_in() {
+fn a_member_joins_while_the_first_seed_is_down() {
     let crash = Step::once(secs(5), named("n0"), Fault::Crash);
     let join = Step::once(secs(10), Whom::Some(2), Fault::Join);
     let scenario = quiet(5).step(crash).step(join);
@@ -103,7 +103,7 @@ fn who_comes_when_the_seed_of_all_is_gone_gets_in() {
 
 /// The new member must not form its own cluster, as one without seeds would.
 #[test]
-fn who_comes_while_all_are_away_waits_for_them() {
+fn a_member_that_starts_while_all_are_down_waits_for_them() {
     let crash = Step::once(secs(5), Whom::All, Fault::Crash).lasting(secs(20));
     let join = Step::once(secs(10), Whom::Some(1), Fault::Join);
     let scenario = quiet(5).step(crash).step(join);

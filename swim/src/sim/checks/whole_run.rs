@@ -103,7 +103,7 @@ pub fn accuracy(cluster: &Cluster, observers: &[Pid], well: &[Pid], since: Time)
     let mut found = Vec::new();
     for at in observers {
         for event in cluster.events(*at) {
-            if !tells_death(&event.kind) {
+            if !reports_death(&event.kind) {
                 continue;
             }
             let life = (event.member.name.clone(), event.member.instance);
@@ -121,7 +121,7 @@ pub fn accuracy(cluster: &Cluster, observers: &[Pid], well: &[Pid], since: Time)
 
 /// Whether an event reports that an instance has failed, as a verdict or as a hint. Leaving and
 /// being replaced by a newer instance do not count.
-fn tells_death(kind: &EventKind) -> bool {
+fn reports_death(kind: &EventKind) -> bool {
     match kind {
         EventKind::Unreachable { cause } => match cause {
             UnreachableCause::Timeout { .. } | UnreachableCause::Told { .. } => true,
@@ -247,12 +247,12 @@ pub fn constant_cost(
         ("bytes", sum.bytes_sent, budget.bytes_per_s),
         ("new streams", sum.streams_opened, budget.streams_per_s),
     ];
-    let dear = costs.iter().filter_map(|(what, sum, most)| {
+    let exceeded = costs.iter().filter_map(|(what, sum, most)| {
         let each = *sum as f64 / share;
         let text = format!("each member sends {each:.3} {what} a second, but the limit is {most}");
         (each > *most).then(|| violation(cluster, Property::ConstantCost, None, text))
     });
-    dear.collect()
+    exceeded.collect()
 }
 
 /// Describes up to `most` disagreements about the membership. Empty if the cluster agrees.

@@ -56,7 +56,7 @@ fn behind_a_proxy_a_lease_runs_out_as_usual() {
 
 /// A service manager restarts it immediately. It cannot vote yet, but the others need not wait.
 #[test]
-fn a_coordinator_that_is_back_at_once_does_not_hold_up_the_election() {
+fn an_immediate_restart_of_the_coordinator_does_not_delay_the_election() {
     for seed in seeds(0..24) {
         let (mut cluster, _) = agreed(seed, if seed % 2 == 0 { 3 } else { 10 });
         cluster.run_for(secs(60));
@@ -83,7 +83,7 @@ fn a_coordinator_that_is_back_at_once_does_not_hold_up_the_election() {
 /// A voter that stops gracefully hands over its slot, even if another voter has just died
 /// undetected. The dead one may be the coordinator, its intended successor, or the third voter.
 #[test]
-fn who_stops_right_after_another_voter_died_leaves_a_quorum() {
+fn a_graceful_stop_right_after_another_voter_died_keeps_the_quorum() {
     for (seed, off) in seeds(0..24)
         .into_iter()
         .flat_map(|seed| [(seed, false), (seed, true)])
@@ -115,7 +115,7 @@ fn who_stops_right_after_another_voter_died_leaves_a_quorum() {
 /// The voter ran briefly with its clock ahead, and the others know that instance only from its
 /// votes.
 #[test]
-fn a_voter_that_comes_back_under_a_clock_that_was_set_back_votes_again() {
+fn a_voter_that_restarts_with_its_clock_set_back_votes_again() {
     for seed in seeds(0..40) {
         let config = Config {
             forget_after: secs(60),

@@ -10,7 +10,7 @@ use crate::verdicts::{agreed, agreed_with, coordinator, quorum, view, voters};
 /// How many removals of members in `of` the member `at` has reported since `since`.
 fn removals(cluster: &Cluster, at: Pid, of: &[Pid], since: Time) -> usize {
     let each = of.iter().filter(|of| **of != at);
-    each.map(|of| told(cluster, at, *of, "member-dead", since).len())
+    each.map(|of| event_times(cluster, at, *of, "member-dead", since).len())
         .sum()
 }
 
@@ -29,28 +29,28 @@ pub(crate) fn voting(cluster: &Cluster, pids: &[Pid]) -> Vec<Pid> {
 }
 
 #[test]
-fn members_that_lose_all_they_should_receive_convict_nobody_else() {
+fn members_that_receive_nothing_get_no_other_member_removed() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 30);
         let voting = voting(&cluster, &pids);
-        let sick = all_but(&pids, &voting)[..3].to_vec();
-        let well = all_but(&pids, &sick);
+        let faulty = all_but(&pids, &voting)[..3].to_vec();
+        let healthy = all_but(&pids, &faulty);
         let since = cluster.now();
         for _ in 0..3 {
-            for pid in &sick {
+            for pid in &faulty {
                 let host = cluster.host(*pid);
                 cluster.network().lose(host, 1.0, 0.0);
             }
             cluster.run_for(secs(20));
-            for pid in &sick {
+            for pid in &faulty {
                 let host = cluster.host(*pid);
                 cluster.network().lose(host, 0.0, 0.0);
             }
             cluster.run_for(secs(20));
         }
-        assert_eq!(removals(&cluster, well[0], &well, since), 0);
-        for pid in &sick {
-            let times = removals(&cluster, well[0], &[*pid], since);
+        assert_eq!(removals(&cluster, healthy[0], &healthy, since), 0);
+        for pid in &faulty {
+            let times = removals(&cluster, healthy[0], &[*pid], since);
             assert!(times <= 2, "{pid:?} was removed {times} times");
         }
         must(
@@ -64,7 +64,7 @@ fn members_that_lose_all_they_should_receive_convict_nobody_else() {
 }
 
 #[test]
-fn one_that_accuses_everybody_convicts_nobody() {
+fn a_member_that_accuses_everyone_gets_nobody_removed() {
     for seed in seeds(0..8) {
         let (mut cluster, pids) = agreed(seed, 12);
         let voting = voting(&cluster, &pids);
@@ -83,7 +83,7 @@ fn one_that_accuses_everybody_convicts_nobody() {
 }
 
 #[test]
-fn a_starved_member_convicts_nobody() {
+fn a_starved_member_gets_nobody_removed() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 12);
         let starved = pids[seed as usize];
@@ -98,7 +98,7 @@ fn a_starved_member_convicts_nobody() {
 }
 
 #[test]
-fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
+fn half_of_the_cluster_is_removed_while_a_quorum_survives() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 12);
         let voting = voting(&cluster, &pids);
@@ -110,7 +110,7 @@ fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
         }
         let left = all_but(&pids, &gone);
         let took = must(&mut cluster, secs(60), "all are removed", |cluster| {
-            all_hold(cluster, &left, &gone, State::Dead)
+            all_see_state(cluster, &left, &gone, State::Dead)
         });
         println!("half of the cluster was removed after {took:?}");
         must(&mut cluster, secs(10), "all agree", Cluster::is_unanimous);
@@ -118,7 +118,7 @@ fn half_of_the_cluster_lost_at_once_is_removed_while_a_quorum_lives() {
 }
 
 #[test]
-fn a_coordinator_that_was_paused_neither_decides_nor_answers_from_the_past() {
+fn a_resumed_coordinator_neither_decides_nor_serves_stale_reads() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 7);
         let old = coordinator(&cluster).expect("there is a coordinator");
@@ -147,7 +147,7 @@ fn a_coordinator_that_was_paused_neither_decides_nor_answers_from_the_past() {
 
 /// During the stall timeout, the coordinator can show the evidence in the open case.
 #[test]
-fn of_a_process_that_stalls_the_coordinator_tells_who_found_it_so() {
+fn the_coordinator_shows_the_evidence_against_a_stalled_member() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed(seed, 10);
         let decides = coordinator(&cluster).expect("there is a coordinator");
@@ -179,7 +179,7 @@ fn of_a_process_that_stalls_the_coordinator_tells_who_found_it_so() {
 }
 
 #[test]
-fn of_five_three_go_on_and_two_say_that_they_cannot() {
+fn a_partition_of_five_voters_leaves_the_quorum_with_three() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 5, |at| {
             let mut launch = Launch::numbered(at);
@@ -197,7 +197,7 @@ fn of_five_three_go_on_and_two_say_that_they_cannot() {
             secs(60),
             "the majority removes the minority",
             |cluster| {
-                all_hold(cluster, &many, &few, State::Dead)
+                all_see_state(cluster, &many, &few, State::Dead)
                     && few.iter().all(|pid| quorum(cluster, *pid) == Quorum::Lost)
             },
         );
@@ -229,12 +229,12 @@ fn members_restarted_one_by_one_keep_their_quorum() {
                 Cluster::is_unanimous,
             );
         }
-        assert_eq!(all_told(&cluster, "quorum-lost", since), []);
+        assert_eq!(all_events(&cluster, "quorum-lost", since), []);
     }
 }
 
 #[test]
-fn a_quarter_of_all_datagrams_or_a_tenth_of_all_packets_lost_for_a_minute_removes_nobody() {
+fn a_minute_of_packet_loss_removes_nobody() {
     for seed in seeds(0..10) {
         for (datagrams, all) in [(0.25, 0.0), (0.0, 0.1)] {
             let (mut cluster, _) = agreed(seed, 15);
@@ -245,7 +245,7 @@ fn a_quarter_of_all_datagrams_or_a_tenth_of_all_packets_lost_for_a_minute_remove
             cluster.network().faults().datagram_loss = 0.0;
             cluster.network().faults().loss = 0.0;
             cluster.run_for(secs(10));
-            assert_eq!(all_told(&cluster, "member-dead", since), []);
+            assert_eq!(all_events(&cluster, "member-dead", since), []);
         }
     }
 }
@@ -275,7 +275,7 @@ fn a_voter_whose_disk_is_full_or_hangs_is_replaced_and_stays_a_member() {
 }
 
 #[test]
-fn a_coordinator_that_hears_nothing_is_replaced_within_ten_seconds() {
+fn a_coordinator_that_receives_nothing_is_replaced_within_ten_seconds() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         let deaf = coordinator(&cluster).expect("there is a coordinator");
@@ -297,7 +297,7 @@ fn a_coordinator_that_hears_nothing_is_replaced_within_ten_seconds() {
 }
 
 #[test]
-fn who_never_votes_is_a_member_like_all_others() {
+fn a_non_voting_member_is_admitted_and_removed_like_any_other() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = agreed_with(seed, 8, |at| {
             let mut launch = Launch::numbered(at);
@@ -370,7 +370,7 @@ fn five_that_start_at_once_and_expect_three_never_form_two_clusters() {
 }
 
 #[test]
-fn two_clusters_that_meet_stay_two_and_say_so() {
+fn two_clusters_that_meet_stay_separate_and_report_a_conflict() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
         let mut pids: Vec<Pid> = Vec::new();
@@ -417,7 +417,7 @@ fn two_clusters_that_meet_stay_two_and_say_so() {
 }
 
 #[test]
-fn a_lone_member_that_lost_its_memory_admits_nobody_of_its_old_cluster() {
+fn a_member_that_lost_its_storage_rejoins_its_old_cluster() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 5);
         let lineage = cluster.node(pids[1]).mark().map(|mark| mark.lineage);
@@ -434,12 +434,12 @@ fn a_lone_member_that_lost_its_memory_admits_nobody_of_its_old_cluster() {
 }
 
 #[test]
-fn a_cluster_of_one_holds_its_quorum_when_nothing_happens() {
+fn an_idle_cluster_with_one_voter_keeps_its_quorum() {
     for seed in seeds(0..3) {
         for count in [1, 2] {
             let (mut cluster, pids) = agreed(seed, count);
             cluster.run_for(HOUR);
-            assert_eq!(all_told(&cluster, "quorum-lost", Time::ZERO), []);
+            assert_eq!(all_events(&cluster, "quorum-lost", Time::ZERO), []);
             assert!(
                 pids.iter()
                     .all(|pid| quorum(&cluster, *pid) == Quorum::Held)
@@ -494,7 +494,7 @@ fn the_cost_of_verdicts_does_not_depend_on_the_size() {
 }
 
 #[test]
-fn voters_that_restart_keep_quiet_while_the_old_lease_lasts() {
+fn restarted_voters_wait_out_the_old_lease() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 3, |at| {
             let mut launch = Launch::numbered(at);
@@ -529,7 +529,7 @@ fn voters_that_restart_keep_quiet_while_the_old_lease_lasts() {
 }
 
 #[test]
-fn a_coordinator_that_is_cut_off_answers_nothing_from_the_past() {
+fn a_coordinator_that_is_cut_off_serves_no_stale_reads() {
     for seed in seeds(0..10) {
         let (mut cluster, _) = agreed(seed, 7);
         let old = coordinator(&cluster).expect("there is a coordinator");
@@ -546,7 +546,7 @@ fn a_coordinator_that_is_cut_off_answers_nothing_from_the_past() {
 }
 
 #[test]
-fn the_word_of_one_convicts_nobody_when_nobody_else_can_tell() {
+fn a_single_unconfirmed_report_removes_nobody() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed_with(seed, 3, |at| {
             let mut launch = Launch::numbered(at);
@@ -567,7 +567,7 @@ fn the_word_of_one_convicts_nobody_when_nobody_else_can_tell() {
 }
 
 #[test]
-fn what_was_proposed_under_loss_is_decided() {
+fn a_proposal_made_under_packet_loss_is_committed() {
     for seed in seeds(0..20) {
         let (mut cluster, mut pids) = agreed(seed, 5);
         for round in 0..6 {

@@ -12,7 +12,7 @@ use crate::sim::process::{Input, Pid};
 use crate::wire::{self, ClusterId, Header, LineageTag, Message, Outlook, Update};
 
 /// A datagram to forge in the name of the member `by`.
-struct Word<'a> {
+struct Forgery<'a> {
     by: &'a MemberInfo,
     /// The source address.
     from: SocketAddr,
@@ -35,14 +35,14 @@ impl Cluster {
         let views_ahead = self.dice().number(0..1 << 40) as u64;
         for said in lies::slander(&speaker, &subject, (mark.lineage, mark.view)) {
             let by = if *said.by == subject { &victim } else { &liar };
-            let word = Word {
+            let forgery = Forgery {
                 by,
                 from: liar.addr,
                 views_ahead,
                 message: said.message,
                 updates: said.updates,
             };
-            self.tell(at, &word);
+            self.send_forgery(at, &forgery);
         }
     }
 
@@ -61,40 +61,40 @@ impl Cluster {
             apps: Apps::default(),
         };
         record.addr.set_port(1 + number);
-        let word = Word {
+        let forgery = Forgery {
             by: &liar,
             from: liar.addr,
             views_ahead: 0,
             message: Message::Gossip,
             updates: vec![Update::Record(record)],
         };
-        self.tell(at, &word);
+        self.send_forgery(at, &forgery);
     }
 
-    fn tell(&mut self, at: Pid, word: &Word<'_>) {
+    fn send_forgery(&mut self, at: Pid, forgery: &Forgery<'_>) {
         let mark = self
             .node(at)
             .mark()
             .expect("the recipient belongs to a history");
         let header = Header {
             cluster: ClusterId::of(&self.launched(at).cluster),
-            from: word.by.name.as_str(),
-            instance: word.by.instance,
-            incarnation: word.by.incarnation,
+            from: forgery.by.name.as_str(),
+            instance: forgery.by.instance,
+            incarnation: forgery.by.incarnation,
             digest: self.node(at).digest().to_le_bytes(),
             outlook: Outlook {
                 lineage: LineageTag::of(mark.lineage),
-                view: View(mark.view.0 + word.views_ahead),
+                view: View(mark.view.0 + forgery.views_ahead),
                 quorum_age: 0,
             },
         };
         let mut bytes = Vec::new();
-        wire::encode_head(&header, &word.message, &mut bytes);
-        for update in &word.updates {
+        wire::encode_head(&header, &forgery.message, &mut bytes);
+        for update in &forgery.updates {
             wire::encode_update(update, &mut bytes);
         }
         assert!(bytes.len() <= limits::DATAGRAM_BYTES);
-        let from = word.from;
+        let from = forgery.from;
         self.apply(at, Input::Datagram { from, bytes });
     }
 }

@@ -3,7 +3,7 @@
 use muster_swim::sim::{Dice, Pid};
 
 use super::Swarm;
-use super::blows::{one_of, running, start_again, voters};
+use super::actions::{one_of, running, start_again, voters};
 use crate::support::*;
 
 /// Makes messages between voters get lost, or arrive seconds late and out of order, while restarts

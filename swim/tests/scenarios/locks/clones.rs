@@ -35,7 +35,7 @@ fn copied(seed: u64, ago_ms: u64) -> [bool; 2] {
 }
 
 #[test]
-fn of_a_machine_and_its_copy_one_keeps_a_lock() {
+fn only_one_clone_of_a_machine_keeps_a_lock() {
     for seed in seeds(0..5) {
         // With a fresh snapshot the two are identical, so either may keep the lock.
         let have = copied(seed, 0);

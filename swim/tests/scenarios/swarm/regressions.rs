@@ -1,7 +1,7 @@
 //! Regression seeds of the swarm.
 
 /// Seeds that once found a bug, each with a description of it. Add new ones at the end.
-pub(super) const KEPT: &[(u64, &str)] = &[
+pub(super) const REGRESSIONS: &[(u64, &str)] = &[
     (
         0,
         "admitting new members while a cut was being saved put the coordinator into a busy loop",
@@ -218,7 +218,7 @@ pub(super) const KEPT: &[(u64, &str)] = &[
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.
-pub(super) const KEPT_UNSEALED: usize = 27;
+pub(super) const UNENCRYPTED_REGRESSIONS: usize = 27;
 
 /// The first this many seeds only reproduce their bugs without mixed releases.
-pub(super) const KEPT_OF_ONE_RELEASE: usize = 32;
+pub(super) const SINGLE_RELEASE_REGRESSIONS: usize = 32;

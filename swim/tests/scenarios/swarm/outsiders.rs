@@ -6,8 +6,8 @@ use muster_swim::{
 };
 
 use super::Swarm;
-use super::blows::victim;
-use super::kept::{KEPT, KEPT_UNSEALED};
+use super::actions::victim;
+use super::regressions::{REGRESSIONS, UNENCRYPTED_REGRESSIONS};
 use crate::support::*;
 
 /// Key numbers. The cluster starts with `OLD` and rotates to `NEW`. Outsiders use `ANOTHER`.
@@ -25,10 +25,10 @@ fn ring(number: u8) -> Keyring {
 
 /// The cluster's keyring, in one run in eight. The early regression seeds stay unencrypted.
 pub(super) fn keys(seed: u64) -> Option<Keyring> {
-    let mut kept = KEPT[..KEPT_UNSEALED].iter();
+    let mut kept = REGRESSIONS[..UNENCRYPTED_REGRESSIONS].iter();
     let is_kept = kept.any(|(kept, _)| *kept == seed);
-    let is_sealed = Dice::of_topic(seed, "sealed").chance(0.125);
-    (is_sealed && !is_kept).then(|| ring(OLD))
+    let is_encrypted = Dice::of_topic(seed, "sealed").chance(0.125);
+    (is_encrypted && !is_kept).then(|| ring(OLD))
 }
 
 /// Adds the keys that the last process with this name saved, or else the cluster's initial keys.
@@ -46,27 +46,31 @@ pub(super) fn with_keys(swarm: &Swarm, launch: Launch) -> Launch {
 }
 
 pub(super) fn other_key(swarm: &mut Swarm, dice: &mut Dice) {
-    knock(swarm, dice, |launch, _| {
+    start_outsider(swarm, dice, |launch, _| {
         launch.keys(ring(ANOTHER), Plaintext::Refuse)
     });
 }
 
 pub(super) fn no_key(swarm: &mut Swarm, dice: &mut Dice) {
-    knock(swarm, dice, |launch, _| launch);
+    start_outsider(swarm, dice, |launch, _| launch);
 }
 
 /// An outsider with a member's keys, but a different cluster name.
 pub(super) fn other_cluster(swarm: &mut Swarm, dice: &mut Dice) {
-    knock(swarm, dice, |mut launch, keys| {
+    start_outsider(swarm, dice, |mut launch, keys| {
         launch.cluster = Name::new("other").expect("a valid name");
         launch.keys(keys, Plaintext::Refuse)
     });
 }
 
 /// Starts an outsider that keeps trying to join until the run ends, possibly under a member's name.
-fn knock(swarm: &mut Swarm, dice: &mut Dice, dress: impl Fn(Launch, Keyring) -> Launch) {
+fn start_outsider(
+    swarm: &mut Swarm,
+    dice: &mut Dice,
+    configure: impl Fn(Launch, Keyring) -> Launch,
+) {
     let (poses, of) = (dice.chance(0.5), dice.number(0..swarm.size));
-    let Some((door, keys)) = door(swarm, dice) else {
+    let Some((random_member, keys)) = random_member(swarm, dice) else {
         return;
     };
     let mut launch = Launch::numbered(of).config(swarm.config.clone());
@@ -77,12 +81,12 @@ fn knock(swarm: &mut Swarm, dice: &mut Dice, dress: impl Fn(Launch, Keyring) -> 
     // It does not have the disk of the member whose name it uses.
     launch.keeping = Keeping::Process;
     launch.stranger = true;
-    let seed = swarm.cluster.launched(door).addr;
-    swarm.cluster.launch(dress(launch, keys).seed(seed));
+    let seed = swarm.cluster.launched(random_member).addr;
+    swarm.cluster.launch(configure(launch, keys).seed(seed));
 }
 
 /// A random running member and its keys, if the cluster is encrypted.
-fn door(swarm: &Swarm, dice: &mut Dice) -> Option<(Pid, Keyring)> {
+fn random_member(swarm: &Swarm, dice: &mut Dice) -> Option<(Pid, Keyring)> {
     let pid = victim(swarm, dice)?;
     let keys = swarm.cluster.launched(pid).keys.clone();
     keys.map(|keys| (pid, keys))
@@ -111,7 +115,7 @@ fn remove_old() -> KeyChange {
 
 /// Requests a key change at a random member, which may refuse it.
 fn change(swarm: &mut Swarm, dice: &mut Dice, change: KeyChange) {
-    if let Some((pid, _)) = door(swarm, dice) {
+    if let Some((pid, _)) = random_member(swarm, dice) {
         swarm.cluster.change_keys(pid, change);
     }
 }

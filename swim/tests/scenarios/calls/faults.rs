@@ -25,7 +25,7 @@ struct Busy {
     tasks: BTreeMap<(Pid, OfferId), (Time, Task, Vec<u8>)>,
     runs: BTreeMap<Vec<u8>, usize>,
     calls: BTreeMap<(Pid, CallId), Vec<u8>>,
-    told: BTreeMap<Vec<u8>, CallOutcome>,
+    outcomes: BTreeMap<Vec<u8>, CallOutcome>,
 }
 
 impl Busy {
@@ -41,7 +41,7 @@ impl Busy {
             tasks: BTreeMap::new(),
             runs: BTreeMap::new(),
             calls: BTreeMap::new(),
-            told: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
         }
     }
 
@@ -54,7 +54,7 @@ impl Busy {
         self.cluster.now() + ms(self.dice.number(0..400) as u64)
     }
 
-    fn hear(&mut self) {
+    fn read_notifications(&mut self) {
         for pid in self.running() {
             for news in self.cluster.take_calls(pid) {
                 match news {
@@ -76,7 +76,8 @@ impl Busy {
                         }
                     }
                     CallNews::Told { call, outcome, .. } => {
-                        self.told.insert(self.calls[&(pid, call)].clone(), outcome);
+                        self.outcomes
+                            .insert(self.calls[&(pid, call)].clone(), outcome);
                     }
                     CallNews::Over { .. } => {}
                 }
@@ -91,14 +92,14 @@ impl Busy {
         let due: Vec<(Pid, OfferId)> = due.map(|(of, _)| *of).collect();
         for (pid, offer) in due {
             let (_, task, _) = &self.tasks[&(pid, offer)];
-            let goes_on = match task {
+            let is_pending = match task {
                 Task::Begin => self.cluster.begin_call(pid, offer).is_ok(),
                 Task::Answer => {
                     let _ = self.cluster.answer_call(pid, offer, 0, b"");
                     false
                 }
             };
-            if !goes_on {
+            if !is_pending {
                 self.tasks.remove(&(pid, offer));
             } else if let Some(task) = self.tasks.get_mut(&(pid, offer)) {
                 // Wait for the permission to begin.
@@ -122,7 +123,7 @@ impl Busy {
         }
     }
 
-    fn hurt(&mut self) {
+    fn inject_fault(&mut self) {
         let at = self.dice.number(0..self.pids.len());
         let pid = self.pids[at];
         match (self.dice.number(0..4), self.cluster.condition(pid).clone()) {
@@ -144,22 +145,22 @@ impl Busy {
 }
 
 #[test]
-fn outcomes_are_true_whatever_is_hurt() {
+fn outcomes_are_true_under_random_faults() {
     let mut kinds = BTreeMap::new();
     for seed in seeds(0..30) {
         let mut busy = Busy::new(seed);
         for step in 0..4000 {
             busy.cluster.run_for(ms(5));
-            busy.hear();
+            busy.read_notifications();
             busy.work();
             if step % 4 == 0 && step < 3000 {
                 busy.call(step);
             }
             if step % 100 == 99 && step < 3000 {
-                busy.hurt();
+                busy.inject_fault();
             }
         }
-        for (body, outcome) in &busy.told {
+        for (body, outcome) in &busy.outcomes {
             let runs = busy.runs.get(body).copied().unwrap_or_default();
             let (kind, holds) = match outcome {
                 CallOutcome::Answered { .. } => ("answered", runs == 1),

@@ -72,7 +72,7 @@ impl Cluster {
             self.time_out(pid);
         }
         self.take_all(pid);
-        if self.process_mut(pid).gate_opens_later() {
+        if self.process_mut(pid).unblocks_on_resume() {
             self.unblock(pid);
         }
         self.arm(pid);
@@ -133,8 +133,8 @@ impl Cluster {
     /// Terminates a process and releases its address and streams.
     pub(in crate::sim) fn end(&mut self, pid: Pid, condition: Condition) {
         self.changes += 1;
-        self.settle_disk(pid);
-        self.ledger.on_end(pid);
+        self.finish_writes_at_exit(pid);
+        self.agreement_check.on_end(pid);
         let process = self.process_mut(pid);
         assert!(
             process.is_up(),

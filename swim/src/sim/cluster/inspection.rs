@@ -15,7 +15,7 @@ use crate::time::Time;
 impl Cluster {
     /// The highest view that any process has shown.
     pub fn last_view(&self) -> View {
-        self.ledger.last_view()
+        self.agreement_check.last_view()
     }
 
     /// The answers that a process has received so far, with their tickets.
@@ -219,9 +219,9 @@ impl Cluster {
             for process in &mut self.processes {
                 let watch = &mut process.watch;
                 watch.compare(&process.node, now, &mut self.findings);
-                let (circles, launch) = (&self.circles, &process.launch);
+                let (key_groups, launch) = (&self.key_groups, &process.launch);
                 let at = (process.pid, launch);
-                circles.look(at, &process.node, now, &mut self.findings);
+                key_groups.check(at, &process.node, now, &mut self.findings);
             }
         }
     }

@@ -8,7 +8,7 @@ use muster_swim::{State, Time};
 use crate::support::*;
 
 #[test]
-fn a_starved_process_takes_what_arrives_late_and_in_one_turn() {
+fn a_starved_process_handles_input_late() {
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled(seed, 3);
         cluster.starve(pids[0], ms(300)..ms(400));
@@ -55,7 +55,7 @@ fn a_starved_process_takes_what_arrives_late_and_in_one_turn() {
 }
 
 #[test]
-fn a_starved_process_hears_nothing_before_its_turn() {
+fn a_starved_process_receives_nothing_before_its_turn() {
     let (mut cluster, pids) = settled(1, 2);
     let before = cluster.traffic(pids[0]);
     cluster.starve(pids[0], secs(3)..secs(4));
@@ -68,13 +68,13 @@ fn a_starved_process_hears_nothing_before_its_turn() {
 }
 
 #[test]
-fn a_starved_process_sees_to_its_timer_before_what_waits() {
+fn a_starved_process_handles_its_timer_before_queued_input() {
     for seed in 0..10 {
         let options = muster_swim::sim::Options {
             trace_lines: 10_000,
             ..options()
         };
-        let (mut cluster, pids) = settled_with(seed, options, 2, hinting);
+        let (mut cluster, pids) = settled_with(seed, options, 2, non_voting);
         let before = cluster.traffic(pids[0]);
         let lines = cluster.last_lines().count();
         // Its timer is due long before its next turn.
@@ -110,14 +110,14 @@ fn a_starved_member_accuses_nobody() {
 fn clocks_that_run_one_percent_apart_harm_nobody() {
     for seed in seeds(0..4) {
         let launch = |at: usize| {
-            let mut launch = hinting(at);
+            let mut launch = non_voting(at);
             launch.clock_ppm = [10_000, -10_000, 0][at % 3];
             launch
         };
         let (mut cluster, pids) = settled_with(seed, options(), 15, launch);
         let since = cluster.now();
         cluster.run_for(HOUR);
-        assert_eq!(all_told(&cluster, "member-suspect", since), []);
+        assert_eq!(all_events(&cluster, "member-suspect", since), []);
         assert!(cluster.agrees());
         // A fast clock causes more wakeups than a slow one. Expected pings follow the recipient's
         // clock.
@@ -134,11 +134,11 @@ fn clocks_that_run_one_percent_apart_harm_nobody() {
 }
 
 #[test]
-fn events_of_a_process_with_a_fast_clock_bear_the_time_of_the_world() {
-    let mut fast = hinting(1).seed(Launch::numbered(0).addr);
+fn events_carry_simulation_time_even_with_a_fast_clock() {
+    let mut fast = non_voting(1).seed(Launch::numbered(0).addr);
     fast.clock_ppm = 10_000;
     let mut cluster = Cluster::new(1, options());
-    let first = cluster.launch(hinting(0));
+    let first = cluster.launch(non_voting(0));
     cluster.run_for(secs(1000));
     let fast = cluster.launch(fast);
     let began = cluster.now();
@@ -148,13 +148,13 @@ fn events_of_a_process_with_a_fast_clock_bear_the_time_of_the_world() {
         "the members find each other",
         Cluster::agrees,
     );
-    let told = told(&cluster, fast, first, "member-reachable", began);
-    assert_eq!(told.len(), 1);
-    assert!(told[0] <= cluster.now(), "{told:?}");
+    let reported = event_times(&cluster, fast, first, "member-reachable", began);
+    assert_eq!(reported.len(), 1);
+    assert!(reported[0] <= cluster.now(), "{reported:?}");
 }
 
 #[test]
-fn a_restart_after_the_wall_clock_was_set_back_takes_the_place_of_the_old_life() {
+fn a_restart_after_a_wall_clock_jump_replaces_the_old_instance() {
     for jump in [ClockJump::Back(24 * HOUR), ClockJump::Ahead(24 * HOUR)] {
         for seed in seeds(0..5) {
             let (mut cluster, pids) = settled(seed, 8);
@@ -183,7 +183,7 @@ fn a_restart_after_the_wall_clock_was_set_back_takes_the_place_of_the_old_life()
 fn a_reset_of_all_streams_harms_nobody() {
     for seed in seeds(0..5) {
         let mut cluster = Cluster::new(seed, options());
-        let pids = cluster.grow(30, hinting);
+        let pids = cluster.grow(30, non_voting);
         // Reset while joins are in progress, and n0 is sending its table.
         for _ in 0..20 {
             cluster.run_for(ms(1));
@@ -200,12 +200,12 @@ fn a_reset_of_all_streams_harms_nobody() {
 }
 
 #[test]
-fn resets_are_heard_by_nodes() {
+fn nodes_are_notified_of_resets() {
     let mut cluster = Cluster::new(1, options());
-    let first = cluster.launch(hinting(0));
+    let first = cluster.launch(non_voting(0));
     // A slow path keeps the stream of the join open.
     cluster.network().faults().latency = (ms(100)..ms(100)).into();
-    let second = cluster.launch(hinting(1).seed(Launch::numbered(0).addr));
+    let second = cluster.launch(non_voting(1).seed(Launch::numbered(0).addr));
     cluster.run_for(ms(250));
     let opened = cluster.traffic(second).streams_opened;
     cluster.reset_streams(first);
@@ -221,14 +221,14 @@ fn resets_are_heard_by_nodes() {
 }
 
 #[test]
-fn members_that_cannot_reach_each_other_but_others_live_on_together() {
+fn a_partial_partition_makes_nobody_unreachable() {
     // A-B and B-C are open, and A-C is cut. Indirect probes show A and C that the other is alive.
     for seed in seeds(0..5) {
         let (mut cluster, pids) = settled(seed, 12);
         let since = cluster.now();
         cluster.separate(&pids[..2], &pids[10..]);
         cluster.run_for(secs(600));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
         assert!(cluster.agrees());
         cluster.network().heal();
         cluster.run_for(secs(10));
@@ -237,21 +237,21 @@ fn members_that_cannot_reach_each_other_but_others_live_on_together() {
 }
 
 #[test]
-fn where_only_streams_pass_members_stay() {
+fn members_stay_reachable_if_only_streams_work() {
     for seed in seeds(0..4) {
         let (mut cluster, _) = settled(seed, 12);
         let since = cluster.now();
         cluster.network().faults().datagram_loss = 1.0;
         cluster.run_for(secs(120));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
         cluster.network().faults().datagram_loss = 0.0;
         must(&mut cluster, secs(30), "all agree again", Cluster::agrees);
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
     }
 }
 
 #[test]
-fn tables_become_equal_where_large_datagrams_vanish() {
+fn tables_converge_although_large_datagrams_are_dropped() {
     for seed in seeds(0..4) {
         let (mut cluster, pids) = settled(seed, 10);
         cluster.network().faults().mtu = Some(400);
@@ -273,7 +273,7 @@ fn tables_become_equal_where_large_datagrams_vanish() {
 }
 
 #[test]
-fn blocked_and_paused_at_once_a_process_comes_back_in_either_order() {
+fn a_blocked_and_paused_process_recovers_in_either_order() {
     for resume_first in [false, true] {
         let (mut cluster, pids) = settled(2, 8);
         let victim = pids[5];
@@ -298,7 +298,7 @@ fn blocked_and_paused_at_once_a_process_comes_back_in_either_order() {
 }
 
 #[test]
-fn a_burst_of_loss_now_and_then_loses_nobody() {
+fn bursts_of_loss_make_nobody_unreachable() {
     for seed in seeds(0..6) {
         let (mut cluster, pids) = settled(seed, 20);
         let since = cluster.now();
@@ -308,22 +308,22 @@ fn a_burst_of_loss_now_and_then_loses_nobody() {
             every: secs(10),
         });
         cluster.run_for(secs(300));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
         cluster.network().faults().burst = None;
         must(&mut cluster, secs(20), "all agree again", |cluster| {
-            all_hold(cluster, &pids, &pids, State::Alive)
+            all_see_state(cluster, &pids, &pids, State::Alive)
         });
     }
 }
 
 #[test]
-fn a_narrow_uplink_delays_a_large_table_and_loses_nobody() {
+fn low_bandwidth_delays_a_large_table_but_makes_nobody_unreachable() {
     let narrow = muster_swim::sim::Bandwidth {
         bytes_per_s: 100_000,
         queue_bytes: 64_000,
     };
     let laden = |at| {
-        let mut launch = hinting(at);
+        let mut launch = non_voting(at);
         let value = "z".repeat(1000);
         launch.tags = muster_swim::Tags::new([("big", &value)]).expect("within the limits");
         launch
@@ -346,7 +346,7 @@ fn a_narrow_uplink_delays_a_large_table_and_loses_nobody() {
             &mut cluster,
             secs(30),
             "the new member has the table",
-            |cluster| all_hold(cluster, &[joiner], &pids, State::Alive),
+            |cluster| all_see_state(cluster, &[joiner], &pids, State::Alive),
         ));
         must(
             &mut cluster,
@@ -355,7 +355,7 @@ fn a_narrow_uplink_delays_a_large_table_and_loses_nobody() {
             Cluster::agrees,
         );
         cluster.run_for(secs(30));
-        assert_eq!(all_told(&cluster, "member-unreachable", since), []);
+        assert_eq!(all_events(&cluster, "member-unreachable", since), []);
     }
     println!("a table of 100 KiB took {took:?}");
     assert!(took[0] < ms(100) && took[1] >= Duration::from_secs(1));

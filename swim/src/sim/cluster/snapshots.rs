@@ -74,7 +74,7 @@ impl Cluster {
 }
 
 /// Gives a twin the same input as its node, and discards the outputs.
-pub(in crate::sim) fn follow(twin: &mut Node, call: impl FnOnce(&mut Node, Time), now: Time) {
+pub(in crate::sim) fn drive_twin(twin: &mut Node, call: impl FnOnce(&mut Node, Time), now: Time) {
     call(twin, now);
     while twin.poll_transmit(&mut Vec::new()).is_some() {}
     while twin.poll_action().is_some() {}
