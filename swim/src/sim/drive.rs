@@ -102,7 +102,7 @@ impl Cluster {
     fn arrive(&mut self, arrival: Arrival) {
         let listener = match arrival {
             Arrival::Syn(id) => self.streams.callee(id).and_then(|addr| self.listener(addr)),
-            Arrival::Answer(..) | Arrival::Segment(..) => None,
+            Arrival::SynReply(..) | Arrival::Segment(..) => None,
         };
         let mut medium = Medium {
             agenda: &mut self.agenda,
