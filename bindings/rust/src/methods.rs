@@ -10,7 +10,7 @@ use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Removed, Rings, Status, WrittenLedger,
+    Reloaded, Removed, Rings, Status, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -131,6 +131,11 @@ methods! {
     /// been notified.
     [r#"client.leave()"#]
     fn leave() -> () { question::leave() }
+
+    /// Makes the agent reload its settings file and key file. If either has an error, the request
+    /// fails with `settings-refused` and nothing changes.
+    [r#"let reloaded = client.reload()"#, r#"println!("{:?}", reloaded.restart_needed);"#]
+    fn reload() -> Reloaded { question::reload() }
 
     /// Asks the coordinator to remove a member that is no longer running, or with `force` one that
     /// still responds. Returns when the removal is committed.

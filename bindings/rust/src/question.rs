@@ -33,7 +33,7 @@ use crate::ledgers::LedgerOf;
 use crate::pending::Response;
 use crate::shapes::{
     Apps, Attach, Coordinator, Ended, Evidence, Health, Join, Ledger, LeftLedgers, Lock, Locks,
-    Member, Members, Recover, Removed, Rings, Status, WrittenLedger,
+    Member, Members, Recover, Reloaded, Removed, Rings, Status, WrittenLedger,
 };
 use crate::uri::{percent_encoded, query, target};
 
@@ -290,6 +290,16 @@ pub fn join<S: AsRef<str>>(seeds: &[S]) -> Question<'static, ()> {
 /// ```
 pub fn leave() -> Question<'static, ()> {
     Question::new("POST", "/v1/leave".to_owned(), ignore_body).with_agent_wait(CLUSTER_WAIT)
+}
+
+/// `POST /v1/reload`.
+///
+/// ```
+/// # use muster_client::question;
+/// assert_eq!(question::reload().request().target(), "/v1/reload");
+/// ```
+pub fn reload() -> Question<'static, Reloaded> {
+    Question::new("POST", "/v1/reload".to_owned(), document)
 }
 
 /// `POST /v1/recover`.

@@ -54,6 +54,19 @@ pub const STATES: [&str; 6] = [
     "dead",
 ];
 
+/// Response of `POST /v1/reload`.
+///
+/// ```no_run
+/// # let client = muster_client::Client::find(None)?;
+/// println!("needs a restart: {:?}", client.reload()?.restart_needed);
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Reloaded {
+    /// Settings that have changed in the file, but take effect only after a restart.
+    pub restart_needed: Vec<String>,
+}
+
 /// A member as this agent sees it now.
 ///
 /// ```no_run

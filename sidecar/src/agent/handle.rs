@@ -52,6 +52,20 @@ struct Shared {
     /// What is known of the store; none without a data directory.
     store: OnceCell<StoreFigures>,
     places: RefCell<Places>,
+    /// Where reload requests go, once the loop runs.
+    reloads: RefCell<Option<Sender<ReloadAnswer>>>,
+}
+
+/// Receives the outcome of a reload: the changed settings that need a restart, or the error.
+pub(crate) type ReloadAnswer = Sender<Result<Vec<&'static str>, ReloadError>>;
+
+/// Why a reload changed nothing.
+#[derive(Clone, Debug)]
+pub(crate) enum ReloadError {
+    /// The settings file or the key file has these errors.
+    Refused(Vec<String>),
+    /// The loop is not running.
+    Unavailable(CommandError),
 }
 
 /// Files that the agent works with; as absolute paths, since whoever is told may be elsewhere.
@@ -235,6 +249,7 @@ impl Handle {
             waits_for: RefCell::default(),
             store: OnceCell::new(),
             places: RefCell::default(),
+            reloads: RefCell::default(),
         };
         (Handle(Rc::new(shared)), receiver)
     }
@@ -254,6 +269,29 @@ impl Handle {
             .await
             .map_err(|_| CommandError::Stopping)?;
         answered.recv().await.unwrap_or(Err(CommandError::Stopping))
+    }
+
+    /// Reloads the settings and the key file. Returns the changed settings that need a restart.
+    pub(crate) async fn reload(&self) -> Result<Vec<&'static str>, ReloadError> {
+        let (answer, answered) = bounded(1);
+        let reloads = self.0.reloads.borrow().clone();
+        if let Some(reloads) = reloads
+            && reloads.send(answer).await.is_ok()
+            && let Ok(outcome) = answered.recv().await
+        {
+            return outcome;
+        }
+        let why = self.waits_for().map(CommandError::WaitsForApp);
+        Err(ReloadError::Unavailable(
+            why.unwrap_or(CommandError::Stopping),
+        ))
+    }
+
+    /// The reload requests from now on, for the loop to carry out.
+    pub(crate) fn accept_reloads(&self) -> Receiver<ReloadAnswer> {
+        let (sender, receiver) = bounded(COMMANDS);
+        self.0.reloads.replace(Some(sender));
+        receiver
     }
 
     /// The app that this member waits for before it joins, if it does.

@@ -13,7 +13,7 @@ use smol::stream::Stream;
 use smol::{LocalExecutor, Timer};
 
 use super::apps::Lost;
-use super::handle::Request;
+use super::handle::{ReloadAnswer, Request};
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
 use super::report::AcceptWatch;
@@ -51,6 +51,12 @@ pub(super) enum Input {
     KeysKept(KeyTicket, bool),
     /// Settings that are to be taken, with what was read of the key file.
     Loaded(Box<Settings>, Result<keys::Taken, KeyFileError>),
+    /// A client requests a reload.
+    Reload(ReloadAnswer),
+    /// It is time to check the key file for changes.
+    PollKeys,
+    /// The key file was checked, and has these keys if it changed.
+    KeysPolled(Option<keys::Taken>),
     /// A save is on the disk, or failed for this reason.
     Saved(SaveTicket, Result<(), String>),
 }

@@ -1,5 +1,5 @@
-//! The key file: read at the start and when a reload is asked for, replaced when the keys of the
-//! cluster change.
+//! The key file: read at the start, on a reload and when it changes, and replaced when the keys of
+//! the cluster change.
 //!
 //! One key in each line, in base64, the one that seals first; `until=SECONDS` behind a key is the
 //! Unix time at which it is forgotten, `new` says that it was added and nobody has sealed with it.

@@ -42,10 +42,10 @@ pub(crate) use apps::AppSnapshot;
 pub use apps::{AppCommand, Attached};
 pub use calls::{Attending, CallCommand, Calling};
 pub use events::EventLog;
-pub(crate) use handle::Places;
 #[cfg(test)]
 pub(crate) use handle::outcome;
 pub use handle::{Command, CommandError, Handle, Outcome, Request};
+pub(crate) use handle::{Places, ReloadError};
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
 pub use keys::{KeyCommand, KeyFileError};

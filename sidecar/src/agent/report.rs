@@ -137,6 +137,9 @@ pub(crate) fn tell_if_slow(reason: &'static str) -> mpsc::Sender<()> {
 /// How long it waits before that is told: a start takes a moment.
 const WAIT: Duration = Duration::from_secs(4);
 
+const VOTERS_MISSING: &str = "start them again; if they are gone permanently, as the deleted pods of \
+                              a Deployment are, run `muster recover` on one remaining member";
+
 /// Says for whom this member waits, once for each, and when that is over.
 #[derive(Debug, Default)]
 pub(crate) struct WaitWatch {
@@ -158,7 +161,8 @@ impl WaitWatch {
             _ => now,
         };
         if now.since(since) >= WAIT && self.told.as_ref() != Some(&awaited) {
-            tracing::warn!(reason = %awaited, "waits");
+            let advice = matches!(awaited, Awaited::Voters(_)).then_some(VOTERS_MISSING);
+            tracing::warn!(reason = %awaited, advice, "waits");
             self.told = Some(awaited.clone());
         }
         self.awaited = Some((awaited, since));
@@ -354,7 +358,9 @@ mod tests {
         assert_eq!(
             lines,
             [
-                "WARN waits reason=\"for voter m3: too few voters are reachable for a quorum\"\n",
+                "WARN waits reason=\"for voter m3: too few voters are reachable for a quorum\" \
+                 advice=\"start them again; if they are gone permanently, as the deleted pods of a \
+                 Deployment are, run `muster recover` on one remaining member\"\n",
                 "INFO waits-no-more\n",
             ]
         );

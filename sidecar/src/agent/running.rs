@@ -103,7 +103,8 @@ impl Running {
             handle.show_store(memory.figures());
         }
         let lost = handle.lost();
-        let reload = Reload::new(&keeper);
+        let reloads = handle.accept_reloads();
+        let reload = Reload::new(&keeper, &executor, reloads, sender.clone());
         let keeper = keeper.start(&executor, sender.clone(), handle.clock());
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
         let accepting = executor.spawn(input::accept(sockets.listener, accepted, clock));
@@ -289,6 +290,9 @@ impl Running {
                 .handle
                 .change(|node| node.handle_keys_kept(ticket, done, now)),
             Input::Loaded(settings, taken) => self.on_loaded(*settings, taken, now),
+            Input::Reload(client) => self.reload(vec![client]),
+            Input::PollKeys => self.poll_keys(),
+            Input::KeysPolled(changed) => self.on_keys_polled(changed, now),
         }
     }
 
@@ -369,7 +373,7 @@ impl Running {
 
     fn on_signal(&mut self, signal: Signal, now: Time) {
         match signal {
-            Signal::Reload => self.reload(),
+            Signal::Reload => self.reload(Vec::new()),
             Signal::Terminate | Signal::Interrupt | Signal::Leave => {
                 match self.handle.read(|node| node.lifecycle()) {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {

@@ -11,7 +11,7 @@ use muster_swim::{
 
 use super::routes::keys_refused;
 use crate::access::Peer;
-use crate::agent::CommandError;
+use crate::agent::{CommandError, ReloadError};
 use crate::shapes;
 
 /// The media type of a problem document.
@@ -142,6 +142,8 @@ pub(super) enum Kind {
     LocksFull,
     /// A member is of an earlier release, which lacks this.
     EarlierRelease,
+    /// A reload found an error in the settings file or the key file.
+    SettingsRefused,
 }
 
 impl Problem {
@@ -247,6 +249,7 @@ impl Kind {
             | Kind::KeyNeeded
             | Kind::KeyLacking
             | Kind::KeysFull
+            | Kind::SettingsRefused
             | Kind::KeysBusy => StatusCode::CONFLICT,
             Kind::BodyTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
             Kind::UnsupportedMediaType => StatusCode::UNSUPPORTED_MEDIA_TYPE,
@@ -334,6 +337,7 @@ impl Kind {
             Kind::LockFree => ("lock-free", "Nobody holds the lock"),
             Kind::LocksFull => ("locks-full", "Too many want locks"),
             Kind::EarlierRelease => ("earlier-release", "A member is too old for this"),
+            Kind::SettingsRefused => ("settings-refused", "The settings are invalid"),
         }
     }
 }
@@ -364,6 +368,18 @@ impl From<CommandError> for Problem {
             CommandError::WaitsForApp(_) => Problem::new(Kind::WaitsForApp, text),
             CommandError::Stopping => Problem::new(Kind::Stopping, text),
             CommandError::NameLost => Problem::new(Kind::NotReady, text),
+        }
+    }
+}
+
+impl From<ReloadError> for Problem {
+    fn from(error: ReloadError) -> Problem {
+        match error {
+            ReloadError::Refused(problems) => {
+                let detail = format!("nothing was reloaded: {}", problems.join("; "));
+                Problem::new(Kind::SettingsRefused, detail)
+            }
+            ReloadError::Unavailable(error) => error.into(),
         }
     }
 }

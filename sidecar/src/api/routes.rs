@@ -22,6 +22,7 @@ use http_body_util::Full;
 use hyper::body::{Body, Bytes};
 use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
+use muster_client::shapes::Reloaded;
 use muster_swim::AskError;
 use serde::Serialize;
 
@@ -66,6 +67,7 @@ pub(super) enum Endpoint {
     Join,
     Leave,
     Recover,
+    Reload,
     Keys,
     Key,
     PrimaryKey,
@@ -83,7 +85,7 @@ impl Endpoint {
 }
 
 /// Every route: its path, where `{}` stands for one segment, and its methods.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 31] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
@@ -116,6 +118,7 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 31] = [
     ("/v1/join", Endpoint::Join, "POST"),
     ("/v1/leave", Endpoint::Leave, "POST"),
     ("/v1/recover", Endpoint::Recover, "POST"),
+    ("/v1/reload", Endpoint::Reload, "POST"),
     ("/v1/keys", Endpoint::Keys, "GET, HEAD, POST"),
     ("/v1/keys/{id}", Endpoint::Key, "PUT, DELETE"),
     ("/v1/keys/{id}/primary", Endpoint::PrimaryKey, "PUT"),
@@ -272,6 +275,7 @@ impl Context {
             | Endpoint::Join
             | Endpoint::Leave
             | Endpoint::Recover
+            | Endpoint::Reload
             | Endpoint::Keys
             | Endpoint::PrimaryKey
             | Endpoint::Description
@@ -340,6 +344,11 @@ impl Context {
                 let survivors = self.survivors(&head.headers, body).await?;
                 self.command(Command::Recover { survivors }).await?;
                 self.status(StatusCode::ACCEPTED)
+            }
+            Endpoint::Reload => {
+                let names = self.handle.reload().await?;
+                let restart_needed = names.into_iter().map(str::to_owned).collect();
+                json(StatusCode::OK, &Reloaded { restart_needed })
             }
             Endpoint::Keys if posts => self.add_key(&head.headers, body).await,
             Endpoint::Keys => self.keys().await,

@@ -19,6 +19,7 @@ mod members;
 mod output;
 mod own_address;
 mod recover;
+mod reload;
 mod remove;
 mod ring;
 mod show_settings;
@@ -126,6 +127,9 @@ enum Command {
     Remove(remove::RemoveArgs),
     /// Rebuild a quorum that is lost for good: the last resort
     Recover(recover::RecoverArgs),
+    /// Reload the agent's settings and keys, and report whether that succeeded
+    #[command(after_help = reload::HELP)]
+    Reload,
     /// Say goodbye to the cluster and stop the agent; returns when the others know
     Leave,
     /// Print the version of this program
@@ -335,6 +339,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Lock(args) => lock::run(socket, &args),
         Command::Locks(args) => ask(socket, async |client| locks::run(client, &args).await),
         Command::Join(args) => ask(socket, async |client| join::run(client, &args).await),
+        Command::Reload => ask(socket, reload::run),
         Command::Leave => ask(socket, async |client| leave(client).await),
     }
 }

@@ -1,5 +1,7 @@
 //! The commands that ask one agent.
 
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
 use crate::harness::{Agent, Place, muster, output, stdout, wait_for};
@@ -14,6 +16,7 @@ fn without_an_agent_every_command_says_where_it_looked() {
         "ring",
         "watch",
         "leave",
+        "reload",
         "join a:1",
         "tag list",
         "coordinator",
@@ -333,4 +336,22 @@ fn a_quiet_status_says_by_its_exit_whether_the_member_is_ready() {
     }
     let both = output(&mut agent.ask(&["status", "--quiet", "--output", "json"]));
     assert_eq!(both.status.code(), Some(2));
+}
+
+#[test]
+fn doctor_accepts_the_permissions_that_fs_group_sets_in_a_pod() {
+    let place = Place::new();
+    let data = place.join("data");
+    let agent = Agent::start_with(&place, "n1", &["--data-dir", &data]);
+    let fails = |mode: u32, in_pod: bool| {
+        fs::set_permissions(&data, fs::Permissions::from_mode(mode)).expect("it is ours");
+        let mut doctor = agent.ask(&["doctor"]);
+        doctor.env_remove("KUBERNETES_SERVICE_HOST");
+        doctor.envs(in_pod.then_some(("KUBERNETES_SERVICE_HOST", "127.0.0.1")));
+        String::from_utf8_lossy(&output(&mut doctor).stdout).contains("fail  data")
+    };
+    assert!(!fails(0o2770, true));
+    assert!(fails(0o2770, false));
+    assert!(fails(0o770, true));
+    assert!(fails(0o2777, true));
 }

@@ -181,15 +181,18 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     let place = Place::new();
     let (agent, file) = sealed(&place);
     let edited = fs::read_to_string(&file).expect("a key file") + SECRET;
-    fs::write(&file, &edited).expect("it is ours");
+    // The agent would load a finished edit by itself.
+    let unfinished = &edited[..edited.len() - 8];
+    fs::write(&file, unfinished).expect("it is ours");
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
     assert!(refusal.contains("could not be written"), "{refusal}");
     let line = |word: &str| {
         let log = &agent.running.stdout;
         log.line("its log", |line| line.contains(word))
     };
-    assert!(line("keys-not-kept").contains("kill -HUP"));
-    assert_eq!(fs::read_to_string(&file).expect("a key file"), edited);
+    assert!(line("keys-not-kept").contains("muster reload"));
+    assert_eq!(fs::read_to_string(&file).expect("a key file"), unfinished);
+    fs::write(&file, &edited).expect("it is ours");
     signal(agent.running.pid(), Signal::HUP);
     line("settings-reloaded");
     assert_eq!(states(&list(&agent)), ["primary", "old"]);
@@ -202,7 +205,7 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     let pipe = rustix::fs::FileType::Fifo;
     rustix::fs::mknodat(rustix::fs::CWD, &file, pipe, rights, 0).expect("a pipe");
     signal(agent.running.pid(), Signal::HUP);
-    assert!(line("settings-refused").contains("is a named pipe"));
+    assert!(line("is a named pipe").contains("settings-refused"));
     stdout(&mut agent.ask(&["keys", "list"]));
 }
 

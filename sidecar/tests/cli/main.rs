@@ -15,6 +15,7 @@ mod locks;
 mod many_locks;
 mod memory;
 mod old_kernel;
+mod reload;
 mod screen;
 mod settings;
 mod simulate;

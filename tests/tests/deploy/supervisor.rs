@@ -179,3 +179,25 @@ fn an_agent_that_ended_in_order_is_started_again() {
         "{sidecar}"
     );
 }
+
+fn unit_setting(name: &str) -> String {
+    let unit = fs::read_to_string(root().join("sidecar/deploy").join(UNIT));
+    let (unit, prefix) = (unit.expect("there is a unit"), format!("{name}="));
+    let value = unit.lines().find_map(|line| line.strip_prefix(&prefix));
+    value.unwrap_or_default().to_owned()
+}
+
+/// `restart` would not do: it still removes the directory between `stop` and `start`.
+#[test]
+fn the_unit_preserves_the_directory_of_the_socket() {
+    assert_eq!(unit_setting("RuntimeDirectoryPreserve"), "yes");
+}
+
+#[test]
+fn the_unit_reloads_through_the_socket_that_it_serves() {
+    let reload = unit_setting("ExecReload");
+    let socket = reload.strip_prefix("/usr/bin/muster reload ");
+    let socket = socket.expect("a signal would not report failures");
+    assert!(socket.starts_with("--socket /"), "{reload}");
+    assert!(unit_setting("ExecStart").contains(&format!(" {socket} ")));
+}

@@ -2,6 +2,8 @@
 //! that does not answer nor a reload in the middle of a change stops or confuses it.
 
 use std::path::{Path, PathBuf};
+use std::thread;
+use std::time::Duration;
 
 use muster_swim::{KeyId, KeyTicket, Keyring, limits};
 use smol::LocalExecutor;
@@ -14,12 +16,17 @@ use crate::agent::input::Input;
 use crate::clock::Clock;
 use crate::settings::Settings;
 
+/// A changed file is loaded only if it stays the same for this long: it may be half written.
+const SETTLE: Duration = Duration::from_millis(200);
+
 /// What is to be done with the key file.
 pub(crate) enum Errand {
     /// The ring goes into the file.
     Keep(Keep),
     /// These settings are to be taken, with the ring of their key file.
     Load(Box<Settings>),
+    /// Load the file if it has changed since this reading.
+    Poll { path: PathBuf, reading: u64 },
 }
 
 /// A ring on its way to its file.
@@ -47,6 +54,8 @@ pub(in crate::agent) struct Taken {
 pub(crate) struct Keeper {
     known: Option<(PathBuf, Zeroizing<String>)>,
     reading: u64,
+    /// The error that the last poll found, so that it is logged only once.
+    problem: Option<String>,
 }
 
 /// Why a ring was not written.
@@ -76,7 +85,41 @@ impl Keeper {
             });
         };
         clear_up(path);
-        let text = contents(path)?;
+        self.accept(path, contents(path)?, clock)
+    }
+
+    /// Loads the file if it has changed since `reading`. Blocks.
+    ///
+    /// Comparing the contents works for every way to replace a file, including a swapped symbolic
+    /// link, and on network file systems, where inotify reports nothing.
+    fn poll(&mut self, path: &Path, reading: u64, clock: &Clock) -> Option<Taken> {
+        let changed = contents(path).and_then(|text| {
+            let known = self.known.as_ref().filter(|_| reading == self.reading);
+            if known.is_some_and(|(of, known)| of == path && *known == text) {
+                return Ok(None);
+            }
+            thread::sleep(SETTLE);
+            if contents(path)? != text {
+                return Ok(None);
+            }
+            self.accept(path, text, clock).map(Some)
+        });
+        let problem = changed.as_ref().err().map(ToString::to_string);
+        if let Some(problem) = problem.as_ref().filter(|_| problem != self.problem) {
+            let consequence = "this member continues with its current keys";
+            tracing::error!(%problem, consequence, "settings-refused");
+        }
+        self.problem = problem;
+        changed.ok().flatten()
+    }
+
+    /// Parses the text of the file, and remembers it.
+    fn accept(
+        &mut self,
+        path: &Path,
+        text: Zeroizing<String>,
+        clock: &Clock,
+    ) -> Result<Taken, KeyFileError> {
         let Parsed { ring, generation } = parse(path, &text, clock)?;
         if generation > limits::KEY_CHANGES_AHEAD {
             tracing::warn!(
@@ -85,8 +128,7 @@ impl Keeper {
                 consequence = "no ring is changed so often: members whose own counts far less take \
                                none of the keys of this one",
                 advice = "put the number of the other members behind `# generation` in the file \
-                          (`muster keys list --output json` there), and have it read again \
-                          (kill -HUP)",
+                          (`muster keys list --output json` there)",
                 "key-file-doubtful"
             );
         }
@@ -171,6 +213,7 @@ impl Keeper {
                 let taken = self.load(settings.key_file.as_deref(), clock);
                 Input::Loaded(settings, taken)
             }
+            Errand::Poll { path, reading } => Input::KeysPolled(self.poll(&path, reading, clock)),
         }
     }
 }
@@ -186,10 +229,9 @@ fn tell(keep: &Keep, done: Result<(), NotKept>) {
     };
     let advice = match &error {
         NotKept::Edited => {
-            "have the agent read the file (kill -HUP), then make the change again; nothing of what \
-             stands in the file was overwritten"
+            "run `muster reload`, then repeat the change; the file was not overwritten"
         }
-        NotKept::Unreadable(_) => "correct the file and have the agent read it (kill -HUP)",
+        NotKept::Unreadable(_) => "correct the file, then repeat the change",
         NotKept::Unwritable(_) => {
             "let this agent write the file and its folder; a file that is mounted by itself cannot \
              be replaced: mount its folder. `muster doctor` says more"

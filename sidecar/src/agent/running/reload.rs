@@ -1,38 +1,88 @@
-//! What changes while the agent runs: settings that are read again, keys that are written.
+//! What changes while the agent runs: reloaded settings, and keys that are read or written.
+
+use std::time::Duration;
 
 use muster_swim::{KeyTicket, Keyring, Plaintext, Time};
+use smol::channel::{Receiver, Sender};
+use smol::future::or;
+use smol::{LocalExecutor, Task, Timer};
 
+use super::super::handle::{ReloadAnswer, ReloadError};
+use super::super::input::Input;
 use super::super::keys::{self, Errand, Keep, Keeper, KeyFileError, Taken};
 use super::super::places;
 use super::Running;
 use crate::settings::{Settings, SettingsError};
 
-/// How far the settings are on their way.
+/// How often the key file is checked for changes.
+const KEY_FILE_POLL: Duration = Duration::from_secs(5);
+
+/// The state of reloading.
 pub(super) struct Reload {
     /// The reading of the key file from which the node has its keys.
     reading: u64,
-    /// The key file is being read.
-    is_under_way: bool,
-    /// It was asked for once more meanwhile.
-    is_due: bool,
+    /// The clients of the reload that is waiting for the key file, if there is one.
+    running: Option<Vec<ReloadAnswer>>,
+    /// The clients of the reload that was requested meanwhile, if there is one.
+    queued: Option<Vec<ReloadAnswer>>,
+    /// The key file is being checked for changes.
+    is_polling: bool,
+    _triggers: Task<()>,
 }
 
 impl Reload {
-    /// None is under way, and the node has what the keeper has read.
-    pub(super) fn new(keeper: &Keeper) -> Reload {
+    /// No reload is running, and the node has the keys that the keeper has read.
+    pub(super) fn new(
+        keeper: &Keeper,
+        executor: &LocalExecutor<'static>,
+        requests: Receiver<ReloadAnswer>,
+        inputs: Sender<Input>,
+    ) -> Reload {
         Reload {
             reading: keeper.reading(),
-            is_under_way: false,
-            is_due: false,
+            running: None,
+            queued: None,
+            is_polling: false,
+            _triggers: executor.spawn(trigger(requests, inputs)),
         }
     }
 }
 
+/// Passes reload requests to the loop, and prompts it to poll the key file.
+async fn trigger(requests: Receiver<ReloadAnswer>, inputs: Sender<Input>) {
+    loop {
+        let requested = async { requests.recv().await.ok().map(Input::Reload) };
+        let due = async {
+            Timer::after(KEY_FILE_POLL).await;
+            Some(Input::PollKeys)
+        };
+        let Some(input) = or(requested, due).await else {
+            return;
+        };
+        if inputs.send(input).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Logs the outcome of a failed reload, and reports any outcome to the clients that wait for it.
+fn finish(clients: Vec<ReloadAnswer>, outcome: Result<Vec<&'static str>, Vec<String>>) {
+    for problem in outcome.as_ref().err().into_iter().flatten() {
+        tracing::error!(%problem, "settings-refused");
+    }
+    for client in clients {
+        // The client may have disconnected.
+        let _ = client.try_send(outcome.clone().map_err(ReloadError::Refused));
+    }
+}
+
 impl Running {
-    /// Reads the settings again, and has the key file read beside the loop: its disk may be dead.
-    pub(super) fn reload(&mut self) {
-        if self.reload.is_under_way {
-            self.reload.is_due = true;
+    /// Reads the settings again. The key file is read on another thread, because its disk may hang.
+    pub(super) fn reload(&mut self, clients: Vec<ReloadAnswer>) {
+        if self.reload.running.is_some() {
+            let queued = self.reload.queued.get_or_insert_default();
+            queued.retain(|client| !client.is_closed());
+            queued.extend(clients);
             return tracing::warn!(
                 consequence = "the settings are read again when the reload before this one is done",
                 advice = "if that is not soon: does the disk of the key file answer?",
@@ -42,13 +92,11 @@ impl Running {
         let reloaded = match self.current.reload() {
             Ok(reloaded) => reloaded,
             Err(SettingsError(problems)) => {
-                for problem in problems {
-                    tracing::error!(%problem, "settings-refused");
-                }
-                return;
+                let problems = problems.iter().map(ToString::to_string);
+                return finish(clients, Err(problems.collect()));
             }
         };
-        self.reload.is_under_way = true;
+        self.reload.running = Some(clients);
         // Its task lives as long as the loop.
         let _ = self.keeper.try_send(Errand::Load(Box::new(reloaded)));
     }
@@ -60,29 +108,31 @@ impl Running {
         taken: Result<Taken, KeyFileError>,
         now: Time,
     ) {
-        self.reload.is_under_way = false;
-        match taken {
-            Ok(taken) => self.take(settings, taken, now),
-            Err(error) => tracing::error!(problem = %error, "settings-refused"),
-        }
-        if std::mem::take(&mut self.reload.is_due) {
-            self.reload();
+        let clients = self.reload.running.take().unwrap_or_default();
+        let taken = taken.map_err(|error| error.to_string());
+        let outcome = taken.and_then(|taken| self.take(settings, taken, now));
+        finish(clients, outcome.map_err(|problem| vec![problem]));
+        if let Some(clients) = self.reload.queued.take() {
+            self.reload(clients);
         }
     }
 
-    /// Takes log level, tags and keys from their files. A file with a mistake changes nothing.
-    fn take(&mut self, reloaded: Settings, Taken { ring, reading }: Taken, now: Time) {
+    /// Applies the log level, tags and keys, or nothing if there is an error. Returns the changed
+    /// settings that need a restart.
+    fn take(
+        &mut self,
+        reloaded: Settings,
+        taken: Taken,
+        now: Time,
+    ) -> Result<Vec<&'static str>, String> {
         let tags = self.handle.read(|node| node.identity().tags.clone());
-        match reloaded.changed_tags(&self.current, &tags) {
-            Ok(changed) if changed != tags => {
-                self.handle.change(|node| node.set_tags(changed, now));
-                self.drain_once();
-            }
-            Ok(_) => {}
-            Err(error) => return tracing::error!(problem = %error, "settings-refused"),
+        let changed = reloaded.changed_tags(&self.current, &tags);
+        let changed = changed.map_err(|error| error.to_string())?;
+        if changed != tags {
+            self.handle.change(|node| node.set_tags(changed, now));
+            self.drain_once();
         }
-        self.reload.reading = reading;
-        self.take_keys(ring, reloaded.plaintext.unwrap_or_default(), now);
+        self.take_keys(taken, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);
         }
@@ -101,9 +151,30 @@ impl Running {
         let key_file = places(&reloaded, None).key_file;
         self.handle.show_key_file(key_file);
         self.current = reloaded;
+        Ok(waiting)
     }
 
-    fn take_keys(&mut self, ring: Option<Keyring>, plaintext: Plaintext, now: Time) {
+    /// Checks the key file for changes, unless it is being read already.
+    pub(super) fn poll_keys(&mut self) {
+        let is_busy = self.reload.is_polling || self.reload.running.is_some();
+        if let Some(path) = self.current.key_file.clone().filter(|_| !is_busy) {
+            self.reload.is_polling = true;
+            let reading = self.reload.reading;
+            // Its task lives as long as the loop.
+            let _ = self.keeper.try_send(Errand::Poll { path, reading });
+        }
+    }
+
+    /// The key file was checked, and has these keys if it changed.
+    pub(super) fn on_keys_polled(&mut self, changed: Option<Taken>, now: Time) {
+        self.reload.is_polling = false;
+        if let Some(taken) = changed {
+            self.take_keys(taken, self.current.plaintext.unwrap_or_default(), now);
+        }
+    }
+
+    fn take_keys(&mut self, Taken { ring, reading }: Taken, plaintext: Plaintext, now: Time) {
+        self.reload.reading = reading;
         if let Some(ring) = &ring {
             tracing::info!(primary = %ring.primary(), ?plaintext, "keys-loaded");
         }

@@ -222,6 +222,7 @@ fn strangers_read_and_do_not_change() {
             ("POST", "/v1/join"),
             ("POST", "/v1/leave"),
             ("POST", "/v1/recover"),
+            ("POST", "/v1/reload"),
             ("DELETE", "/v1/members/n1"),
             ("GET", "/v1/keys"),
             ("POST", "/v1/keys"),

@@ -8,6 +8,7 @@ use muster_swim::{
 use serde_json::Value;
 
 use crate::agent::Outcome;
+use crate::agent::ReloadError;
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Stream, ask, get};
 use crate::api::testing::openapi::{DESCRIPTION, check_answer, check_schema, paths, seen};
@@ -226,6 +227,14 @@ fn every_operation_answers_as_described() {
         let body = br#"{"survivors":["n0","n1"]}"#;
         let recovered = ask(path, "POST", "/v1/recover", JSON, body);
         world.answered(recovered, Ok(Outcome::Done)).await;
+        let reloads = world.handle.accept_reloads();
+        let refused = ReloadError::Refused(vec!["muster.toml:1: no such setting".to_owned()]);
+        for (outcome, status) in [(Ok(vec!["bind"]), 200), (Err(refused), 409)] {
+            let answer = async { reloads.recv().await.expect("a request").try_send(outcome) };
+            let (reply, _) =
+                smol::future::zip(ask(path, "POST", "/v1/reload", "", b""), answer).await;
+            assert_eq!(reply.status, status);
+        }
         ask(path, "POST", "/v1/leave", "", b"").await;
     });
     let seen: BTreeSet<(String, String)> = seen()

@@ -9,6 +9,8 @@ use std::process::{Command, Stdio};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use rustix::process::{getegid, getgroups};
+
 use super::files::rights;
 use super::finding::Finding;
 
@@ -125,7 +127,8 @@ fn directory(dir: &Path, is_used: bool) -> Finding {
         return Finding::fail("data", format!("{shown} is not a directory"), advice);
     }
     let text = format!("{shown}: {}", rights(&found));
-    if found.mode() & 0o022 != 0 {
+    let forbidden = if is_fs_group(&found) { 0o002 } else { 0o022 };
+    if found.mode() & forbidden != 0 {
         let found = format!("{text}: others may write there, and with that forge votes");
         return Finding::fail("data", found, format!("chmod 0700 {shown}"));
     }
@@ -150,6 +153,17 @@ fn directory(dir: &Path, is_used: bool) -> Finding {
         (Some(holder), true) => Finding::ok("data", format!("{text}; used by {holder}")),
         (None, false) => Finding::ok("data", format!("{text}; free")),
     }
+}
+
+/// Whether the directory looks as Kubernetes leaves it for a pod with `fsGroup`: set-group-ID, and
+/// owned by a group of this process. The kubelet makes it group-writable again at every mount, and
+/// only containers that mount the volume can reach it.
+fn is_fs_group(directory: &fs::Metadata) -> bool {
+    let mut groups = getgroups().unwrap_or_default();
+    groups.push(getegid());
+    env::var_os("KUBERNETES_SERVICE_HOST").is_some()
+        && directory.mode() & 0o2000 != 0
+        && groups.iter().any(|group| group.as_raw() == directory.gid())
 }
 
 /// Who has a lock on a file, as proc_locks(5) tells it, without taking it.

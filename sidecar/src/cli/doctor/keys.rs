@@ -136,9 +136,9 @@ fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
         return cannot(
             format!("its folder {shown} is read-only for the agent"),
             "name a file in a folder that the agent may write (with the unit of systemd below \
-             /var/lib/muster); a secret that Kubernetes mounts is changed by writing the secret \
-             and, once it has come to all members, having them read it (kill -HUP): first with the \
-             new key as the second one, then as the first one",
+             /var/lib/muster); to rotate the key in a Kubernetes Secret, update the Secret three \
+             times, and wait for `muster keys list` to show each step on all members: add the new \
+             key last, move it first, delete the old key",
         );
     }
     if is_mounted(&agent.path(&file)) {

@@ -11,7 +11,7 @@ const NAMES: usize = 8;
 
 const OFF: &str = "Nothing is sealed here: this member has no key, and neither has the cluster, as a \
                    rule. To seal it while it runs, give every member the same file with --key-file \
-                   and plaintext = \"send\" and have all read their settings again (kill -HUP); \
+                   and plaintext = \"send\" and run `muster reload` on each; \
                    then `muster keys list` shows how far all are, and what comes next.";
 
 /// Names, of very many only the first.

@@ -1,9 +1,12 @@
 use std::fs;
 
 use muster_swim::Key;
+use tracing::level_filters::LevelFilter;
 
 use super::super::render;
 use super::*;
+use crate::log::tests::written;
+use crate::settings::LogFormat;
 
 fn ring(numbers: &[u8], generation: u64) -> Keyring {
     let keys = numbers.iter().map(|number| (Key::new([*number; 32]), None));
@@ -116,4 +119,30 @@ fn a_file_with_a_mistake_is_left_to_be_corrected() {
     assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
     let text = fs::read_to_string(world.path()).expect("it is ours");
     assert_eq!(text, "half a k");
+}
+
+#[test]
+fn a_poll_loads_only_changes_and_logs_an_error_once() {
+    let mut world = World::new();
+    let (path, clock, reading) = (world.path(), world.clock.clone(), world.load());
+    world.keep(&ring(&[1, 2], 2), reading).expect("it is ours");
+    assert!(world.keeper.poll(&path, reading, &clock).is_none());
+
+    fs::write(&path, "half a k").expect("it is ours");
+    let logged = written(LevelFilter::INFO, LogFormat::Text, || {
+        for _ in 0..2 {
+            assert!(world.keeper.poll(&path, reading, &clock).is_none());
+        }
+    });
+    assert_eq!(logged.len(), 1, "{logged:?}");
+    assert!(logged[0].contains("settings-refused"), "{logged:?}");
+
+    let edited = ring(&[2, 1], 2);
+    world.edit(&edited);
+    // A reload reads the file, but is then refused because of another setting.
+    world.load();
+    let taken = world.keeper.poll(&path, reading, &clock);
+    let taken = taken.expect("the node lacks these keys");
+    assert_eq!(taken.ring, Some(edited));
+    assert!(world.keeper.poll(&path, taken.reading, &clock).is_none());
 }

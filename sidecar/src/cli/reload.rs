@@ -1,0 +1,25 @@
+//! `muster reload`.
+
+use muster_client::AsyncClient;
+
+use super::Failure;
+use super::output::say;
+use super::table::printable;
+
+pub(super) const HELP: &str = "\
+Does the same as SIGHUP, and waits for the outcome. The agent reads its settings file and its key
+file, and applies log_level, tags, key_file, key_grace and plaintext. Other settings take effect at
+the next start. If either file has an error, nothing changes and the exit status is 1.
+
+Examples:
+  muster reload
+  kubectl exec app-0 -c muster -- muster reload";
+
+pub(super) async fn run(client: &AsyncClient) -> Result<(), Failure> {
+    let pending = client.reload().await?.restart_needed;
+    if pending.is_empty() {
+        return say("Reloaded.");
+    }
+    let pending = printable(&pending.join(", "));
+    say(format!("Reloaded. Restart the agent to apply: {pending}."))
+}
