@@ -1,7 +1,10 @@
 # One Muster agent per node. Pods on the node reach its socket at /run/muster/muster.sock, through a hostPath volume.
 # Each member represents a node, and uses the node's network, address and name. No RBAC permissions are needed.
 #
-# All traffic is encrypted with the key in this secret:
+# The agent and its clients use hostPath volumes, so their namespaces need the Pod Security level `privileged`:
+#   kubectl label namespace NAME pod-security.kubernetes.io/enforce=privileged
+#
+# Replace the Deployment `app` with your own. All traffic is encrypted with the key in this secret:
 #   muster keys generate keys && kubectl create secret generic muster-keys --from-file=keys
 apiVersion: v1
 kind: Service
@@ -67,6 +70,8 @@ spec:
             - { name: MUSTER_EXPECT, value: "3" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             - { name: MUSTER_SOCKET_GROUP, value: "65532" }
+            # Locking and attaching need write access to the API.
+            - { name: MUSTER_ALLOW_GROUPS, value: "65532" }
             - { name: MUSTER_HTTP, value: "$(HOST_IP)" }
             - { name: MUSTER_LOG_FORMAT, value: json }
           ports:
@@ -81,7 +86,8 @@ spec:
             periodSeconds: 10
             failureThreshold: 3
           resources:
-            requests: { cpu: 10m, memory: 16Mi }
+            # The request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
+            requests: { cpu: 100m, memory: 16Mi }
             limits: { memory: 64Mi }
           securityContext:
             allowPrivilegeEscalation: false
@@ -98,3 +104,49 @@ spec:
           hostPath: { path: /var/lib/muster, type: DirectoryOrCreate }
         - name: keys
           secret: { secretName: muster-keys, defaultMode: 0400 }
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: app
+  labels: { app.kubernetes.io/name: app }
+spec:
+  replicas: 3
+  selector:
+    matchLabels: { app.kubernetes.io/name: app }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: app }
+    spec:
+      automountServiceAccountToken: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        # The group that owns the socket and has write access to the API.
+        supplementalGroups: [65532]
+        seccompProfile: { type: RuntimeDefault }
+      containers:
+        - name: app
+          image: muster
+          imagePullPolicy: IfNotPresent
+          # Attaches as an app, waits for the lock `leader`, and runs `muster watch` while it holds the lock.
+          # The pods on a node share one member, so each needs its own app name. The agent may start later than the pod.
+          args: [attach, --name, "$(POD_NAME)", --wait, 5m, --, muster, lock, leader, --, muster, watch]
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - { name: MUSTER_SOCKET, value: /run/muster/muster.sock }
+          resources:
+            requests: { cpu: 10m, memory: 16Mi }
+            limits: { memory: 64Mi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          volumeMounts:
+            # Mount the directory, not the socket: a restarted agent creates a new socket.
+            - { name: socket, mountPath: /run/muster, readOnly: true }
+      volumes:
+        - name: socket
+          hostPath: { path: /run/muster, type: DirectoryOrCreate }

@@ -1,4 +1,4 @@
-# An app in three pods, each with Muster as a native sidecar (an init container that keeps running; Kubernetes 1.29 or later).
+# A StatefulSet of three pods, each with Muster as a native sidecar (an init container that keeps running; Kubernetes 1.29 or later).
 # The headless service resolves to all pods, and is used as the seed. No RBAC permissions are needed.
 #
 # Replace the container `app` with your own. All traffic is encrypted with the key in this secret:
@@ -10,7 +10,7 @@ metadata:
   labels: { app.kubernetes.io/name: muster }
 spec:
   clusterIP: None
-  # Pods become ready only after they find each other, so DNS must include pods that are not ready.
+  # DNS must list every pod that may run an agent, including pods that are starting or terminating.
   publishNotReadyAddresses: true
   selector: { app.kubernetes.io/name: app-with-muster }
   ports:
@@ -25,8 +25,10 @@ metadata:
 spec:
   serviceName: muster
   replicas: 3
-  # Start all pods together. Otherwise the first would wait forever for MUSTER_EXPECT members.
-  podManagementPolicy: Parallel
+  # Scale in from the highest ordinal down, so that the last voters are the pods that start first next time.
+  podManagementPolicy: OrderedReady
+  # Give a new pod time to join before the next one stops.
+  minReadySeconds: 2
   selector:
     matchLabels: { app.kubernetes.io/name: app-with-muster }
   template:
@@ -43,7 +45,7 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         runAsGroup: 65532
-        # The volumes belong to this group. The app is in the group, so it can open the socket (mode 0660).
+        # The volumes belong to this group, and every container is in it. So the app can open the socket (mode 0660).
         fsGroup: 65532
         seccompProfile: { type: RuntimeDefault }
       initContainers:
@@ -63,26 +65,30 @@ spec:
             - { name: MUSTER_BIND, value: "$(POD_IP)" }
             - { name: MUSTER_JOIN, value: "muster:7946" }
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
+            # The number of pods needed to form a cluster: more than half of the replicas, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
+            # Locking and attaching need write access to the API.
+            - { name: MUSTER_ALLOW_GROUPS, value: "65532" }
             - { name: MUSTER_HTTP, value: "$(POD_IP)" }
             - { name: MUSTER_LOG_FORMAT, value: json }
           ports:
             - { name: muster-udp, containerPort: 7946, protocol: UDP }
             - { name: muster-tcp, containerPort: 7946, protocol: TCP }
             - { name: muster-http, containerPort: 7980, protocol: TCP }
-          # The app starts once the agent is a member of a cluster that has quorum. There is deliberately no readiness probe,
-          # so that a loss of quorum does not remove the app from its service. If you want that, add one on `/readyz`.
+          # The app starts once the agent serves its socket. No probe uses `/readyz`, not even this one, which runs again
+          # after each restart of the sidecar: a loss of quorum would remove the app from its service and block rollouts.
           startupProbe:
-            httpGet: { path: /readyz, port: muster-http }
+            httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 1
-            failureThreshold: 300
+            failureThreshold: 60
           livenessProbe:
             httpGet: { path: /healthz, port: muster-http }
             periodSeconds: 10
             failureThreshold: 3
           resources:
-            requests: { cpu: 10m, memory: 16Mi }
+            # The request is the agent's share of a busy node. With less, it renews locks too late. Set no CPU limit.
+            requests: { cpu: 100m, memory: 16Mi }
             limits: { memory: 64Mi }
           securityContext:
             allowPrivilegeEscalation: false
@@ -96,13 +102,16 @@ spec:
         - name: app
           image: muster
           imagePullPolicy: IfNotPresent
-          args: [watch]
+          # Attaches as an app, waits for the lock `leader`, and runs `muster watch` while it holds the lock.
+          args: [attach, --name, app, --, muster, lock, leader, --, muster, watch]
           env:
             - { name: MUSTER_SOCKET, value: /run/muster/muster.sock }
           resources:
             requests: { cpu: 10m, memory: 16Mi }
             limits: { memory: 64Mi }
           securityContext:
+            runAsUser: 1000
+            runAsGroup: 1000
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
@@ -117,4 +126,4 @@ spec:
     - metadata: { name: data }
       spec:
         accessModes: [ReadWriteOnce]
-        resources: { requests: { storage: 64Mi } }
+        resources: { requests: { storage: 1Gi } }

@@ -380,6 +380,8 @@ impl Replica {
                 self.conflict = Some(their);
             }
             later && gives_up
+        } else if let Some(prefers) = self.prefers(&theirs, cx) {
+            prefers
         } else {
             let meeting = meet(ours, &theirs);
             if meeting == Meeting::Conflict {
@@ -471,7 +473,7 @@ impl Replica {
     }
 
     /// Whether this node has been in its history long enough to have heard of any quorum.
-    fn has_looked(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn has_looked(&self, cx: &Surroundings<'_>) -> bool {
         cx.now.since(self.since) > self.quorum_patience(cx)
     }
 

@@ -18,10 +18,10 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::surroundings::{Context, Surroundings};
-use super::{Lineage, Replica, Roster, Timer, Voter, VoterId};
+use super::surroundings::{Context, Listing, Surroundings};
+use super::{Epoch, Leader, Lineage, Output, Replica, Roster, Timer, Voter, VoterId};
 use crate::lifecycle::Lifecycle;
-use crate::members::{Name, NameHash, Status};
+use crate::members::{Instance, Name, NameHash, Status};
 use crate::time::Time;
 use crate::wire::CoordinatorMessage;
 
@@ -30,6 +30,8 @@ use crate::wire::CoordinatorMessage;
 pub(crate) struct Founding {
     /// When this node started looking for others.
     since: Option<Time>,
+    /// When it last had its seeds resolved.
+    resolved: Option<Time>,
     asking: Option<GrantRound>,
     /// The founder that this node supports, and until when.
     granted: Option<(Name, Time)>,
@@ -95,11 +97,31 @@ pub(crate) const FORMS_BY_LIST: usize = 2;
 /// How long to look for a running cluster while a seed does not respond.
 const SEARCH: Duration = Duration::from_secs(10);
 
+/// How often a member that seeks a cluster resolves its seeds: DNS may have been out of date.
+const RESOLVE: Duration = Duration::from_secs(3);
+
+/// How long the hosts behind one name have to reveal a running cluster before another is formed.
+/// Trying all of them takes up to a second, and a lost SYN another.
+const SWEEP: Duration = Duration::from_secs(2);
+
 impl Replica {
-    /// Whether this node has no history and is able to start one.
+    /// Whether this node knows of no cluster that a new one would compete with.
+    fn is_free(&self, cx: &Surroundings<'_>) -> bool {
+        if self.history.is_some() {
+            return self.is_orphan(cx);
+        }
+        let is_sweeping = |listing: &&Listing| {
+            let is_new = cx.now.since(listing.grew) < SWEEP;
+            is_new && listing.addresses.len() > 1 && !listing.is_complete(cx)
+        };
+        let listings = cx.seeds.listings().unwrap_or_default();
+        cx.config.expect == 1 || !(listings.iter().any(is_sweeping) || self.knows_a_history(cx))
+    }
+
+    /// Whether this node is able to start a history.
     fn may_found(&self, cx: &Surroundings<'_>) -> bool {
         cx.config.parts.verdicts
-            && self.history.is_none()
+            && self.is_free(cx)
             && self.voter != VoterId::NEVER
             && !self.saves.failed
             && cx.lifecycle == Lifecycle::Member
@@ -107,10 +129,15 @@ impl Replica {
 
     pub(crate) fn on_found_timeout(&mut self, cx: &mut Context<'_>) {
         let never = self.voter == VoterId::NEVER || !cx.config.parts.verdicts;
-        if never || self.history.is_some() {
+        if never || self.history.is_some() && !self.is_newcomer {
             return;
         }
         let since = *self.founding.since.get_or_insert(cx.now);
+        let resolved = self.founding.resolved.unwrap_or(since);
+        if cx.now.since(resolved) >= RESOLVE && self.seeks_cluster(cx) {
+            self.founding.resolved = Some(cx.now);
+            self.put_out(Output::ResolveSeeds);
+        }
         let round = self.founding.asking.take();
         if !self.may_found(cx) {
             return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
@@ -245,7 +272,7 @@ impl Replica {
             return;
         };
         let joins = matches!(cx.lifecycle, Lifecycle::Joining | Lifecycle::Member);
-        let free = self.history.is_none() && joins;
+        let free = self.is_free(cx) && joins;
         let votes = self.voter != VoterId::NEVER;
         if !free || !votes || !self.may_grant(Some(from), cx) {
             return;
@@ -278,7 +305,16 @@ impl Replica {
             name: cx.me.name.clone(),
             id: self.voter,
         };
-        self.adopt(Roster::genesis(lineage, founder), cx);
+        let mut roster = Roster::genesis(lineage, founder);
+        if self.history.is_some() {
+            // Epochs continue from those of the cluster that this one replaces.
+            roster.head.leader = Some(Leader {
+                epoch: self.epoch().max(Epoch::first(cx.me.instance)),
+                coordinator: cx.me.name.clone(),
+                instance: Instance(0),
+            });
+        }
+        self.adopt(roster, cx);
         self.partners = partners;
         self.schedule_work();
     }

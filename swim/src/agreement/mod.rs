@@ -27,6 +27,7 @@ mod history;
 mod history_merge;
 mod index;
 mod next_cut;
+mod newcomer;
 mod outbox;
 mod output;
 mod prospects;
@@ -86,7 +87,7 @@ pub(crate) use signatures::key_of;
 pub(crate) use signatures::{MessageId, Signature, SignedHash};
 #[cfg(test)]
 pub(crate) use storage::{ROSTER, encode_roster};
-pub(crate) use surroundings::{Context, SeedHosts, Surroundings};
+pub(crate) use surroundings::{Context, Listing, SeedHosts, Surroundings};
 pub(crate) use term::LockLimits;
 use timers::Timer;
 pub(crate) use visible_state::{VisibleState, state_with_verdict};

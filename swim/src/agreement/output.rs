@@ -44,6 +44,8 @@ pub(crate) enum Output {
     },
     /// Start an ordinary probe of a member.
     Probe { name: Name },
+    /// Resolve the seeds again.
+    ResolveSeeds,
     /// A cut was applied.
     Applied(Box<Applied>),
     /// A whole roster replaced the previous one.

@@ -51,6 +51,8 @@ pub(crate) struct Replica {
     /// The coordinator's state, while this node is the coordinator.
     pub(super) term: Option<Term>,
     pub(super) founding: Founding,
+    /// Whether it has yet to be admitted to the cluster whose history it knows.
+    pub(super) is_newcomer: bool,
     /// The members that agreed to this node forming the cluster.
     pub(super) partners: BTreeSet<Name>,
     pub(super) handover: Option<Handover>,
@@ -95,6 +97,7 @@ impl Replica {
             saves: Saves::new(memory),
             term: None,
             founding: Founding::default(),
+            is_newcomer: false,
             partners: BTreeSet::new(),
             handover: None,
             catch_up_state: CatchUpState::default(),

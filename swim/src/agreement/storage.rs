@@ -89,6 +89,7 @@ impl Replica {
         };
         let (base, view) = (roster.head.base, roster.head.view);
         self.begin_history(roster);
+        self.is_newcomer = stored.contains_key(NEWCOMER);
         if !voters.voters.contains(&me) {
             return Ok(known);
         }
@@ -137,7 +138,19 @@ impl Replica {
         let mut writes: Vec<Write> = old.map(|key| Write { key, value: None }).collect();
         let key = ROSTER.to_vec();
         writes.push(Write { key, value });
+        if self.is_newcomer {
+            let (key, value) = (NEWCOMER.to_vec(), Some(Vec::new()));
+            writes.push(Write { key, value });
+        }
         self.save(writes, None, cx);
+    }
+
+    /// Records that this node is no longer a newcomer.
+    pub(super) fn save_admission(&mut self, cx: &mut Context<'_>) {
+        if self.saves.keys.contains(NEWCOMER) {
+            let key = NEWCOMER.to_vec();
+            self.save(vec![Write { key, value: None }], None, cx);
+        }
     }
 
     pub(super) fn save(
@@ -257,6 +270,9 @@ pub(crate) const ROSTER: &[u8] = b"roster";
 
 /// The key of the other voters' addresses.
 const ADDRESSES: &[u8] = b"addresses";
+
+/// A key that is present until this node is admitted to the cluster of the stored roster.
+const NEWCOMER: &[u8] = b"newcomer";
 
 /// The prefix of the keys that consensus stores.
 pub(super) const CONSENSUS: &[u8] = b"log/";

@@ -43,6 +43,40 @@ pub(crate) trait SeedHosts {
 
     /// Whether any seed has not responded.
     fn is_any_silent(&self) -> bool;
+
+    /// What each seed resolves to; `None` if one does not resolve.
+    fn listings(&self) -> Option<Vec<&Listing>> {
+        None
+    }
+}
+
+/// The addresses that a seed last resolved to.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Listing {
+    pub(crate) addresses: BTreeSet<SocketAddr>,
+    /// When an address was last added.
+    pub(crate) grew: Time,
+}
+
+impl Listing {
+    /// Keeps only the addresses of one family if there are any: a host may be listed under both.
+    pub(crate) fn update(&mut self, resolved: &[SocketAddr], ipv4: bool, now: Time) {
+        let has_family = resolved.iter().any(|addr| addr.is_ipv4() == ipv4);
+        let is_kept = |addr: &SocketAddr| !has_family || addr.is_ipv4() == ipv4;
+        let addresses: BTreeSet<SocketAddr> = resolved.iter().copied().filter(is_kept).collect();
+        if !addresses.is_subset(&self.addresses) {
+            self.grew = now;
+        }
+        self.addresses = addresses;
+    }
+
+    /// Whether a live member is known at every address.
+    pub(super) fn is_complete(&self, cx: &Surroundings<'_>) -> bool {
+        let members = cx.members.iter().map(|member| &member.statement);
+        let alive = members.filter(|held| held.status == Status::Alive);
+        let alive: BTreeSet<SocketAddr> = alive.map(|held| held.record.addr).collect();
+        self.addresses.is_subset(&alive)
+    }
 }
 
 impl Surroundings<'_> {

@@ -122,6 +122,9 @@ impl Replica {
         let stands: Vec<VisibleState> = members.map(|(id, _)| self.visible_state(id, cx)).collect();
         let before = self.history.as_ref().map(History::snapshot);
         let new_lineage = before.as_ref().map(|old| old.head.lineage) != Some(roster.head.lineage);
+        if before.as_ref().map(|old| old.head.lineage.family) != Some(roster.head.lineage.family) {
+            self.is_newcomer = cx.config.expect > 1;
+        }
         if new_lineage {
             // Consensus state and leases from another history mean nothing in this one.
             if let (Some(_), Some(old)) = (self.voting.take(), &before) {
@@ -140,6 +143,9 @@ impl Replica {
         }
         self.catch_up_state.voters_missing_since = None;
         self.stop_founding();
+        if self.is_newcomer {
+            self.look_for_founders(cx);
+        }
         if recovered {
             self.announced_lost = false;
         }
@@ -175,6 +181,7 @@ impl Replica {
 
     /// Continues after a new view. The node calls this once it has emitted the view's events.
     pub(crate) fn follow(&mut self, cx: &mut Context<'_>) {
+        self.note_admission(cx);
         self.reconfigure(cx);
         self.answer_waiting();
     }

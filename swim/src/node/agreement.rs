@@ -186,6 +186,7 @@ impl Node {
                 asker,
             } => self.witness(&subject, instance, addr, asker, now),
             Output::Probe { name } => self.probe(&name, detector::Purpose::Watch, now),
+            Output::ResolveSeeds => self.resolve_seeds(),
             Output::Applied(applied) => self.on_applied(*applied, now),
             Output::Adopted(adopted) => self.on_adopted(*adopted, now),
             Output::StoppedVoting => self.vote_no_more(now),

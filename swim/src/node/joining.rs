@@ -6,8 +6,10 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::outputs::Action;
+use super::streams::Purpose;
+use super::syncing::Pull;
 use super::{Lifecycle, Node, Timer};
-use crate::agreement::{Quorum, Replica, SeedHosts};
+use crate::agreement::{Listing, Quorum, Replica, SeedHosts};
 use crate::limits;
 use crate::members::Status;
 use crate::time::Time;
@@ -113,6 +115,9 @@ struct Seed {
     /// The one host that it stands for, of all hosts that have this list of seeds the same one;
     /// `None` before it was resolved, and when it stands for several.
     host: Option<SocketAddr>,
+    listing: Listing,
+    /// Addresses that are tried next, unless the node has joined by then.
+    untried: Vec<SocketAddr>,
     failures: u32,
     /// Streams of the present try that are not over.
     trying: u32,
@@ -162,6 +167,13 @@ impl SeedHosts for Seeds {
 
     fn is_any_silent(&self) -> bool {
         self.silent().next().is_some()
+    }
+
+    fn listings(&self) -> Option<Vec<&Listing>> {
+        let listings = self.named().map(|(_, seed)| &seed.listing);
+        listings
+            .map(|listing| (!listing.addresses.is_empty()).then_some(listing))
+            .collect()
     }
 }
 
@@ -302,7 +314,8 @@ impl Node {
             return;
         };
         known.host = host_of(addresses, self.me.addr.is_ipv4());
-        let joined = known.joined;
+        known.listing.update(addresses, self.me.addr.is_ipv4(), now);
+        let mut joined = known.joined;
         if addresses.is_empty() {
             if !joined {
                 self.on_seed_tried(seed, Err(SeedError::Unresolved), now);
@@ -327,21 +340,66 @@ impl Node {
             known.own = false;
         }
         if !present.is_empty() && !joined {
-            return self.on_seed_tried(seed, Ok(()), now);
+            self.on_seed_tried(seed, Ok(()), now);
+            joined = true;
+            if !self.replica.seeks_cluster(&self.around(now)) {
+                return;
+            }
         }
         others.retain(|addr| !present.contains(addr) && self.has_way(*addr));
         if others.is_empty() && !joined {
             return self.on_seed_tried(seed, Err(SeedError::NoWay), now);
         }
-        let tries = if joined { 1 } else { SEED_STREAMS };
-        for _ in 0..tries.min(others.len()) {
-            let to = others.swap_remove(self.rng.below(others.len()));
-            if self.pull_from(to, Some(seed.to_owned()), now).is_some()
-                && let Some(known) = self.seeds.known.get_mut(seed)
-            {
-                known.trying += 1;
-            }
+        self.try_addresses(seed, others, if joined { 1 } else { SEED_STREAMS }, now);
+    }
+
+    /// Tries `count` of the addresses now, and leaves the rest for later.
+    fn try_addresses(&mut self, seed: &str, mut rest: Vec<SocketAddr>, count: usize, now: Time) {
+        let mut opened = 0;
+        for _ in 0..count.min(rest.len()) {
+            let to = rest.swap_remove(self.rng.below(rest.len()));
+            opened += u32::from(self.pull_from(to, Some(seed.to_owned()), now).is_some());
         }
+        let seeks = self.replica.seeks_cluster(&self.around(now));
+        let Some(known) = self.seeds.known.get_mut(seed) else {
+            return;
+        };
+        known.trying += opened;
+        if !rest.is_empty() && (seeks || !known.joined) {
+            known.untried = rest;
+            self.set_timer(Timer::SeedAddresses(seed.to_owned()), now + SEED_STAGGER);
+        }
+    }
+
+    /// Addresses that have not answered by now may be stale. And a member that is in no cluster
+    /// may have answered, while a cluster runs at another address.
+    pub(super) fn try_more_addresses(&mut self, seed: &str, now: Time) {
+        let seeks = self.replica.seeks_cluster(&self.around(now));
+        let known = self.seeds.known.get_mut(seed);
+        let Some(known) = known.filter(|known| seeks || !known.joined) else {
+            return;
+        };
+        let mut rest = std::mem::take(&mut known.untried);
+        let present = self.present_addresses(&rest);
+        let pulls = |is_it: &dyn Fn(&Pull) -> bool| {
+            let is_match =
+                |purpose: &Purpose| matches!(purpose, Purpose::Pull(pull) if is_it(pull));
+            self.streams.count(is_match) > 0
+        };
+        rest.retain(|addr| !present.contains(addr) && !pulls(&|pull| pull.addr == *addr));
+        // A cluster that is slow to send its state must not be asked for many copies of it.
+        let count = if pulls(&|pull| pull.spoke) {
+            1
+        } else {
+            SEED_BATCH
+        };
+        self.try_addresses(seed, rest, count, now);
+    }
+
+    pub(super) fn resolve_seeds(&mut self) {
+        let seeds = self.seeds.named().map(|(seed, _)| seed.clone());
+        self.actions
+            .extend(seeds.map(|seed| Action::Resolve { seed }));
     }
 
     /// Those of the addresses at which a present member listens.
@@ -377,6 +435,9 @@ impl Node {
                 self.timers.cancel(&Timer::Seed(seed.to_owned()));
                 self.end_joining();
             }
+            // A stale address says nothing about a name whose other addresses work.
+            Err(SeedError::Unanswered | SeedError::Refused)
+                if known.joined && known.listing.addresses.len() > 1 => {}
             Err(error) => {
                 known.last_error = Some(error);
                 if known.joined || known.trying > 0 {
@@ -490,8 +551,12 @@ fn host_of(addresses: &[SocketAddr], ipv4: bool) -> Option<SocketAddr> {
     (all.len() == 1).then(|| all.first().map(|addr| **addr))?
 }
 
-/// Addresses of one seed that are tried at a time: a name may stand for a whole cluster.
+/// Addresses of one seed that are tried first: a name may stand for a whole cluster.
 const SEED_STREAMS: usize = 2;
+
+/// After each such delay without success, up to [`SEED_BATCH`] more addresses are tried.
+const SEED_STAGGER: Duration = Duration::from_millis(250);
+const SEED_BATCH: usize = 16;
 
 /// The pause after so many failures: from one second, doubled, to the longest.
 fn backoff(failures: u32, longest: Duration) -> Duration {

@@ -411,6 +411,7 @@ impl Node {
             Timer::PushPull => self.on_push_pull(now),
             Timer::Stream(stream) => self.on_stream_timeout(stream, now),
             Timer::Seed(seed) => self.on_seed_timeout(&seed, now),
+            Timer::SeedAddresses(seed) => self.try_more_addresses(&seed, now),
             Timer::Reconnect => self.on_reconnect(now),
             Timer::Leave => self.on_leave_timeout(now),
             Timer::Handover => self.holds_datagrams = false,

@@ -26,6 +26,8 @@ pub(crate) enum Timer {
     Stream(StreamId),
     /// The next try of a seed.
     Seed(String),
+    /// More addresses of a seed are tried.
+    SeedAddresses(String),
     /// The next contact to a lost member or seed.
     Reconnect,
     /// The next goodbye, or the end of waiting.
@@ -59,7 +61,7 @@ impl Timer {
             Timer::Push => "push",
             Timer::PushPull => "push-pull",
             Timer::Stream(_) => "stream",
-            Timer::Seed(_) => "seed",
+            Timer::Seed(_) | Timer::SeedAddresses(_) => "seed",
             Timer::Reconnect => "reconnect",
             Timer::Leave => "leave",
             Timer::Handover => "handover",

@@ -18,6 +18,7 @@ mod formation;
 mod gossip;
 mod joining;
 mod keys;
+mod kubernetes;
 mod lateness;
 mod leaving;
 mod ledgers;

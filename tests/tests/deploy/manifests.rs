@@ -15,7 +15,7 @@ const VERSIONS: [&str; 2] = ["1.29", "1.34"];
 fn manifests() -> Vec<PathBuf> {
     let folder = fs::read_dir(root().join("sidecar/deploy/kubernetes")).expect("a folder");
     let paths: Vec<PathBuf> = folder.flatten().map(|entry| entry.path()).collect();
-    assert_eq!(paths.len(), 2, "{paths:?}");
+    assert_eq!(paths.len(), 3, "{paths:?}");
     paths
 }
 
@@ -32,6 +32,7 @@ fn kubernetes_takes_the_manifests() {
         for resource in [
             "service/muster",
             "statefulset/app",
+            "deployment/app",
             "service/muster-nodes",
             "daemonset/muster-nodes",
         ] {
@@ -77,6 +78,17 @@ fn the_manifests_ask_for_no_rights() {
         for unwanted in ["kind: Role", "serviceAccountName", "privileged: true"] {
             assert!(!text.contains(unwanted), "{}: {unwanted:?}", path.display());
         }
+    }
+}
+
+/// A pod with a failing probe is removed from its service, and blocks a rollout.
+#[test]
+fn no_probe_in_the_pod_of_an_app_depends_on_quorum() {
+    for name in ["statefulset.yaml", "deployment.yaml"] {
+        let text = fs::read_to_string(root().join("sidecar/deploy/kubernetes").join(name));
+        let text = text.expect("it can be read");
+        assert!(text.contains("startupProbe:"), "{name}");
+        assert!(!text.contains("path: /readyz"), "{name}");
     }
 }
 
