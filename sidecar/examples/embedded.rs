@@ -1,4 +1,4 @@
-//! A member inside of a program: it runs on a thread of its own, and is asked as any sidecar is.
+//! Embeds a member in a program. It runs on its own thread, and serves the same API as an agent.
 //!
 //! `cargo run -p muster-cluster --example embedded`
 
@@ -29,7 +29,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     });
     let socket = served.recv()?;
 
-    // Whatever asks the local socket of a sidecar can ask this one.
+    // Any client of an agent's socket works with this one.
     let client = Client::at(socket);
     let now = client.members(&[])?.cursor;
     client.set_tag("role", "example")?;
@@ -42,6 +42,6 @@ fn main() -> Result<(), Box<dyn Error>> {
         }
     }
     orders.leave();
-    member.join().expect("it does not panic")?;
+    member.join().expect("the member does not panic")?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Who may change things: decided by the credentials that the kernel keeps of a connection.
+//! Access control for the local API, based on the peer credentials of a connection.
 
 use std::fmt;
 use std::fs;
@@ -9,22 +9,24 @@ use nix::sys::socket::{getsockopt, sockopt};
 
 use crate::proc_status::StatusFile;
 
-/// Who may use the local socket. Both reading and changing need access to its file; changing needs
-/// the agent's user, root or an entry of the allow-list, reading an entry of another one if it has
-/// any. Whoever may change may read.
+/// The access rules of the local socket.
+///
+/// Every client needs permission to open the socket file. Write access is granted to root, the
+/// agent's user, and the `allow_*` lists. Read access is granted to clients with write access and
+/// to the `read_*` lists, or to everyone if both `read_*` lists are empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Access {
-    /// Permission bits of the socket file, as in `0o660`.
+    /// The permission bits of the socket file, such as `0o660`.
     pub mode: u32,
-    /// Group of the socket file, by name or number; else the one that new files get.
+    /// The group of the socket file, by name or id. `None` keeps the default group of new files.
     pub group: Option<String>,
-    /// Users that may read, by name or number. Without any, and without `read_groups`: everybody.
+    /// The users with read access, by name or id.
     pub read_users: Vec<String>,
-    /// Groups whose members may read, by name or number.
+    /// The groups with read access, by name or id.
     pub read_groups: Vec<String>,
-    /// Users that may change things beside root and the agent's own, by name or number.
+    /// The users with write access, in addition to root and the agent's user, by name or id.
     pub allow_users: Vec<String>,
-    /// Groups whose members may change things, by name or number.
+    /// The groups with write access, by name or id.
     pub allow_groups: Vec<String>,
 }
 
@@ -41,9 +43,9 @@ impl Default for Access {
     }
 }
 
-/// A name that neither is a number nor stands in the list of users or groups.
+/// A user or group name that is not numeric and is not in `/etc/passwd` or `/etc/group`.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no {kind} {name:?} in {file}: correct the name, or give the number")]
+#[error("there is no {kind} {name:?} in {file}; correct the name, or use the numeric id")]
 pub struct UnknownName {
     kind: &'static str,
     name: String,
@@ -51,7 +53,7 @@ pub struct UnknownName {
 }
 
 impl Access {
-    /// Whether every name in the lists is known, so that a typing error shows at the start.
+    /// Checks that all names exist, so that a typo is reported at startup.
     pub(crate) fn check(&self) -> Result<(), UnknownName> {
         self.allow_users
             .iter()
@@ -64,13 +66,13 @@ impl Access {
             .try_for_each(|group| group_id(group).map(drop))
     }
 
-    /// Whether the process at the other end may read.
+    /// Whether the peer has read access.
     pub(crate) fn may_read(&self, peer: &Peer) -> bool {
         let open = self.read_users.is_empty() && self.read_groups.is_empty();
         open || self.may_change(peer) || peer.is_among(&self.read_users, &self.read_groups)
     }
 
-    /// Whether the process at the other end may change things.
+    /// Whether the peer has write access.
     pub(crate) fn may_change(&self, peer: &Peer) -> bool {
         let own = rustix::process::geteuid().as_raw();
         let always = peer.uid == 0 || peer.uid == own;
@@ -78,10 +80,10 @@ impl Access {
     }
 }
 
-/// The process at the other end of a connection, as it was when it connected.
+/// The credentials of a client process at the time it connected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Peer {
-    /// 0 when it lives where this process cannot see it: in another PID namespace.
+    /// 0 if the process is in another PID namespace.
     pub(crate) pid: i32,
     pub(crate) uid: u32,
     pub(crate) gid: u32,
@@ -90,8 +92,8 @@ pub(crate) struct Peer {
 }
 
 impl Peer {
-    /// Asks the kernel (SO_PEERCRED). By way of `nix`, since `rustix` takes the process id for
-    /// non-zero and reports an error without one for a peer in another container.
+    /// Reads `SO_PEERCRED`. This uses `nix`, because `rustix` assumes a non-zero pid and fails for
+    /// a peer in another container.
     pub(crate) fn of(socket: &impl AsFd) -> io::Result<Peer> {
         let credentials = getsockopt(&socket.as_fd(), sockopt::PeerCredentials)?;
         let mut peer = Peer {
@@ -117,8 +119,8 @@ impl Peer {
         (status.uid == self.uid && status.gid == self.gid).then_some(status.groups)
     }
 
-    /// Whether it is one of these users or in one of these groups. Names are looked up each time: a
-    /// user added meanwhile counts.
+    /// Whether the peer is one of these users or in one of these groups. Names are looked up on
+    /// every call, so that a user added since startup is recognized.
     fn is_among(&self, users: &[String], groups: &[String]) -> bool {
         users.iter().any(|user| user_id(user) == Ok(self.uid))
             || groups
@@ -127,7 +129,7 @@ impl Peer {
                 .any(|group| self.gid == group || self.groups.contains(&group))
     }
 
-    /// The name of the program, while the process lives and can be seen.
+    /// The process name, if the process is still running and visible from here.
     pub(crate) fn command(&self) -> Option<String> {
         let name = fs::read_to_string(format!("/proc/{}/comm", self.pid)).ok()?;
         (self.pid > 0).then(|| name.trim_end().to_owned())
@@ -145,22 +147,22 @@ impl fmt::Display for Peer {
     }
 }
 
-/// Whether there is such a user; every number counts as one.
+/// Whether the user exists. Any numeric id is accepted.
 pub(crate) fn is_user(user: &str) -> bool {
     user_id(user).is_ok()
 }
 
-/// Whether there is such a group; every number counts as one.
+/// Whether the group exists. Any numeric id is accepted.
 pub(crate) fn is_group(group: &str) -> bool {
     group_id(group).is_ok()
 }
 
-/// The number of a user given by name or number.
+/// Resolves a user name or id.
 fn user_id(user: &str) -> Result<u32, UnknownName> {
     id_in("user", user, "/etc/passwd")
 }
 
-/// The number of a group given by name or number.
+/// Resolves a group name or id.
 pub(crate) fn group_id(group: &str) -> Result<u32, UnknownName> {
     id_in("group", group, "/etc/group")
 }
@@ -177,7 +179,7 @@ fn id_in(kind: &'static str, name: &str, file: &'static str) -> Result<u32, Unkn
     })
 }
 
-/// The third field of the line whose first field is `name`: so in both files.
+/// Returns the id in the third field of `name`'s line. `passwd` and `group` share this layout.
 fn id_of(name: &str, list: &str) -> Option<u32> {
     list.lines().find_map(|line| {
         let mut fields = line.split(':');

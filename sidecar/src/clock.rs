@@ -1,4 +1,4 @@
-//! The sidecar's clock: monotonic for the core, wall time for people.
+//! The agent's clock: monotonic time for the protocol, and wall time for display.
 
 use std::cell::Cell;
 use std::time::{Duration, Instant, SystemTime};
@@ -6,15 +6,17 @@ use std::time::{Duration, Instant, SystemTime};
 use muster_swim::Time;
 use rustix::time::{ClockId, clock_gettime};
 
-/// The wall clock may differ from what it was at the start, by so much, before it counts as set
-/// anew. Smaller differences are ignored so that one point in time is always shown as the same.
+/// How far the wall clock may drift before it counts as having been set. Smaller differences are
+/// ignored, so that the same instant is always displayed with the same timestamp.
 const WALL_TOLERANCE: Duration = Duration::from_millis(100);
 
-/// Counts from the start of the agent, also while the machine sleeps (`CLOCK_BOOTTIME`): a
-/// coordinator that was suspended must find that its lease is over. [`Instant`] stands still then.
+/// The time since the agent started, including system suspend (`CLOCK_BOOTTIME`).
+///
+/// A coordinator that was suspended must notice that its lease has expired. [`Instant`] does not
+/// advance during suspend.
 #[derive(Clone, Debug)]
 pub struct Clock {
-    /// Since the machine was started.
+    /// The value of `CLOCK_BOOTTIME` at the start.
     origin: Duration,
     origin_wall: Cell<SystemTime>,
 }
@@ -34,7 +36,7 @@ impl Clock {
         Time::from_nanos(nanos)
     }
 
-    /// The wall time of a point on this clock, also when the wall clock was set meanwhile.
+    /// Converts `time` to wall time, following any step of the wall clock since the start.
     pub fn wall(&self, time: Time) -> SystemTime {
         let origin = SystemTime::now() - self.elapsed();
         if distance(origin, self.origin_wall.get()) > WALL_TOLERANCE {
@@ -43,12 +45,12 @@ impl Clock {
         self.origin_wall.get() + Duration::from_nanos(time.as_nanos())
     }
 
-    /// What `CLOCK_BOOTTIME` shows at a point of this clock.
+    /// Converts `time` to a value of `CLOCK_BOOTTIME`.
     pub(crate) fn boot_time(&self, time: Time) -> Duration {
         self.origin + Duration::from_nanos(time.as_nanos())
     }
 
-    /// The same point for timers, now if it has passed; `None` beyond what they can hold.
+    /// Converts `time` to an [`Instant`] for timers. A past time becomes now. `None` on overflow.
     pub(crate) fn instant(&self, time: Time) -> Option<Instant> {
         let ahead = Duration::from_nanos(time.as_nanos()).saturating_sub(self.elapsed());
         Instant::now().checked_add(ahead)
@@ -59,7 +61,7 @@ impl Clock {
     }
 }
 
-/// What `CLOCK_BOOTTIME` shows: it goes on while the host sleeps.
+/// Reads `CLOCK_BOOTTIME`, which keeps running while the host is suspended.
 pub(crate) fn since_boot() -> Duration {
     let time = clock_gettime(ClockId::Boottime);
     let (seconds, nanos) = (u64::try_from(time.tv_sec), u32::try_from(time.tv_nsec));
@@ -89,9 +91,9 @@ mod tests {
     fn a_point_is_the_same_for_timers_and_one_that_passed_is_now() {
         let clock = Clock::start();
         let (before, second) = (Instant::now(), Duration::from_secs(1));
-        let in_a_second = clock.instant(clock.now() + second).expect("it is near");
+        let in_a_second = clock.instant(clock.now() + second).expect("no overflow");
         assert!(in_a_second >= before + second && in_a_second <= Instant::now() + second);
-        assert!(clock.instant(Time::ZERO).expect("it is near") <= Instant::now());
+        assert!(clock.instant(Time::ZERO).expect("no overflow") <= Instant::now());
     }
 
     #[test]

@@ -1,5 +1,5 @@
-//! What the fuzz targets call (`tests/fuzz` of the source): any bytes are taken, and what must hold
-//! of every input is asserted.
+//! Entry points for the fuzz targets in `tests/fuzz`. Each accepts arbitrary bytes, and asserts the
+//! invariants that must hold for every input.
 
 use std::fs::{File, Permissions};
 use std::io::Write as _;
@@ -14,27 +14,27 @@ use crate::clock::Clock;
 use crate::settings::{Flags, Problem, Settings, SettingsError};
 use crate::{api, cli};
 
-/// A connection of the local socket or of the TCP address: the first byte says who asks, the second
-/// in which pieces the rest comes.
+/// Feeds one connection to the API. The first byte selects the client, and the second selects how
+/// the rest is split into chunks.
 pub fn http(input: &[u8]) {
     api::fuzz::connection(input);
 }
 
-/// A scenario file: read and checked, not run.
+/// Parses and validates a scenario file, without running it.
 pub fn scenario(input: &[u8]) {
     let file = Text::new(input);
     match cli::check_only(&file.path) {
-        Ok(scenario) => assert_eq!(scenario.check(), [], "it was taken"),
+        Ok(scenario) => assert_eq!(scenario.check(), [], "an accepted scenario is valid"),
         Err(problems) => can_be_found(&problems, input),
     }
 }
 
-/// The settings file of an agent.
+/// Loads an agent's settings file.
 pub fn settings(input: &[u8]) {
     let file = Text::new(input);
     match Settings::load_with(Flags::of_file((&file.path).into()), |_| None) {
         Ok(settings) => {
-            assert_eq!(settings.swim.check(), [], "they were taken");
+            assert_eq!(settings.swim.check(), [], "accepted settings are valid");
             settings.doubts();
             let again = settings.reload().expect("the file is the same");
             assert_eq!(format!("{again:?}"), format!("{settings:?}"));
@@ -43,14 +43,14 @@ pub fn settings(input: &[u8]) {
     }
 }
 
-/// A key file.
+/// Reads a key file, and checks that writing it back preserves the keys.
 pub fn key_file(input: &[u8]) {
     let (file, clock) = (Text::new(input), Clock::start());
     match read_keys(file.path.as_ref(), &clock) {
         Ok(ring) => {
             let text = render_keys(&ring, &clock);
             let file = Text::new(text.as_bytes());
-            let again = read_keys(file.path.as_ref(), &clock).expect("what is written can be read");
+            let again = read_keys(file.path.as_ref(), &clock).expect("a written key file is valid");
             assert_eq!(outline(&again), outline(&ring));
         }
         Err(
@@ -67,22 +67,22 @@ pub fn key_file(input: &[u8]) {
             | KeyFileError::Open { .. }),
         ) => {
             let is_text = std::str::from_utf8(input).is_ok();
-            assert!(!is_text, "a text can be read: {error}");
+            assert!(!is_text, "valid UTF-8 is readable: {error}");
         }
     }
 }
 
-/// A ring but for the times, which are read off a clock that goes on.
+/// The contents of a keyring without its expiry times, which depend on the current time.
 fn outline(ring: &Keyring) -> (u64, Vec<(KeyId, bool, bool)>) {
     let key = |info: KeyInfo| (info.id, info.until.is_some(), info.is_new);
     let keys = ring.infos().map(key);
     (ring.generation(), keys.collect())
 }
 
-/// There is something wrong, and every place that is named is in the file.
+/// Asserts that there is at least one problem, and that every line number is within the file.
 fn can_be_found(problems: &[Problem], input: &[u8]) {
     let lines = input.split(|byte| *byte == b'\n').count();
-    assert!(!problems.is_empty(), "it was refused for nothing");
+    assert!(!problems.is_empty(), "rejected without a reason");
     for problem in problems {
         let (line, _) = problem.position();
         assert!(line <= lines || line == usize::MAX, "{problem}");
@@ -90,7 +90,7 @@ fn can_be_found(problems: &[Problem], input: &[u8]) {
     }
 }
 
-/// A file that is nowhere but in memory.
+/// An in-memory file.
 struct Text {
     path: String,
     _file: File,
@@ -102,7 +102,7 @@ impl Text {
         let mut file = File::from(file);
         file.write_all(text).expect("memory for a file");
         file.set_permissions(Permissions::from_mode(0o600))
-            .expect("it is ours");
+            .expect("the memfd belongs to this process");
         Text {
             path: format!("/proc/self/fd/{}", file.as_raw_fd()),
             _file: file,

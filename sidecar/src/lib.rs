@@ -1,14 +1,14 @@
-//! The sidecar `muster`: the protocol of `muster_swim` on real sockets, a local API, a command
-//! line.
+//! The Muster agent: the protocol of `muster_swim` on real sockets, with a local API and the
+//! `muster` command line.
 //!
-//! This is the only crate that touches sockets, files and the clock. It decides nothing about
-//! members: that is the core's.
+//! This crate provides the sockets, files and clock. All decisions about members are made in
+//! `muster_swim`.
 //!
-//! | what you want | where it is |
+//! | task | where to look |
 //! |---|---|
-//! | ask a sidecar, follow events, call members | the crate [`muster_client`] |
-//! | a member inside of your own program | [`daemon`]; `sidecar/examples/embedded.rs` |
-//! | the protocol alone, without any IO | the crate [`muster_swim`]; `swim/examples/two_nodes.rs` |
+//! | query an agent, follow events, call members | the crate [`muster_client`] |
+//! | embed a member in your own program | [`daemon`]; `sidecar/examples/embedded.rs` |
+//! | use the protocol without any I/O | the crate [`muster_swim`]; `swim/examples/two_nodes.rs` |
 
 // These macros panic when the reader of the stream is gone.
 #![deny(clippy::print_stdout, clippy::print_stderr)]

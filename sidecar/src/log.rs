@@ -1,7 +1,7 @@
-//! Log lines on stdout: `TIME LEVEL type key=value ...`, or a JSON object a line.
+//! Logs to standard output, as `TIME LEVEL type key=value ...` or as one JSON object per line.
 //!
-//! A thread of its own writes them: whoever reads stdout may be slow, stop reading or go away, and
-//! the protocol never waits for it. Lines that find no room are dropped, counted and announced.
+//! A dedicated thread writes the lines, so the protocol never blocks on a reader that is slow,
+//! stuck or gone. If the queue is full, lines are dropped, and a later line reports how many.
 
 #[cfg(test)]
 pub(crate) mod tests;
@@ -22,38 +22,38 @@ use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::settings::LogFormat;
 
-/// Lines that may wait to be written.
+/// The capacity of the queue of lines.
 const LINES: usize = 2048;
 
-/// How long the end of the process waits for lines to be written.
+/// How long an exiting process waits for the queue to drain.
 const FLUSH: Duration = Duration::from_secs(1);
 
-/// The log of this process.
+/// A handle on the process's logger.
 #[derive(Clone)]
 pub struct Log {
     level: Arc<AtomicU8>,
     writer: SyncSender<Order>,
 }
 
-/// Why there is no log.
+/// An error in starting the logger.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// No thread can be started.
+    /// The writer thread could not be started.
     #[error("cannot start the thread that writes the log: {0}")]
     Thread(#[from] io::Error),
-    /// There is one already.
-    #[error("this process has a log already")]
+    /// A global `tracing` subscriber is already installed.
+    #[error("this process already has a logger")]
     Twice,
 }
 
-/// What the writing thread is told.
+/// A message to the writer thread.
 enum Order {
     Line(String),
     Flush(SyncSender<()>),
 }
 
 impl Log {
-    /// Makes the log of this process; lines less important than `level` are left out.
+    /// Installs the process's logger. Lines below `level` are discarded.
     pub fn start(level: LevelFilter, format: LogFormat) -> Result<Log, LogError> {
         let (writer, orders) = sync_channel(LINES);
         let dropped = Arc::new(AtomicU64::new(0));
@@ -78,22 +78,22 @@ impl Log {
         Ok(Log { level, writer })
     }
 
-    /// Changes which lines are left out.
+    /// Changes the log level.
     pub fn set_level(&self, level: LevelFilter) {
         self.level.store(rank(level), Ordering::Relaxed);
     }
 
-    /// Waits until all lines so far are written, for a second at most.
+    /// Waits up to one second for the queued lines to be written.
     pub fn flush(&self) {
         let (done, flushed) = sync_channel(1);
         if self.writer.try_send(Order::Flush(done)).is_ok() {
-            // Late or never: there is nobody left to tell.
+            // A timeout cannot be reported anywhere.
             let _ = flushed.recv_timeout(FLUSH);
         }
     }
 }
 
-/// Writes until the process ends. A closed stdout loses the lines and nothing else.
+/// Writes lines until the process exits. If standard output is closed, they are silently lost.
 fn write_lines(orders: &Receiver<Order>, dropped: &AtomicU64, format: LogFormat) {
     let mut stdout = io::stdout();
     for order in orders {
@@ -120,7 +120,7 @@ fn lost_lines(count: u64, format: LogFormat) -> String {
     line.render(format)
 }
 
-/// Turns the events of `tracing` into lines and hands them to `sink`.
+/// A `tracing` subscriber that formats events as lines and passes them to `sink`.
 pub(crate) struct Lines<S> {
     level: Arc<AtomicU8>,
     format: LogFormat,
@@ -137,7 +137,7 @@ impl<S: Fn(String) + 'static> Lines<S> {
 impl<S: Fn(String) + Send + Sync + 'static> Subscriber for Lines<S> {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         if is_ours(metadata) || is_grave(metadata) {
-            // Asked each time: the level can change.
+            // Do not cache the decision, because the level can change.
             return Interest::sometimes();
         }
         Interest::never()
@@ -172,7 +172,7 @@ impl<S: Fn(String) + Send + Sync + 'static> Subscriber for Lines<S> {
     fn exit(&self, _: &span::Id) {}
 }
 
-/// Libraries write at TRACE what they do at every step: only what is wrong with them is wanted.
+/// Whether this is a warning or an error. Only those are logged from libraries.
 fn is_grave(metadata: &Metadata<'_>) -> bool {
     *metadata.level() <= Level::WARN
 }
@@ -181,7 +181,7 @@ fn is_ours(metadata: &Metadata<'_>) -> bool {
     metadata.target().starts_with("muster")
 }
 
-/// Off is 0, TRACE is 5.
+/// Maps a level to a number, from 0 for off to 5 for TRACE.
 fn rank(level: LevelFilter) -> u8 {
     match level.into_level() {
         None => 0,
@@ -193,7 +193,7 @@ fn rank(level: LevelFilter) -> u8 {
     }
 }
 
-/// One line, before it is written one way or the other.
+/// A log line, before it is formatted as text or JSON.
 struct Line {
     time: String,
     level: Level,
@@ -202,9 +202,9 @@ struct Line {
 }
 
 enum Value {
-    /// Quoted where it must be.
+    /// A string, which is quoted if necessary.
     Text(String),
-    /// A number or truth value.
+    /// A number or a boolean.
     Bare(String),
 }
 
@@ -260,7 +260,7 @@ impl Line {
     fn take(&mut self, field: &Field, value: Value) {
         match (field.name(), value) {
             ("message", Value::Text(text)) => self.kind = text,
-            // When it happened counts, not when it was written.
+            // An event can supply the time at which it happened, which replaces the logging time.
             ("time", Value::Text(text)) => self.time = text,
             (name, value) => self.fields.push((name, value)),
         }
@@ -294,8 +294,8 @@ fn needs_quotes(text: &str) -> bool {
     text.is_empty() || text.chars().any(special)
 }
 
-/// Whether a character is not seen, but changes how a terminal shows those around it: the general
-/// categories Cc and Cf of Unicode, and its separators of lines. Quoted text has them escaped.
+/// Whether a character is invisible but can change how a terminal displays text: the Unicode
+/// categories Cc and Cf, and the line and paragraph separators. Quoted values escape these.
 pub(crate) fn is_unseen(c: char) -> bool {
     let formats = matches!(
         c,
@@ -315,7 +315,7 @@ pub(crate) fn is_unseen(c: char) -> bool {
     formats || c.is_control()
 }
 
-/// A text in JSON, in which such characters are escaped too: JSON itself lets most of them through.
+/// Formats a JSON string with invisible characters escaped. JSON itself allows most of them raw.
 fn json_text(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len() + 2);
     for c in serde_json::Value::from(text).to_string().chars() {

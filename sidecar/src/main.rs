@@ -1,4 +1,4 @@
-//! The command `muster`.
+//! The `muster` executable.
 
 use std::process::ExitCode;
 

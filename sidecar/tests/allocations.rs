@@ -1,4 +1,5 @@
-//! What a running agent must not allocate. One test only: the counters are those of the process.
+//! Checks that an idle agent does not allocate. This file has only one test, because the allocation
+//! counters are global to the process.
 
 use std::alloc::System;
 use std::ffi::OsString;
@@ -18,13 +19,13 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 #[global_allocator]
 static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// Nothing here takes nearly so long, also on a busy machine.
+/// A generous timeout, even for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Long enough for each member to ping each other one, several times.
+/// Long enough for each member to ping every other member several times.
 const QUIET: Duration = Duration::from_secs(5);
 
-/// Another member, in a process of its own.
+/// Another member, in a separate process.
 struct Peer(Child);
 
 impl Drop for Peer {
@@ -35,7 +36,7 @@ impl Drop for Peer {
 }
 
 fn program() -> OsString {
-    std::env::var_os("CARGO_BIN_EXE_muster").expect("whoever runs the test says it")
+    std::env::var_os("CARGO_BIN_EXE_muster").expect("Cargo sets this variable")
 }
 
 fn start_peer(name: &str, places: &[&str], folder: &Path) -> Peer {
@@ -50,10 +51,13 @@ fn start_peer(name: &str, places: &[&str], folder: &Path) -> Peer {
 fn make_key(file: &Path) {
     let mut command = Command::new(program());
     let status = command.args(["keys", "generate"]).arg(file).status();
-    assert!(status.is_ok_and(|status| status.success()), "a key is made");
+    assert!(
+        status.is_ok_and(|status| status.success()),
+        "the key is generated"
+    );
 }
 
-/// The counts of members by state, as the agent shows them.
+/// The agent's member counts by state, as JSON.
 fn shown(socket: &Path) -> Option<String> {
     let mut stream = UnixStream::connect(socket).ok()?;
     let request = b"GET /v1/status HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n";
@@ -68,13 +72,13 @@ fn shown(socket: &Path) -> Option<String> {
 fn run_agent(arguments: Vec<String>) {
     let command = Flags::augment_args(clap::Command::new("agent").no_binary_name(true));
     let matches = command.try_get_matches_from(arguments);
-    let flags = Flags::from_arg_matches(&matches.expect("flags that clap knows"));
-    let settings = Settings::load_with(flags.expect("taken as they are"), |_| None);
-    thread::spawn(|| daemon::run(settings.expect("allowed")));
+    let flags = Flags::from_arg_matches(&matches.expect("valid flags"));
+    let settings = Settings::load_with(flags.expect("valid flags"), |_| None);
+    thread::spawn(|| daemon::run(settings.expect("valid settings")));
 }
 
-/// An address for an agent that starts later. Its port is none that the kernel gives to connections
-/// meanwhile: those are from 32768 on.
+/// An address for an agent that starts later. The port is below the ephemeral range, which starts
+/// at 32768, so that no connection takes it in the meantime.
 fn free_addr() -> String {
     let first = 20_000 + std::process::id() % 10_000;
     let mut addrs = (first..32_768).map(|port| format!("127.0.0.1:{port}"));
@@ -82,17 +86,17 @@ fn free_addr() -> String {
     free.expect("a free port")
 }
 
-/// From the receiving of a datagram to the sending of its answer, with all timers: the time of the
-/// allocator must not grow with what is quiet, and neither may the heap.
+/// Covers receiving a datagram, sending the reply, and all timers. An idle member must spend no
+/// time in the allocator, and its heap must not grow.
 #[test]
 fn a_quiet_member_allocates_nothing() {
-    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let addr = free_addr();
     let socket = folder.path().join("own");
     let path = socket.display().to_string();
     let keys = folder.path().join("keys");
     make_key(&keys);
-    // A vote is a letter now and then, which is written anew.
+    // Non-voting, because a voter allocates for its periodic consensus messages.
     let own = ["--preset", "local", "--name", "own", "--non-voting"];
     let own = own.map(str::to_owned).into_iter();
     let own = own.chain(["--key-file".to_owned(), keys.display().to_string()]);
@@ -109,7 +113,7 @@ fn a_quiet_member_allocates_nothing() {
     let all_alive = |shown: &str| shown.starts_with(r#"{"alive":4,"#);
     loop {
         let before = shown(&socket);
-        // The request itself is over, also for the agent, when the first pings come.
+        // Let the agent finish handling the status request before the measurement starts.
         thread::sleep(QUIET / 10);
         let region = Region::new(COUNTING);
         thread::sleep(QUIET);

@@ -1,5 +1,5 @@
-//! Every committed input of the fuzz targets (`tests/fuzz`), once each and without a fuzzer: what
-//! was found stays repaired, and the inputs still lead where they did.
+//! Runs every committed input of the fuzz targets (`tests/fuzz`) once, without a fuzzer, as a
+//! regression test.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ fn folder() -> PathBuf {
     PathBuf::from("../tests/fuzz")
 }
 
-/// The name of the input at work, told when it fails.
+/// Prints the name of the current input if the test panics.
 struct Told<'a>(&'a str);
 
 impl Drop for Told<'_> {
@@ -37,7 +37,7 @@ fn bytes(hex: &str) -> Vec<u8> {
     bytes.expect("`tests/fuzz/pack` writes two digits for each byte")
 }
 
-/// A test for each target, and the list of all.
+/// Defines a test for each target, and the list of all targets.
 macro_rules! targets {
     ($($target:ident: $run:path,)*) => {
         const TARGETS: &[&str] = &[$(stringify!($target)),*];

@@ -23,7 +23,8 @@ fn names_are_found_in_the_lists_of_the_system() {
         .to_string();
     assert_eq!(
         error,
-        "there is no group \"no such group\" in /etc/group: correct the name, or give the number"
+        "there is no group \"no such group\" in /etc/group; correct the name, or use the numeric \
+         id"
     );
 }
 

@@ -46,16 +46,16 @@ found.";
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AnswerArgs {
-    /// Which calls
+    /// Topic of the calls to answer
     #[arg(value_name = "TOPIC", value_parser = NonEmptyStringValueParser::new())]
     topic: String,
 
-    /// How many commands may run at a time
+    /// Maximum number of commands that run at the same time
     #[arg(long, value_name = "N", default_value_t = 1)]
     #[arg(value_parser = clap::value_parser!(u8).range(1..=64))]
     jobs: u8,
 
-    /// How long to wait for an agent at first
+    /// How long to wait for the agent at startup
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
 
@@ -103,14 +103,14 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
     }))
 }
 
-/// Takes calls, one after another.
+/// Handles calls, one at a time.
 struct Worker<'a> {
     socket: Option<&'a Path>,
     args: &'a AnswerArgs,
     program: &'a Program,
-    /// Closed once no more calls are to be taken.
+    /// Closed when the worker should stop accepting calls.
     stopped: Receiver<()>,
-    /// Closed once the running command is to be killed.
+    /// Closed when the running command should be killed.
     aborted: Receiver<()>,
 }
 
@@ -132,7 +132,7 @@ impl Worker<'_> {
                 Some(held) => held,
                 None => match open().await {
                     Ok(held) => {
-                        notice!("calls for {topic:?} are taken again");
+                        notice!("accepting calls for {topic:?} again");
                         held
                     }
                     Err(error) if may_pass(&error) => {
@@ -148,8 +148,7 @@ impl Worker<'_> {
             match self.answer_all(&client, inbox).await {
                 Ok(()) => return Ok(()),
                 Err(error) if may_pass(&error) => notice!(
-                    "the agent at {} gives no more calls; it is asked again as soon as \
-                     possible",
+                    "lost the connection to the agent at {}; reconnecting",
                     client.socket().display()
                 ),
                 Err(error) => return Err(error.into()),
@@ -158,12 +157,12 @@ impl Worker<'_> {
     }
 
     async fn is_stopped<T>(&self) -> Option<T> {
-        // Nothing is ever sent.
+        // Nothing is sent on this channel: it is only closed.
         let _ = self.stopped.recv().await;
         None
     }
 
-    /// Returns once it is told to stop.
+    /// Answers calls until the worker is stopped.
     async fn answer_all(&self, client: &AsyncClient, mut inbox: AsyncInbox) -> Result<(), Error> {
         loop {
             let next = async { Some(inbox.next().await) };
@@ -172,7 +171,7 @@ impl Worker<'_> {
             };
             match client.begin_call(offered.id).await {
                 Ok(()) => {}
-                // Nobody waits for it any more.
+                // The caller is no longer waiting.
                 Err(Error::Refused(_)) => continue,
                 Err(error) => return Err(error),
             }
@@ -256,16 +255,16 @@ impl Pipes {
     }
 }
 
-/// What a command prints.
+/// The captured standard output of a command.
 #[derive(Default)]
 struct Output {
     bytes: Vec<u8>,
-    /// Including what did not fit.
+    /// The total length, including bytes that did not fit into `bytes`.
     length: u64,
 }
 
 impl Output {
-    /// Reads once; false at the end.
+    /// Reads one chunk. Returns false at the end of the file.
     async fn read(&mut self, mut pipe: &Async<File>) -> bool {
         let mut buffer = [0; 16 * 1024];
         let count = pipe.read(&mut buffer).await.unwrap_or_default();
@@ -275,7 +274,7 @@ impl Output {
         count > 0
     }
 
-    /// The answer: what is too long for one is refused, not cut.
+    /// Returns the status and body of the answer. Oversized output is an error, not truncated.
     fn with(self, code: u8) -> (u8, Vec<u8>) {
         if self.length <= CALL_BYTES as u64 {
             return (code, self.bytes);

@@ -1,4 +1,4 @@
-//! `muster call`.
+//! `muster call`: sends a request to one or more members and prints the answers.
 
 use std::io::Read;
 use std::path::Path;
@@ -15,13 +15,13 @@ use super::table::printable;
 use super::{Failure, OutputArgs, words};
 use crate::shapes::Called;
 
-/// The exit status when nothing was done.
+/// The exit status when the call was not executed.
 const NOT_DONE: u8 = 125;
 
-/// The exit status when something may have been done.
+/// The exit status when the call may have been executed.
 const UNKNOWN: u8 = 124;
 
-/// The exit status when no repetition would help, and the problems that say so.
+/// The exit status when a retry would not help, and the problem types that cause it.
 const WRONG_USAGE: u8 = 2;
 const WRONG: [&str; 3] = [
     "urn:muster:problem:invalid-request",
@@ -29,56 +29,57 @@ const WRONG: [&str; 3] = [
     "urn:muster:problem:not-allowed",
 ];
 
-/// The exit status when not all of several did it.
+/// The exit status when a call to several members did not succeed on all of them.
 const NOT_ALL: u8 = 1;
 
 const EXAMPLES: &str = "\
-TARGET is the name of a member, @coordinator, @lock.NAME (who has that lock), @any.KEY=VALUE (one
-member with that tag), @all or @all.KEY=VALUE. A program there takes the calls of the topic:
-`muster answer`, or one of your own.
+TARGET is a member name, @coordinator, @lock.NAME (the holder of that lock), @any.KEY=VALUE (one
+member with that tag), @all or @all.KEY=VALUE. A consumer of the topic must be running on the
+target: `muster answer`, or your own program.
 
 Examples:
   muster call m3 kill 4711 --deadline 5s
-  tar c conf | muster call m3 install -        the body from standard input, at most 64 KiB
-  muster call @all.role=worker pause           a line for each member
+  tar c conf | muster call m3 install -        read the body from standard input
+  muster call @all.role=worker pause           print one line per member
   muster call @coordinator elect-master
 
-Exit status: that of the command that answered; 125 nothing was done, so it may be repeated; 124 it
-may have been done (a command's own 124 and 125 are told as 1); 2 also wrong usage. Of several
-members 0 only if each gave 0, else 125 if none did anything, 124 if it is unknown of one, and 1.";
+Exit status: that of the command that answered, except that its 124 and 125 become 1. Otherwise 125
+if the call was not executed and is safe to retry, 124 if the outcome is unknown, 2 for a usage
+error. With @all: 0 if all members returned 0, 125 if none executed the call, 124 if any outcome is
+unknown, otherwise 1.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CallArgs {
-    /// Who is called
+    /// Member or members to call
     #[arg(value_name = "TARGET", value_parser = NonEmptyStringValueParser::new())]
     target: String,
 
-    /// What for
+    /// Topic of the call
     #[arg(value_name = "TOPIC", value_parser = NonEmptyStringValueParser::new())]
     topic: String,
 
-    /// With what; `-` reads standard input
+    /// Request body, at most 64 KiB; `-` reads it from standard input
     #[arg(value_name = "BODY", allow_hyphen_values = true)]
     body: Option<String>,
 
-    /// Nothing begins later, and the outcome is known by then
+    /// Time limit. The call never starts after it, and the outcome is reported by then
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     deadline: Duration,
 
-    /// Only this life of the member
+    /// Call only this instance of the member
     #[arg(long, value_name = "INSTANCE")]
     instance: Option<u64>,
 
-    /// Do it once, however often it is called with this key
+    /// Idempotency key: repeated calls with the same key are executed only once
     #[arg(long, value_name = "KEY", requires = "instance")]
     key: Option<String>,
 
-    /// Do it again when the program that had begun it dies
+    /// Deliver the call again if its consumer dies while handling it
     #[arg(long)]
     redeliver: bool,
 
-    /// Tell it, and wait for no answer
+    /// Send the call without waiting for an answer
     #[arg(long)]
     no_reply: bool,
 
@@ -105,7 +106,7 @@ impl CallArgs {
         call
     }
 
-    /// What is called with; one byte more than may be is enough to be refused.
+    /// Reads the body. One byte over the limit is enough for the call to be rejected.
     fn body(&self) -> Result<Vec<u8>, Failure> {
         let Some(text) = self.body.as_deref().filter(|text| *text != "-") else {
             let mut body = Vec::new();
@@ -113,7 +114,7 @@ impl CallArgs {
                 let most = CALL_BYTES as u64 + 1;
                 let read = std::io::stdin().take(most).read_to_end(&mut body);
                 read.map_err(|error| {
-                    Failure::Message(format!("standard input cannot be read: {error}"))
+                    Failure::Message(format!("cannot read standard input: {error}"))
                 })?;
             }
             return Ok(body);
@@ -154,7 +155,7 @@ async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
     }
 }
 
-/// Prints what becomes of it, and gives the exit status.
+/// Prints the outcomes as they arrive, and returns the exit status.
 async fn follow(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Failure> {
     let mut codes = Vec::new();
     loop {
@@ -171,7 +172,7 @@ async fn follow(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Fail
         }
     }
     if let (Format::Json, Some(summary)) = (args.output.output, outcomes.summary()) {
-        say(serde_json::to_string(summary).expect("it has only text as keys"))?;
+        say(serde_json::to_string(summary).expect("all map keys are strings"))?;
     }
     Ok(match codes[..] {
         [only] if !args.is_to_several() => only,
@@ -188,14 +189,14 @@ fn code_of(called: &Called) -> u8 {
         ("answered", status) => status.unwrap_or_default(),
         ("told", _) => 0,
         ("not-done", _) => NOT_DONE,
-        // What a later agent says, too.
+        // `unknown`, or an outcome that a later release has added.
         _ => UNKNOWN,
     }
 }
 
 fn tell(called: &Called, args: &CallArgs) -> Result<(), Failure> {
     if args.output.output == Format::Json {
-        return say(serde_json::to_string(called).expect("it has only text as keys"));
+        return say(serde_json::to_string(called).expect("all map keys are strings"));
     }
     let member = printable(&called.member);
     let reason = called.reason.as_deref().unwrap_or_default();
@@ -205,13 +206,16 @@ fn tell(called: &Called, args: &CallArgs) -> Result<(), Failure> {
     match &*called.outcome {
         "answered" => write(&called.answer_bytes())?,
         "told" => {}
-        "not-done" => notice!("{member} did nothing: {}", meaning(reason)),
-        _ => notice!("{member} may have done it: {}", meaning(reason)),
+        "not-done" => notice!("{member} did not execute the call: {}", meaning(reason)),
+        _ => notice!(
+            "{member} may have done the work, but the outcome is unknown: {}",
+            meaning(reason)
+        ),
     }
     Ok(())
 }
 
-/// What one of several did: a line for each of its answer.
+/// Formats one member's outcome in a call to several: each line is prefixed with its name.
 fn lines(member: &str, called: &Called, reason: &str) -> Vec<String> {
     let answer = called.answer_bytes();
     let answer = String::from_utf8_lossy(answer.trim_ascii_end());
@@ -229,21 +233,25 @@ fn lines(member: &str, called: &Called, reason: &str) -> Vec<String> {
     lines
 }
 
-/// What a reason says to people, and what to do.
+/// Explains a `reason` of the API, with the next step if there is one.
 fn meaning(reason: &str) -> &str {
     match reason {
-        "no-consumer" => "nobody there takes this topic; start `muster answer TOPIC -- CMD` there",
-        "full" => "too many calls wait there; try again later",
-        "expired" => "it could not begin before the deadline",
-        "other-life" => "it lives another life than the one that was asked for",
-        "not-holder" => "no program there has that lock any more; ask again",
-        "member-gone" => "it is gone",
+        "no-consumer" => {
+            "the topic has no consumer on that member; start `muster answer TOPIC -- CMD` there"
+        }
+        "full" => "its call queue is full; try again later",
+        "expired" => "the call could not start before the deadline",
+        "other-life" => "it is running as a different instance than the one requested",
+        "not-holder" => "it no longer holds the lock; try again",
+        "member-gone" => "it has died or left the cluster",
         "unreached" => "it could not be reached before the deadline",
-        "leaving" => "an agent was leaving; ask again, or somebody else",
-        "earlier-release" => "its agent is of an earlier release, which knows no calls",
-        "consumer-gone" => "the program that had begun it is gone",
-        "at-work" => "it was still at work at the deadline",
-        "silent" => "it has not been heard since it was told",
+        "leaving" => "an agent was leaving the cluster; try again, or call another member",
+        "earlier-release" => {
+            "its agent runs an older release that does not support calls; upgrade it"
+        }
+        "consumer-gone" => "the consumer exited after it had started the call",
+        "at-work" => "the call was still running at the deadline",
+        "silent" => "it has not responded since the call was sent",
         other => other,
     }
 }

@@ -1,4 +1,4 @@
-//! `muster coordinator`.
+//! `muster coordinator`: shows the elected leader and its epoch.
 
 use std::time::Duration;
 
@@ -11,12 +11,13 @@ use super::{Failure, OutputArgs};
 use crate::shapes::Coordinator;
 
 const EXAMPLES: &str = "\
-The epoch is a fencing token: it only grows, and no two coordinators ever have the same. Store it
-with what you write, and refuse to write where a larger one is stored. Take it once, when the one
-you act for says that it is the coordinator itself, and keep it until that ends: who reads it again
-before each write has no fence. Only `muster recover` makes two histories, each with its epochs.
+The epoch is a fencing token: it only increases, and no two coordinators have the same epoch. Store
+it with each write, and reject writes with an older epoch. Read it once, when the local member
+becomes the coordinator, and use it for that whole term. Reading it again before each write defeats
+the fencing. Epochs are not comparable between two clusters that `muster recover` has split.
 
-LEASE, how long it decides without hearing from the others, is known to the coordinator itself.
+LEASE is how long the coordinator may keep deciding without hearing from the other voters. It is
+shown only on the coordinator itself.
 
 Examples:
   muster coordinator
@@ -26,11 +27,11 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct CoordinatorArgs {
-    /// Wait until there is one
+    /// Wait until there is a coordinator
     #[arg(long)]
     wait: bool,
 
-    /// How long to wait at most, up to 5m
+    /// How long to wait, at most 5m
     #[arg(
         long, requires = "wait", default_value = "30s", value_name = "DURATION",
         value_parser = humantime::parse_duration
@@ -73,7 +74,7 @@ mod tests {
 
     #[test]
     fn the_coordinator_is_a_table_with_its_epoch() {
-        let told = |json| serde_json::from_str(json).expect("a coordinator as the API gives it");
+        let told = |json| serde_json::from_str(json).expect("valid coordinator JSON");
         let itself =
             told(r#"{"name":"n1","addr":"127.0.0.1:7001","epoch":3,"lease_ms":2100,"self":true}"#);
         assert_eq!(

@@ -1,4 +1,4 @@
-//! `muster explain`.
+//! `muster explain`: shows the evidence behind a suspicion or a verdict.
 
 use std::collections::BTreeSet;
 use std::time::SystemTime;
@@ -13,9 +13,9 @@ use super::{Failure, OutputArgs, locks};
 use crate::shapes::{Case, Evidence, Hearing, Member, Status, Suspicion, Testimony};
 
 const EXAMPLES: &str = "\
-Times are UTC. Those of others are what the coordinator saw, placed by the clock of the agent that
-is asked. A weight of 1.00 is a full voice; one that was itself accused, ran late or was wrong
-lately counts less.
+Times are in UTC. Each report has the time at which the coordinator received it, converted to the
+local agent's clock. A normal report has the weight 1.00. It weighs less if the observer was itself
+suspected, ran late or was recently refuted.
 
 Examples:
   muster explain n3
@@ -25,12 +25,12 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct ExplainArgs {
-    /// The member, also one that `muster members` no longer shows
+    /// Name of the member, even if `muster members` no longer lists it
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     #[arg(required_unless_present = "lock", conflicts_with = "lock")]
     name: Option<String>,
 
-    /// A lock instead: who has it, who had it, and why no more
+    /// Explain a lock instead: its current holder, its earlier holders, and why they lost it
     #[arg(long, value_name = "LOCK", value_parser = NonEmptyStringValueParser::new())]
     lock: Option<String>,
 
@@ -45,7 +45,7 @@ pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
     };
     let (evidence, member) = match client.evidence(name).await {
         Ok(evidence) => (evidence, client.member(name).await.ok()),
-        // That nothing is known against it is an answer; that it is not known at all is none.
+        // A known member without evidence is a valid result. An unknown member is an error.
         Err(Error::Refused(problem)) if problem.word() == "no-evidence" => {
             let nothing = Evidence {
                 name: name.clone(),
@@ -71,7 +71,7 @@ pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
     }
 }
 
-/// What is known, the present first, then the cases from the newest to the oldest.
+/// Formats the evidence: the current state, then the cases from the newest to the oldest.
 fn story(evidence: &Evidence, member: Option<&Member>, now: SystemTime, look: Look) -> Vec<String> {
     let name = printable(&evidence.name);
     let mut lines = vec![present(&name, member, now, look)];
@@ -89,24 +89,27 @@ fn story(evidence: &Evidence, member: Option<&Member>, now: SystemTime, look: Lo
     lines
 }
 
-/// Why a member that is gone is not removed, and what to do.
-const TOO_FEW: &str = "Fewer than two observers say that they do not reach it. If it is gone for \
-                       good, `muster remove` decides that on your word.";
+/// Explains why an unreachable member has not been removed, and what to do.
+const TOO_FEW: &str = "Fewer than two observers report it as unreachable. If it is permanently \
+    gone, remove it with `muster remove`.";
 
-/// Why there is no case to tell.
+/// Explains why there is no case to show.
 fn undecided(member: Option<&Member>, status: &Status) -> String {
     let is_gone = member.is_some_and(|member| member.state == "unreachable");
     if is_gone && status.quorum == "lost" {
-        return "No verdict: the quorum is lost, see `muster status`, `muster recover`.".to_owned();
+        return "No verdict: quorum is lost; see `muster status` and `muster recover`.".to_owned();
     }
-    let known = "No case about it was decided, as far as this agent remembers";
+    let known = "This agent has no record of a decided case about it";
     match &status.coordinator {
         Some(name) if member.is_some_and(|member| member.name == *name) => format!(
-            "{known}: it is the coordinator. Once the voters do not hear it any more they elect \
-             another one, which decides about it."
+            "{known}: it is the coordinator. If the voters stop hearing from it, they elect a new \
+             coordinator, which decides the case."
         ),
         Some(name) if *name != status.name => {
-            format!("{known}; ask the coordinator {}.", printable(name))
+            format!(
+                "{known}; run this command on the coordinator, {}.",
+                printable(name)
+            )
         }
         Some(_) if is_gone => format!("{known}. {TOO_FEW}"),
         Some(_) | None => format!("{known}."),
@@ -117,15 +120,15 @@ fn undecided(member: Option<&Member>, status: &Status) -> String {
 fn present(name: &str, member: Option<&Member>, now: SystemTime, look: Look) -> String {
     let strong = look.paint(name, Tone::Strong);
     let Some(member) = member else {
-        return format!("{strong} is no longer known here.");
+        return format!("{strong} is no longer in this agent's member list.");
     };
     let state = look.paint(&member.state, tone_of(&member.state));
     let verdict = match &member.verdict {
-        None => "no verdict on this life of it yet".to_owned(),
+        None => "no verdict on this instance yet".to_owned(),
         Some(verdict) => format!("verdict {verdict} in view {}", member.view),
     };
     format!(
-        "{strong} is {state} since {}, {} ago; {verdict}.",
+        "{strong} has been {state} since {}, {} ago; {verdict}.",
         member.since,
         ago(&member.since, now)
     )
@@ -134,24 +137,26 @@ fn present(name: &str, member: Option<&Member>, now: SystemTime, look: Look) -> 
 fn accused(suspicion: &Suspicion, member: Option<&Member>) -> String {
     let is_gone = member.is_some_and(|member| member.state == "unreachable");
     match suspicion.accusers.len() {
-        0 if is_gone => "It was suspected and did not refute that in time; the event \
-                         member-unreachable of this agent names who accused it."
-            .to_owned(),
-        0 => "Nobody is known here who accuses it now.".to_owned(),
+        0 if is_gone => {
+            "It did not refute a suspicion in time. This agent's member-unreachable event lists \
+             the accusers."
+                .to_owned()
+        }
+        0 => "This agent knows of no current accuser.".to_owned(),
         _ => format!(
-            "Accused now by {}.",
+            "Currently suspected by {}.",
             printable(&suspicion.accusers.join(", "))
         ),
     }
 }
 
-/// The case that is open, once anybody has told something.
+/// Returns the open case, if it has at least one report.
 fn running(evidence: &Evidence) -> Option<&Hearing> {
     let hearing = evidence.hearing.as_ref();
     hearing.filter(|hearing| !hearing.testimonies.is_empty())
 }
 
-/// What is known in a case that is open.
+/// Formats an open case.
 fn heard(
     name: &str,
     hearing: &Hearing,
@@ -162,13 +167,13 @@ fn heard(
     let words = &*hearing.testimonies;
     let is = |state: &str| member.is_some_and(|member| member.state == state);
     let stand = match is("degraded") {
-        true => "it is looked at again and again",
-        false => "nothing is decided yet",
+        true => "it is probed repeatedly",
+        false => "no verdict yet",
     };
     let mut lines = vec![
         format!(
             "{} {name} since {}, {} ago: {stand}",
-            look.paint("HEARING ABOUT", Tone::Warning),
+            look.paint("INVESTIGATING", Tone::Warning),
             hearing.since,
             ago(&hearing.since, now)
         ),
@@ -182,8 +187,8 @@ fn heard(
     let mut silences = words.iter().map(|word| word.silence.as_deref());
     if silences.any(|silence| silence == Some("stalled")) {
         lines.push(
-            "  Its host answers and its process does not. It may only pause: it has `stall_timeout` \
-             (usually 6 s) before it is removed."
+            "  Its host responds, but its process does not and may only be paused. It has \
+             `stall_timeout` (usually 6 s) to recover before it is removed."
                 .to_owned(),
         );
     } else if is("unreachable") && observers(words, "unreached").len() < 2 {
@@ -192,7 +197,7 @@ fn heard(
     lines
 }
 
-/// One case as a timeline.
+/// Formats a decided case as a timeline.
 fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
     let (what, tone) = match case.removed {
         true => ("REMOVED", Tone::Bad),
@@ -200,7 +205,7 @@ fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
     };
     let mut lines = vec![
         format!(
-            "{} {name} in view {}, heard here at {}, {} ago",
+            "{} {name} in view {}, received at {}, {} ago",
             look.paint(what, tone),
             case.view,
             case.at,
@@ -209,7 +214,7 @@ fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
         format!("  why: {}", reason(case)),
     ];
     if case.reason == "operator" {
-        // Nobody was heard.
+        // An operator's removal has no reports.
         lines.push(format!("  instance {}", case.instance));
         return lines;
     }
@@ -271,20 +276,21 @@ fn row(testimony: &Testimony) -> [Cell; 5] {
 fn balance(words: &[Testimony]) -> String {
     let silent = words.iter().filter(|word| word.finding == "no-testimony");
     format!(
-        "against it {}, for it {}, silent {}",
+        "could not reach it: {}, reached it: {}, no report: {}",
         voices(words, "unreached"),
         voices(words, "reached"),
         silent.count()
     )
 }
 
-/// How many observers found this, and how much they counted together. Whoever began the case may be
-/// there twice, with its first word, which counts no more, and with its last one.
+/// Formats the number and total weight of the observers with this finding. The observer that opened
+/// the case may appear twice: with its first report, which no longer has any weight, and with its
+/// latest one.
 fn voices(words: &[Testimony], finding: &str) -> String {
     let with = words.iter().filter(|word| word.finding == finding);
     let weight = with.map(|word| u32::from(word.weight)).sum();
     match observers(words, finding).len() {
-        0 => "nobody".to_owned(),
+        0 => "none".to_owned(),
         count => format!("{count} (weight {})", hundredths(weight)),
     }
 }
@@ -301,33 +307,33 @@ fn hundredths(weight: u32) -> String {
 fn finding(testimony: &Testimony) -> (String, Tone) {
     let met = match testimony.silence.as_deref() {
         Some("stalled") => "stalled: host up, process silent",
-        Some("cut-off") => "cut off: not even the host answers",
+        Some("cut-off") => "cut off: no response from the host",
         Some("refused") => "refused: host up, process gone",
-        Some("replaced") => "replaced: another process is there",
+        Some("replaced") => "replaced: another process answers",
         Some(other) => other,
-        None => "did not reach it",
+        None => "could not reach it",
     };
     match &*testimony.finding {
         "reached" => ("reached it".to_owned(), Tone::Good),
         "unreached" => (met.to_owned(), Tone::Bad),
-        "no-testimony" => ("did not tell".to_owned(), Tone::Faint),
+        "no-testimony" => ("no report".to_owned(), Tone::Faint),
         other => (other.to_owned(), Tone::Plain),
     }
 }
 
 fn reason(case: &Case) -> String {
     match (&*case.reason, &case.asked_at) {
-        ("unreached", _) => "all or nearly all who looked did not reach it".to_owned(),
-        ("disputed", _) => "some reach it and some do not".to_owned(),
+        ("unreached", _) => "all or nearly all observers failed to reach it".to_owned(),
+        ("disputed", _) => "only some observers can reach it".to_owned(),
         ("degraded-too-long", _) => {
-            "some reached it and some did not, for too long to go on like that".to_owned()
+            "it was reachable from only some observers for too long".to_owned()
         }
-        ("operator", Some(at)) => format!("an operator asked for it, at {}", printable(at)),
+        ("operator", Some(at)) => format!("an operator requested the removal on {}", printable(at)),
         (other, _) => printable(other),
     }
 }
 
-/// `03:04:05.678` of an RFC 3339 time.
+/// Returns the time of day, such as `03:04:05.678`, of an RFC 3339 timestamp.
 fn time_of_day(time: &str) -> &str {
     let day = time.split_once('T').map_or(time, |(_, rest)| rest);
     day.trim_end_matches('Z')

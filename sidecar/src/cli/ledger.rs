@@ -1,4 +1,4 @@
-//! `muster ledger`.
+//! `muster ledger`: writes, reads, lists and deletes ledgers.
 
 use std::io::Read;
 
@@ -13,14 +13,15 @@ use super::{Failure, OutputArgs};
 use crate::shapes::{LeftLedger, LeftLedgers};
 
 const EXAMPLES: &str = "\
-A worker writes what it has in hand. When it dies, whoever takes over reads that, does it, and is
-done with the ledger. It holds at most 64 KiB, and is kept for a day after its writer is gone.
+A ledger is a small record of a worker's work in progress, replicated to other members. If the
+worker dies, its successor reads the ledger, finishes the work, and deletes the ledger. A ledger
+holds at most 64 KiB, and is kept for one day after its writer is gone.
 
 Examples:
-  echo 'jobs 4711 4712' | muster ledger put web    other members hold it when this returns
-  muster ledger list                               whose writers are gone
-  muster ledger get m3 web                         what m3 had in hand
-  muster ledger done m3 web                        it is taken over";
+  echo 'jobs 4711 4712' | muster ledger put web    returns once the ledger is replicated
+  muster ledger list                               list the ledgers whose writers are gone
+  muster ledger get m3 web                         print m3's work in progress
+  muster ledger done m3 web                        delete it after taking over the work";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -31,27 +32,27 @@ pub(super) struct LedgerArgs {
 
 #[derive(Debug, Subcommand)]
 enum Action {
-    /// Write a ledger of this member, from standard input
+    /// Write a ledger of this member from standard input
     Put(PutArgs),
-    /// Print what a member wrote last; of one that is gone nothing newer is written after that
+    /// Print the latest contents of a ledger. If its writer is gone, they are final
     Get(WhichArgs),
-    /// List the ledgers whose writers are gone, and that nobody has taken over
+    /// List the ledgers whose writers are gone and that have not been deleted
     List(ListArgs),
-    /// Have nobody hold a ledger any more: what was in it is taken over
+    /// Delete a ledger after taking over its work
     Done(WhichArgs),
 }
 
 #[derive(Debug, Args)]
 struct PutArgs {
-    /// Its name; that of an app that is attached here: it belongs to the app
+    /// Name of the ledger. If a local app has the same name, the ledger belongs to that app
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
 
-    /// How many other members are to hold it; all others where there are fewer
+    /// Number of other members that store a copy; all of them if the cluster has fewer
     #[arg(long, value_name = "N", default_value_t = 2)]
     copies: usize,
 
-    /// Only in this life of the member
+    /// Write only if the local member is still this instance
     #[arg(long, value_name = "INSTANCE")]
     instance: Option<u64>,
 
@@ -61,7 +62,7 @@ struct PutArgs {
 
 #[derive(Debug, Args)]
 struct ListArgs {
-    /// Which; there is one choice so far
+    /// State of the writers; `dead` is the only value
     #[arg(long, value_name = "STATE", default_value = "dead", value_parser = ["dead"])]
     state: String,
 
@@ -71,19 +72,20 @@ struct ListArgs {
 
 #[derive(Debug, Args)]
 struct WhichArgs {
-    /// Who wrote it
+    /// Member that wrote the ledger
     #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
     member: String,
 
-    /// Its name
+    /// Name of the ledger
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
 
-    /// In this life of the member; without it the last that was left behind, or what is written now
+    /// Instance of the member [default: the latest ledger that was left behind, or else the current
+    /// one]
     #[arg(long, value_name = "INSTANCE")]
     instance: Option<u64>,
 
-    /// Of this attachment of the app of the same name; 0: written without one
+    /// Attachment number of the app with the same name; 0 for a ledger written without an app
     #[arg(long, value_name = "NUMBER")]
     attachment: Option<u64>,
 }
@@ -121,17 +123,17 @@ pub(super) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), F
 
 async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
     let mut body = Vec::new();
-    // One byte more than may be is enough to be refused.
+    // One byte over the limit is enough for the write to be rejected.
     let most = LEDGER_BYTES as u64 + 1;
     let read = std::io::stdin().take(most).read_to_end(&mut body);
-    read.map_err(|error| Failure::Message(format!("standard input cannot be read: {error}")))?;
+    read.map_err(|error| Failure::Message(format!("cannot read standard input: {error}")))?;
     let written = client.write_ledger(&args.name, &body, args.copies, args.instance);
     let written = written.await?;
     if args.output.output == Format::Json {
         return say_json(&written);
     }
     let others = match written.copies {
-        0 => "no other member is there to hold it".to_owned(),
+        0 => "not replicated, because there is no other member".to_owned(),
         1 => "1 other member holds it".to_owned(),
         many => format!("{many} other members hold it"),
     };
@@ -140,10 +142,13 @@ async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
 
 fn list(left: &LeftLedgers) -> Result<(), Failure> {
     for silent in &left.silent {
-        notice!("{} does not answer: it may know of more", printable(silent));
+        notice!(
+            "{} is not responding, so the list may be incomplete",
+            printable(silent)
+        );
     }
     if left.ledgers.is_empty() {
-        return say("No ledger is left behind.");
+        return say("No ledgers were left behind.");
     }
     let headings = [
         "MEMBER",

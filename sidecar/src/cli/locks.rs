@@ -1,4 +1,4 @@
-//! `muster locks`.
+//! `muster locks` and `muster explain --lock`.
 
 use std::time::{Duration, SystemTime};
 
@@ -13,18 +13,18 @@ use crate::shapes::{Lock, PastLock};
 
 const EXAMPLES: &str = "\
 Examples:
-  muster locks                         who has which, and how many wait
-  muster locks --take broker           the next one gets it once the command of its holder has ended
-  muster explain --lock broker         who had it, and why no more";
+  muster locks                         list the holders and the number of waiters
+  muster locks --take broker           revoke it; the next waiter gets it once the holder stops
+  muster explain --lock broker         show earlier holders, and why they lost it";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct LocksArgs {
-    /// Take a lock away from its holder
+    /// Revoke a lock from its holder
     #[arg(long, value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     take: Option<String>,
 
-    /// From the holder with this token only
+    /// Revoke it only if the holder has this fencing token
     #[arg(long, value_name = "TOKEN", requires = "take")]
     token: Option<u64>,
 
@@ -39,7 +39,7 @@ pub(super) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
             return say_json(&client.held_lock(name).await?);
         }
         return say(format!(
-            "{} is taken away: its holder hears so within a second.",
+            "Revoked {}; its holder is notified within a second.",
             printable(name)
         ));
     }
@@ -48,7 +48,7 @@ pub(super) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
         return say_json(&locks);
     }
     if locks.locks.is_empty() {
-        return say("Nobody holds a lock or waits for one.");
+        return say("No locks are held or requested.");
     }
     let headings = ["LOCK", "HOLDER", "SINCE", "TOKEN", "WAITING", "VALUE"];
     let mut table = Table::new(&headings);
@@ -77,7 +77,7 @@ fn row(lock: &Lock) -> Vec<Cell> {
     ]
 }
 
-/// Who has a lock, who had it before and why no more, and how long nobody had it.
+/// Prints the holder of a lock, its earlier holders, why they lost it, and the gaps between them.
 pub(super) async fn explain(
     client: &AsyncClient,
     name: &str,
@@ -94,13 +94,13 @@ fn story(lock: &Lock, now: SystemTime) -> Vec<String> {
     let name = printable(&lock.name);
     let mut lines = vec![match (&lock.holder, &lock.since) {
         (Some(holder), Some(since)) => format!(
-            "{name} is held beside {} since {since}, {} ago, with token {}; {} wait for it.",
+            "{name} has been held on {} since {since}, {} ago, with token {}; {} waiting.",
             printable(&holder.member),
             ago(since, now),
             lock.token.unwrap_or_default(),
             lock.waiting
         ),
-        _ => format!("{name} is free; {} wait for it.", lock.waiting),
+        _ => format!("{name} is free; {} waiting.", lock.waiting),
     }];
     let mut next = lock.since.as_deref();
     for past in &lock.past {
@@ -108,30 +108,30 @@ fn story(lock: &Lock, now: SystemTime) -> Vec<String> {
         next = Some(&past.since);
     }
     lines.push(format!(
-        "The coordinator knows of its holders since {}: of what was before it tells nothing.",
+        "The coordinator's record of holders begins at {}; earlier holders are unknown.",
         lock.known_since
     ));
     lines
 }
 
-/// One who had it, and how long nobody had it after that.
+/// Formats an earlier holder. `next` is the time at which the next holder acquired the lock.
 fn told(past: &PastLock, next: Option<&str>) -> String {
     let why = match &*past.reason {
-        "freed" => "it ended, or let go",
-        "taken-away" => "somebody took it away",
+        "freed" => "the holder exited or released it",
+        "taken-away" => "it was revoked",
         "not-renewed" => {
-            "it was renewed no more: its agent or host was gone or cut off, or its program did not \
-             read"
+            "its lease expired: the agent or host was down or cut off, or the program stopped \
+             reading"
         }
         other => other,
     };
     let free = next.and_then(|next| between(&past.until, next));
     let free = free.map_or(String::new(), |free| {
-        format!(". The next one had it {free} later")
+        format!(". The next holder acquired it {free} later")
     });
     let (since, until) = (&past.since, &past.until);
     let member = printable(&past.member);
-    format!("  {since} to {until}: beside {member}, until {why}{free}.")
+    format!("  {since} to {until}: held on {member}, until {why}{free}.")
 }
 
 fn between(from: &str, to: &str) -> Option<String> {

@@ -1,4 +1,4 @@
-//! `muster manual`: the help of all commands, as pages for `man`.
+//! `muster manual`: writes the help of all commands as man pages.
 
 use std::path::Path;
 use std::{fs, io};
@@ -32,7 +32,7 @@ fn write_pages(command: &Command, folder: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// What follows the options has lines that must stay as they are: examples and tables.
+/// Turns off line filling in the section after the options, which has examples and tables.
 fn as_written(page: &str) -> String {
     let Some((options, notes)) = page.split_once(".SH EXTRA\n") else {
         return page.to_owned();

@@ -1,4 +1,4 @@
-//! `muster members`.
+//! `muster members`: lists the members.
 
 use std::time::{Duration, SystemTime};
 
@@ -19,37 +19,37 @@ Examples:
   muster members --at-least 17 --timeout 1m
   muster members --output json | jq -r '.members[] | select(.state == \"alive\") | .addr'";
 
-/// How long the answer may take when the agent is as fresh as it is asked to be.
+/// The time allowed for the response, in addition to the wait for `--at-least` or `--consistent`.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct MembersArgs {
-    /// Only members in one of these states, separated by commas
+    /// Show only members in one of these states, separated by commas
     #[arg(long, value_delimiter = ',', value_parser = STATES)]
     state: Vec<String>,
 
-    /// Only the member with this name; given more than once, those with one of the names
+    /// Show only the member with this name; can be repeated
     #[arg(long)]
     name: Vec<String>,
 
-    /// Only members with this tag; with one of the values when a key is given more than once
+    /// Show only members with this tag; if a key is repeated, any of its values matches
     #[arg(long, value_name = "K=V", value_parser = super::tag::pair)]
     tag: Vec<(String, String)>,
 
-    /// Only members beside which this app runs; given more than once, one of these
+    /// Show only members that run this app; if repeated, any of the apps matches
     #[arg(long)]
     app: Vec<String>,
 
-    /// Wait until the agent knows this view or a later one
+    /// Wait until the agent has this view or a later one
     #[arg(long, value_name = "VIEW")]
     at_least: Option<u64>,
 
-    /// Have the agent ask the coordinator first: all that was decided before is shown
+    /// Check with the coordinator first, so that the list includes every committed verdict
     #[arg(long)]
     consistent: bool,
 
-    /// How long --at-least and --consistent may take, up to 5m
+    /// How long to wait for --at-least and --consistent, at most 5m
     #[arg(
         long, default_value = "10s", value_name = "DURATION",
         value_parser = humantime::parse_duration
@@ -78,8 +78,7 @@ pub(super) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), 
             let status: Status = client.ask(&question::status()).await?;
             if status.quorum == "lost" {
                 notice!(
-                    "too few voters are here to decide anything: each verdict is the last one \
-                     that was agreed. See `muster status`"
+                    "quorum is lost, so the verdicts shown may be out of date; see `muster status`"
                 );
             }
             Ok(())
@@ -114,7 +113,7 @@ fn filter(args: &MembersArgs) -> Vec<(String, String)> {
     query
 }
 
-/// The members as a table, with what was agreed about them if that fits.
+/// Builds the table. The columns VERDICT and VIEW are left out if the terminal is too narrow.
 fn table(members: &[Member], now: SystemTime, look: Look) -> Table {
     let whole = table_with(members, now, true);
     if whole.fits(look) {
@@ -130,7 +129,7 @@ fn table_with(members: &[Member], now: SystemTime, agreed: bool) -> Table {
         ],
         false => &["NAME", "ADDR", "STATE", ">SINCE", ">RTT", "~TAGS"],
     };
-    // A column of its own only where somebody has one.
+    // The APPS column appears only if some member has an app.
     let with_apps = members.iter().any(|member| !member.apps.is_empty());
     let mut headings = headings.to_vec();
     if with_apps {

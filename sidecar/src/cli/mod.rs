@@ -1,4 +1,4 @@
-//! The command line: what can be asked for, and who does it.
+//! The `muster` command line: argument parsing and dispatch.
 
 mod dev;
 mod table;
@@ -48,31 +48,31 @@ use crate::{daemon, settings};
 
 const EXAMPLES: &str = "\
 Examples:
-  muster dev                             a cluster of five on this machine, to play with
-  muster simulate crash                  how soon would everybody know of a killed process?
-  muster agent --name n1                 one member, on loopback
+  muster dev                             run a demo cluster of five members on this machine
+  muster simulate crash                  simulate how fast a killed process is detected
+  muster agent --name n1                 run one member, on loopback
   muster agent --name n2 --bind 10.0.0.2 --join 10.0.0.1:7946 --key-file keys
-  muster members --state unreachable     who is gone
-  muster explain n3                      why it is gone: who said so, and on what grounds
-  muster attach -- ./server              tell all at once when and how it ends
-  muster call n3 kill 4711               have a program there do it; \
-                                         `muster answer` says which
-  muster lock scheduler -- ./scheduler   one of all hosts runs it
+  muster members --state unreachable     list the members that do not respond
+  muster explain n3                      show why n3 was suspected or removed
+  muster attach -- ./server              notify all members when the server exits
+  muster call n3 kill 4711               send a request to `muster answer kill` on n3
+  muster lock scheduler -- ./scheduler   run the scheduler on only one host at a time
   muster watch --exec 'notify-send \"$MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME\"'
   curl --unix-socket /run/muster/muster.sock http://muster/v1/members
 
-Exit status: 0 done, 1 failed, 2 wrong usage or settings; of `attach` and `lock` that of their
-command; of the agent also 3 when another member answers for its name, 130 or 143 when a second
-signal (INT or TERM) ended it.";
+Exit status: 0 on success, 1 on failure, 2 for a usage error or invalid settings. `attach` and
+`lock` return the status of their command. The agent also exits with 3 if another live member has
+its name, and with 130 or 143 if a second INT or TERM signal terminates it.";
 
-/// Who is here, and who is gone? A sidecar that watches the members of a cluster and tells local
-/// processes over a UNIX socket.
+/// Cluster membership, failure detection and leader election, served to local processes over a UNIX
+/// socket.
 #[derive(Debug, Parser)]
 #[command(name = "muster", version, after_help = EXAMPLES, max_term_width = 100)]
 struct Cli {
-    /// Local socket of the agent [MUSTER_SOCKET; default: the usual places]
-    // The name and type of the agent's own flag, which takes the place of this one there. The
-    // variable is read by hand so that it does not look like a flag to the agent.
+    /// Path of the agent's socket [MUSTER_SOCKET; default: search the standard paths]
+    // This has the same name and type as the agent's `--socket` setting, which replaces it in
+    // `muster agent`. `run` reads the variable itself: if clap did, the agent would see it as a
+    // flag.
     #[arg(long, global = true, value_name = "PATH", value_hint = ValueHint::FilePath)]
     socket: Option<String>,
 
@@ -82,72 +82,72 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the sidecar: join the cluster, watch the others, serve the local socket
+    /// Run the agent: join the cluster, monitor other members, and serve the local API
     #[command(after_help = AGENT_EXAMPLES)]
     Agent(settings::Flags),
     /// Print the settings that an agent would start with, and the source of each
     Settings(show_settings::SettingsArgs),
-    /// Run a local cluster of real sidecars to play with: see them find each other, kill one
+    /// Run an interactive demo cluster of real agents on this machine
     Dev(dev::DevArgs),
-    /// Try settings and sizes on a virtual network: what would crashes, loss, partitions do?
+    /// Simulate crashes, packet loss and partitions on a virtual network
     Simulate(Box<simulate::SimulateArgs>),
-    /// Show the agent itself: who it is, how many it sees, how it fares
+    /// Show the status of the local agent and its cluster
     Status(status::StatusArgs),
-    /// List the members and what this agent believes of each
+    /// List the members and their states
     Members(members::MembersArgs),
-    /// Follow what happens to members, one line per event, or run a command for each
+    /// Print membership events as they happen, or run a command for each
     Watch(watch::WatchArgs),
-    /// Show who decides now, and in which epoch
+    /// Show the current coordinator and its epoch
     Coordinator(coordinator::CoordinatorArgs),
-    /// Say why a member was suspected or removed: who accused it, who was asked, what they found
+    /// Show the evidence for why a member was suspected or removed
     Explain(explain::ExplainArgs),
-    /// Show the neighbours on each ring: who watches this member and whom it watches
+    /// Show this member's buddies: the neighbours that it monitors and that monitor it
     Ring(ring::RingArgs),
-    /// Check from here what operators get wrong, and say what to do about it
+    /// Diagnose common problems on this host, and suggest fixes
     Doctor(doctor::DoctorArgs),
-    /// Make a key for a cluster, see who has which, and change the key of all without a pause
+    /// Generate, list and rotate encryption keys
     Keys(keys::KeysArgs),
     /// Show or change the tags that this member publishes
     Tag(tag::TagArgs),
-    /// Run a command as an app of this member: all are told at once when and how it ends
+    /// Run a command as an app of this member, and notify all members when it exits
     Attach(attach::AttachArgs),
-    /// Tell a member something now, and get its answer
+    /// Send a request to a member, and print its answer
     Call(call::CallArgs),
-    /// Run a command for each call of a topic: its output is the answer
+    /// Run a command for each call on a topic, and answer with its output
     Answer(answer::AnswerArgs),
-    /// Write what is in hand, and read what a dead member had in hand
+    /// Replicate work in progress, or read that of a dead member
     Ledger(ledger::LedgerArgs),
-    /// Run a command while this host has a lock for it: one process leads
+    /// Run a command while holding a cluster-wide lock
     Lock(lock::LockArgs),
-    /// Show who has which lock, or take one away
+    /// List the locks and their holders, or revoke a lock
     Locks(locks::LocksArgs),
     /// Join a cluster through one or more of its members
     Join(join::JoinArgs),
-    /// Have the coordinator remove a member that is gone
+    /// Remove a failed member from the cluster
     Remove(remove::RemoveArgs),
-    /// Rebuild a quorum that is lost for good: the last resort
+    /// Restore quorum after most voters are permanently lost (last resort)
     Recover(recover::RecoverArgs),
     /// Reload the agent's settings and keys, and report whether that succeeded
     #[command(after_help = reload::HELP)]
     Reload,
-    /// Say goodbye to the cluster and stop the agent; returns when the others know
+    /// Leave the cluster and stop the agent; returns once the other members are notified
     Leave,
     /// Print the version of this program
     Version,
     /// Print a completion script for a shell
     #[command(after_help = COMPLETION_EXAMPLES)]
     Completions {
-        /// The shell
+        /// Shell to generate the script for
         shell: Shell,
     },
-    /// Write the manual pages into a folder: one for each command
+    /// Write a man page for each command into a directory
     #[command(after_help = MANUAL_EXAMPLES)]
     Manual {
-        /// The folder; it is made if it is not there
+        /// Output directory; created if it does not exist
         #[arg(value_hint = ValueHint::DirPath)]
         folder: PathBuf,
     },
-    /// Removes the folder of `dev` when standard input ends.
+    /// Removes the temporary directory of `muster dev` when standard input is closed.
     #[command(hide = true, name = dev::JANITOR)]
     Janitor(dev::JanitorArgs),
 }
@@ -170,19 +170,21 @@ impl Command {
 }
 
 const AGENT_EXAMPLES: &str = "\
-Every setting has a flag, a variable and a name in the file: --probe-timeout-min,
-MUSTER_PROBE_TIMEOUT_MIN, probe_timeout_min. A flag counts before a variable, a variable before the
-file, the file before the preset.
+Every setting has a flag, an environment variable and a key in the settings file, for example
+--probe-timeout-min, MUSTER_PROBE_TIMEOUT_MIN and probe_timeout_min. Flags override variables,
+variables override the file, and the file overrides the preset.
 
 Examples:
-  muster agent                                     alone, on loopback, named after the host
+  muster agent                                     one member on loopback, named after the host
   muster agent --name n2 --bind 10.0.0.2 --join 10.0.0.1:7946 --key-file keys --tag zone=a
   MUSTER_NAME=n3 muster agent --config /etc/muster/muster.toml
 
-TERM and INT leave gracefully, a second one ends at once; HUP reloads log level, tags and keys.
+On TERM or INT the agent leaves the cluster gracefully; a second signal terminates it immediately.
+HUP reloads the log level, the tags and the keys.
 
-Exit status: 0 it left, 1 failed, 2 wrong usage or settings, 3 another live member has its name (a
-supervisor must not restart it then), 130 or 143 ended by a second signal, INT or TERM.";
+Exit status: 0 after leaving, 1 on failure, 2 for a usage error or invalid settings, 3 if another
+live member has the same name (do not restart it automatically), 130 or 143 after a second INT or
+TERM.";
 
 const COMPLETION_EXAMPLES: &str = "\
 Examples:
@@ -191,10 +193,10 @@ Examples:
   muster completions fish > ~/.config/fish/completions/muster.fish";
 
 const MANUAL_EXAMPLES: &str = "\
-Example, as root; after it `man muster` and `man muster-lock` show the pages:
+Example, as root. Afterwards, `man muster` and `man muster-lock` show the pages:
   muster manual /usr/local/share/man/man1";
 
-/// Why a command failed; shown after `muster: `.
+/// The error of a command. It is printed after `muster: `.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
     #[error("{}", words::of_error(.0))]
@@ -209,15 +211,15 @@ enum Failure {
     Simulate(#[from] simulate::SimulateError),
     #[error("{0}")]
     Message(String),
-    /// The reader of standard output went away, as `head` does: not an error.
+    /// The reader closed standard output, as `head` does. The command exits with status 0.
     #[error("standard output was closed")]
     ReaderGone,
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
-    /// All was said: this is the exit status.
-    #[error("ended with {0}")]
+    /// Exit with this status. Any message has already been printed.
+    #[error("exited with status {0}")]
     Ended(u8),
-    /// The process is to die by this signal, so that a calling shell stops as well.
+    /// Terminate by this signal, so that a calling shell stops as well.
     #[error("terminated by {0:?}")]
     Signalled(rustix::process::Signal),
 }
@@ -232,7 +234,7 @@ impl Failure {
 }
 
 impl From<io::Error> for Failure {
-    /// Of writing to standard output.
+    /// Treats the error as a failed write to standard output.
     fn from(error: io::Error) -> Failure {
         if error.kind() == io::ErrorKind::BrokenPipe {
             Failure::ReaderGone
@@ -293,9 +295,9 @@ fn run(cli: Cli) -> Result<(), Failure> {
         &cli.socket,
     ) {
         let text = if is_simulation {
-            "`muster simulate` asks no agent; --socket is for commands that ask one"
+            "`muster simulate` does not connect to an agent; remove --socket"
         } else {
-            "`muster dev` makes its own sockets; --socket is for commands that ask one agent"
+            "`muster dev` creates its own sockets; remove --socket"
         };
         Cli::command()
             .error(ErrorKind::ArgumentConflict, text)
@@ -355,11 +357,11 @@ fn ask(
 async fn leave(client: &AsyncClient) -> Result<(), Failure> {
     let name = client.status().await?.name;
     client.leave().await?;
-    say(format!("{name} has left the cluster and stops."))
+    say(format!("{name} has left the cluster and is stopping."))
 }
 
 fn completions(shell: Shell) -> Result<(), Failure> {
-    // The generators also offer what is hidden.
+    // clap_complete would also offer hidden commands.
     let whole = Cli::command();
     let shown = whole
         .get_subcommands()
@@ -373,10 +375,10 @@ fn completions(shell: Shell) -> Result<(), Failure> {
     output::write(&script)
 }
 
-/// The choice of every listing.
+/// The `--output` flag that all listing commands share.
 #[derive(Debug, Args)]
 struct OutputArgs {
-    /// How to print: for people, or the API's document
+    /// Output format
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
 }

@@ -1,4 +1,4 @@
-//! Standard output, and how values are shown on it.
+//! Writes to standard output and standard error, and formats values for them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,13 +13,13 @@ use super::Failure;
 use super::table::Tone;
 use crate::shapes::App;
 
-/// How a listing is printed.
+/// The output format of a listing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub(super) enum Format {
-    /// For people
+    /// Human-readable text
     #[default]
     Table,
-    /// For programs
+    /// Machine-readable JSON
     Json,
 }
 
@@ -52,12 +52,12 @@ pub(super) fn say(text: impl AsRef<str>) -> Result<(), Failure> {
     write(format!("{}\n", text.as_ref()).as_bytes())
 }
 
-/// Returns once nobody can read standard output any more: who only writes now and then would learn
-/// it with the next line, which may never come.
+/// Returns when the reader closes standard output. A command that prints rarely would otherwise
+/// notice only on its next write, which may never come.
 pub(super) async fn reader_gone() {
     let gone = smol::unblock(|| {
         let out = io::stdout();
-        // No event is asked for: only the end of the other side, or an error, is told.
+        // With no requested events, poll reports only POLLHUP and POLLERR.
         let mut looked_at = [PollFd::new(&out, PollFlags::empty())];
         retry_on_intr(|| poll(&mut looked_at, None)).is_ok()
     });
@@ -66,7 +66,7 @@ pub(super) async fn reader_gone() {
     }
 }
 
-/// Writes lines, all at once.
+/// Writes all lines in a single write.
 pub(super) fn say_lines(lines: &[String]) -> Result<(), Failure> {
     if lines.is_empty() {
         Ok(())
@@ -75,14 +75,15 @@ pub(super) fn say_lines(lines: &[String]) -> Result<(), Failure> {
     }
 }
 
-/// Writes a document of the API, indented.
+/// Writes indented JSON.
 pub(super) fn say_json(document: &impl Serialize) -> Result<(), Failure> {
-    let json = serde_json::to_string_pretty(document)
-        .map_err(|error| Failure::Message(format!("cannot write the answer as JSON: {error}")))?;
+    let json = serde_json::to_string_pretty(document).map_err(|error| {
+        Failure::Message(format!("cannot format the response as JSON: {error}"))
+    })?;
     say(json)
 }
 
-/// The tone of a state's or verdict's word, or of an event's less `member-`.
+/// The tone for a state, a verdict, or an event type without its `member-` prefix.
 pub(super) fn tone_of(state: &str) -> Tone {
     match state {
         "alive" | "reachable" | "up" | "app-up" | "quorum-regained" | "self-readmitted" => {
@@ -95,7 +96,7 @@ pub(super) fn tone_of(state: &str) -> Tone {
     }
 }
 
-/// A round-trip time with three digits at least: `0.214 ms`, `12.3 ms`.
+/// Formats a round-trip time with at least three digits: `0.214 ms`, `12.3 ms`.
 pub(super) fn rtt(micros: Option<u64>) -> String {
     match micros {
         None => "-".to_owned(),
@@ -104,7 +105,7 @@ pub(super) fn rtt(micros: Option<u64>) -> String {
     }
 }
 
-/// How long ago an RFC 3339 time was, in its two largest units; the text itself when it is none.
+/// Formats the time elapsed since an RFC 3339 timestamp. Returns invalid input unchanged.
 pub(super) fn ago(time: &str, now: SystemTime) -> String {
     match humantime::parse_rfc3339(time) {
         Ok(then) => rough(now.duration_since(then).unwrap_or_default()),
@@ -112,7 +113,7 @@ pub(super) fn ago(time: &str, now: SystemTime) -> String {
     }
 }
 
-/// A duration in its two largest units, from seconds on: `4s`, `3m 12s`, `2d 5h`.
+/// Formats a duration in its two largest units, down to seconds: `4s`, `3m 12s`, `2d 5h`.
 pub(super) fn rough(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let units = [("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)];
@@ -131,7 +132,7 @@ pub(super) fn rough(duration: Duration) -> String {
     parts.join(" ")
 }
 
-/// Apps by name, each with what is not as it should be: its health, or how it ended; none is `-`.
+/// Lists apps by name, with their health unless it is passing, or how they ended. `-` if empty.
 pub(super) fn apps(apps: &BTreeMap<String, App>) -> String {
     let shown: Vec<String> = apps
         .iter()
@@ -163,7 +164,7 @@ fn remark(app: &App) -> Option<String> {
     })
 }
 
-/// Tags as `key=value`, separated by spaces; none is `-`.
+/// Formats tags as `key=value`, separated by spaces. `-` if empty.
 pub(super) fn tags<'a>(tags: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {
     let shown: Vec<String> = tags
         .into_iter()

@@ -1,4 +1,4 @@
-//! `muster recover`.
+//! `muster recover`: restores quorum after most voters are permanently lost.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::Duration;
@@ -12,28 +12,28 @@ use super::{Failure, words};
 use crate::shapes::{Member, Status};
 
 const EXAMPLES: &str = "\
-For when most voters are gone for good: their disks are lost and they never come back. The member
-that is asked votes alone at first, and the cluster goes on from the last view that it knows. If
-the other voters live elsewhere, cut off, there will be two clusters of one name, each with its
-coordinator.
+Use this only if a majority of the voters is permanently lost, for example with their disks. The
+local member becomes the only voter at first, and the cluster continues from the last view that this
+member has. If the other voters are in fact alive behind a network partition, the result is two
+clusters with the same name, each with its own coordinator.
 
-It is refused while the quorum is held, when a named survivor does not answer, when a member that
-answers is not named, and when another one knows a later view.
+The command fails if the cluster has quorum, if a listed survivor does not respond, if a member that
+responds is not listed, or if another member has a later view.
 
 Example:
   muster recover --survivors n1,n2";
 
-/// How long the new coordinator may take.
+/// How long to wait for the new coordinator.
 const TAKES_OFFICE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RecoverArgs {
-    /// All members that answer, the one asked included, separated by commas
+    /// All members that still respond, including this one, separated by commas
     #[arg(long, required = true, value_delimiter = ',', value_name = "NAMES")]
     survivors: Vec<String>,
 
-    /// Do it without asking
+    /// Do not ask for confirmation
     #[arg(long)]
     yes: bool,
 }
@@ -48,33 +48,36 @@ pub(super) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), 
     client.recover(&args.survivors).await?;
     match client.coordinator(Some(TAKES_OFFICE)).await {
         Ok(coordinator) => say(format!(
-            "The quorum is rebuilt: {} decides, epoch {}.",
+            "Quorum is restored: {} is the coordinator, in epoch {}.",
             printable(&coordinator.name),
             coordinator.epoch
         )),
         Err(Error::Refused(problem)) => say(format!(
-            "The quorum is being rebuilt, but nobody took office yet ({}); look with `muster status`.",
+            "Recovery has started, but there is no coordinator yet ({}); check `muster status`.",
             printable(&words::of_commands(&problem.detail))
         )),
         Err(error) => Err(error.into()),
     }
 }
 
-/// What would be done, to whom, and what speaks against it.
+/// Describes what recovery would do to each member, and what would make the agent reject it.
 fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -> Vec<String> {
     let (name, cluster) = (printable(&status.name), printable(&status.cluster));
-    let title = format!("RECOVER A LOST QUORUM of cluster {cluster}, at {name}");
+    let title = format!("RECOVER LOST QUORUM of cluster {cluster}, on {name}");
     let voters = match status.voters.len() {
-        0 => "nobody is known to vote".to_owned(),
-        _ => format!("until now {} vote", printable(&status.voters.join(", "))),
+        0 => "no voters are known".to_owned(),
+        _ => format!(
+            "the current voters are {}",
+            printable(&status.voters.join(", "))
+        ),
     };
     let mut lines = vec![
         look.paint(&title, Tone::Bad),
         format!(
-            "The quorum is {}, at view {} and epoch {}; {voters}.",
+            "Quorum is {}, at view {} and epoch {}; {voters}.",
             status.quorum, status.view, status.epoch
         ),
-        format!("{name} would vote alone at first; who is given up is removed once it decides."),
+        format!("{name} would become the only voter at first, and remove the abandoned members."),
         String::new(),
     ];
     let mut table = Table::new(&["NAME", "ADDR", "STATE", "VERDICT", "WOULD BE"]);
@@ -84,9 +87,9 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
         let answers = matches!(&*member.state, "alive" | "suspect" | "degraded");
         let (word, tone) = match (named, answers) {
             (true, true) => ("a survivor", Tone::Good),
-            (true, false) => ("a survivor, but does not answer: refused", Tone::Bad),
-            (false, true) => ("given up, but answers: refused", Tone::Bad),
-            (false, false) => ("given up", Tone::Warning),
+            (true, false) => ("a survivor, but is not responding: rejected", Tone::Bad),
+            (false, true) => ("abandoned, but is responding: rejected", Tone::Bad),
+            (false, false) => ("abandoned", Tone::Warning),
         };
         table.row([
             Cell::new(&member.name, Tone::Strong),
@@ -100,7 +103,7 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
     let is_known = |name: &&String| members.iter().any(|member| member.name == **name);
     for name in survivors.iter().filter(|name| !is_known(name)) {
         let text = format!(
-            "{} is not known here: it would be refused.",
+            "{} is not a known member, so recovery would be rejected.",
             printable(name)
         );
         lines.push(look.paint(&text, Tone::Bad));
@@ -109,19 +112,19 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
     lines
 }
 
-/// Has the operator type the cluster's name: a `y` is typed too fast.
+/// Asks the operator to type the cluster's name, because `y` is too easy to type by mistake.
 fn confirm(cluster: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::Message(
-            "nothing was done: without a terminal to ask on, --yes must say that the others are \
-             gone for good"
+            "nothing was changed: there is no terminal to ask for confirmation; pass --yes to \
+             confirm that the other voters are permanently lost"
                 .to_owned(),
         ));
     }
     let mut out = io::stdout().lock();
     write!(
         out,
-        "If the others live elsewhere, there will be two clusters. Type {} to go on: ",
+        "If the other voters are still alive, there will be two clusters. Type {} to continue: ",
         printable(cluster)
     )?;
     out.flush()?;
@@ -131,7 +134,9 @@ fn confirm(cluster: &str) -> Result<(), Failure> {
     if line.trim() == cluster {
         return Ok(());
     }
-    Err(Failure::Message("nothing was done".to_owned()))
+    Err(Failure::Message(
+        "cancelled; nothing was changed".to_owned(),
+    ))
 }
 
 #[cfg(test)]

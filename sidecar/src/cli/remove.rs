@@ -1,4 +1,4 @@
-//! `muster remove`.
+//! `muster remove`: asks the coordinator to remove a member.
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
@@ -9,10 +9,10 @@ use super::output::say;
 use super::table::printable;
 
 const EXAMPLES: &str = "\
-Members that are gone are removed by themselves; this is for those that nobody wants to wait for. It
-goes through the coordinator and returns when it is decided. A removed member that is still alive
-learns of it and comes back as a new life. The coordinator does not remove itself, --force or not:
-run `muster leave` there, or stop it, and its successor decides.
+Failed members are removed automatically; use this command if you do not want to wait. It asks the
+coordinator, and returns once the removal is committed. A removed member that is still alive rejoins
+as a new instance. The coordinator cannot be removed, even with --force: run `muster leave` on its
+host, or stop it so that its successor removes it.
 
 Examples:
   muster remove n3
@@ -21,11 +21,11 @@ Examples:
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct RemoveArgs {
-    /// The member
+    /// Name of the member
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
 
-    /// Remove it although it answers; not the coordinator
+    /// Remove the member even if it responds, unless it is the coordinator
     #[arg(long)]
     force: bool,
 }
@@ -33,5 +33,5 @@ pub(super) struct RemoveArgs {
 pub(super) async fn run(client: &AsyncClient, args: &RemoveArgs) -> Result<(), Failure> {
     let removed = client.remove(&args.name, args.force).await?;
     let name = printable(&removed.name);
-    say(format!("{name} is removed: view {}.", removed.view))
+    say(format!("Removed {name} in view {}.", removed.view))
 }

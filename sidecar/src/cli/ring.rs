@@ -1,4 +1,4 @@
-//! `muster ring`.
+//! `muster ring`: shows the local member's buddies and links.
 
 use clap::Args;
 use muster_client::AsyncClient;
@@ -9,9 +9,10 @@ use super::{Failure, OutputArgs};
 use crate::shapes::{Link, Neighbour, Rings};
 
 const EXPLANATION: &str = "\
-On each ring this member probes its successor and is probed by its predecessor; an exchange proves
-both alive. All neighbours together are its buddies. Links are idle streams whose end tells at once
-that a process may be gone; where one is down, probes alone watch.
+On each ring, this member probes its successor and is probed by its predecessor. One exchange proves
+that both are alive. The neighbours on all rings are the member's buddies. A link is an idle TCP
+connection to a buddy, which closes immediately if the buddy's process dies. While a link is down,
+only probes monitor that buddy.
 
 Example:
   muster ring --output json | jq -r '.buddies[]'";

@@ -1,4 +1,4 @@
-//! `muster status`.
+//! `muster status`: shows the local agent's status, or runs a health check.
 
 use std::fmt;
 use std::time::Duration;
@@ -14,22 +14,22 @@ use crate::shapes::{Dropped, STATES, Seed, Status};
 const EXAMPLES: &str = "\
 Examples:
   muster status --output json | jq .members.alive
-  muster status --quiet && ./serve       serve only beside a member of a cluster that can decide
+  muster status --quiet && ./serve       start the server only if the member is ready
 
-Exit status with --quiet: 0 this is a member of the agreed view and the quorum is held; 1 it is
-not, or no agent answers. With --alive: 0 the agent gets on, whatever became of the
-quorum; 1 it does not, or none answers, and it is to be started anew. Why not is told on standard
-error.";
+Exit status with --quiet: 0 if this member is in the agreed view and the cluster has quorum,
+otherwise 1. With --alive: 0 if the agent is making progress, with or without quorum, otherwise 1;
+restart the agent in that case. Both checks fail if no agent responds, and print the reason for a
+failure to standard error.";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct StatusArgs {
     #[command(flatten)]
     output: OutputArgs,
-    /// Print nothing: the exit status says whether this member is ready (GET /readyz)
+    /// Readiness check: print nothing, and exit with 0 if this member is ready (GET /readyz)
     #[arg(long, conflicts_with = "output")]
     quiet: bool,
-    /// Print nothing: the exit status says whether the agent gets on (GET /healthz)
+    /// Liveness check: print nothing, and exit with 0 if the agent is working (GET /healthz)
     #[arg(long, conflicts_with_all = ["output", "quiet"])]
     alive: bool,
 }
@@ -48,7 +48,7 @@ pub(super) async fn run(client: &AsyncClient, args: &StatusArgs) -> Result<(), F
     }
 }
 
-/// The status as a card: a title, then one fact on each line.
+/// Formats the status as a title followed by one labelled row per fact.
 fn card(status: &Status, look: Look) -> Vec<String> {
     let name = look.paint(&printable(&status.name), Tone::Strong);
     let title = format!(
@@ -82,13 +82,16 @@ fn card(status: &Status, look: Look) -> Vec<String> {
     fact("coordinator", coordinator(status));
     fact("view", view(status));
     if let Some(conflict) = &status.conflict {
-        let text =
-            format!("a cluster of the same name was met and is kept apart, history {conflict}");
+        let text = format!(
+            "found a separate cluster with the same name and history {conflict}; dissolve one of \
+             the two"
+        );
         fact("conflict", look.paint(&text, Tone::Bad));
     }
     if status.memory_failed {
-        let text = "saving failed: this member votes no more until it is restarted; see its log";
-        fact("memory", look.paint(text, Tone::Bad));
+        let text = "a write to the data directory failed; this member does not vote until it is \
+            restarted (see its log)";
+        fact("storage", look.paint(text, Tone::Bad));
     }
     fact("members", counts(status, look));
     fact("health", health(status.health, look));
@@ -99,7 +102,7 @@ fn card(status: &Status, look: Look) -> Vec<String> {
             .map(|name| printable(name))
             .collect();
         let text = format!(
-            "what an earlier release does not understand waits until these voters are upgraded: {}",
+            "new features are disabled until these voters are upgraded: {}",
             names.join(", ")
         );
         fact("held back", look.paint(&text, Tone::Warning));
@@ -140,7 +143,7 @@ fn card(status: &Status, look: Look) -> Vec<String> {
 /// How many more voters may fail, in a cluster that has quorum.
 pub(super) struct FaultTolerance {
     pub(super) now: u64,
-    /// If all voters worked.
+    /// The value when all voters are working.
     pub(super) full: u64,
 }
 
@@ -214,11 +217,11 @@ fn health(score: u8, look: Look) -> String {
     let (word, tone) = match score {
         0 => ("fine", Tone::Good),
         1..=3 => (
-            "slow at times: it waits longer before it blames others",
+            "occasionally slow, so it waits longer before it suspects others",
             Tone::Warning,
         ),
         _ => (
-            "starved or badly connected: it trusts itself little",
+            "short of CPU or poorly connected, so it waits much longer before it suspects others",
             Tone::Bad,
         ),
     };

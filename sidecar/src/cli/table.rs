@@ -1,4 +1,4 @@
-//! Columns of text that fit the terminal.
+//! Text tables that fit the width of the terminal.
 
 use std::io::{self, IsTerminal};
 
@@ -6,27 +6,26 @@ use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
 use crate::log::is_unseen;
 
-/// Between two columns.
+/// The space between two columns.
 const GAP: &str = "  ";
 
-/// A flexible column is never made narrower than this.
+/// The minimum width to which the flexible column is truncated.
 const NARROWEST: usize = 8;
 
-/// What a text means, which is shown as a colour where there is one.
+/// The meaning of a piece of text, which selects its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Tone {
-    /// Nothing special.
     #[default]
     Plain,
-    /// A heading or a name to look at.
+    /// A heading or an important name.
     Strong,
-    /// Of less interest.
+    /// Secondary information.
     Faint,
-    /// All is well.
+    /// Healthy.
     Good,
-    /// In doubt.
+    /// Suspect or degraded.
     Warning,
-    /// Gone.
+    /// Failed.
     Bad,
 }
 
@@ -44,23 +43,23 @@ impl Tone {
     }
 }
 
-/// How text may look where it goes to.
+/// The capabilities of the output device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Look {
-    /// Whether to send colours.
+    /// Whether to write colour escape sequences.
     pub(super) colour: bool,
-    /// Columns of the terminal; none when the text goes elsewhere and must not be cut.
+    /// The width of the terminal, or `None` if the output is not a terminal and is never truncated.
     pub(super) width: Option<usize>,
 }
 
 impl Look {
-    /// Neither colour nor width: what a file or a pipe gets.
+    /// No colour and no width limit, for files and pipes.
     pub(super) const PLAIN: Look = Look {
         colour: false,
         width: None,
     };
 
-    /// How standard output may look: colour only on a terminal and without `NO_COLOR`.
+    /// Detects the capabilities of standard output. Colour needs a terminal, and no `NO_COLOR`.
     pub(super) fn of_stdout() -> Look {
         if !io::stdout().is_terminal() {
             return Look::PLAIN;
@@ -76,7 +75,7 @@ impl Look {
         }
     }
 
-    /// `text` in the colour of `tone`, or as it is.
+    /// Returns `text` in the colour of `tone`, or unchanged if colour is off.
     pub(super) fn paint(self, text: &str, tone: Tone) -> String {
         if !self.colour || tone == Tone::Plain || text.is_empty() {
             return text.to_owned();
@@ -84,7 +83,7 @@ impl Look {
         format!("\x1b[{}m{text}\x1b[0m", tone.code())
     }
 
-    /// Cells one after the other without gaps, cut with `…` at the width.
+    /// Concatenates cells without gaps, and truncates the line with `…` at the terminal's width.
     pub(super) fn line(self, cells: &[Cell]) -> String {
         let mut line = String::new();
         let mut room = self.width.unwrap_or(usize::MAX);
@@ -101,7 +100,7 @@ impl Look {
     }
 }
 
-/// One cell: its text and its tone.
+/// A piece of text and its tone.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Cell {
     text: String,
@@ -109,7 +108,7 @@ pub(super) struct Cell {
 }
 
 impl Cell {
-    /// A cell with a tone. Characters that would move the cursor are replaced.
+    /// Creates a cell. Control characters are replaced, as by [`printable`].
     pub(super) fn new(text: impl AsRef<str>, tone: Tone) -> Cell {
         Cell {
             text: printable(text.as_ref()),
@@ -117,14 +116,14 @@ impl Cell {
         }
     }
 
-    /// A cell without a tone.
+    /// Creates a cell without colour.
     pub(super) fn plain(text: impl AsRef<str>) -> Cell {
         Cell::new(text, Tone::Plain)
     }
 }
 
-/// Rows under headings. All columns are as wide as their widest cell but one, the flexible column,
-/// which is cut with `…` when the row would not fit.
+/// A table with headings. Each column is as wide as its widest cell. One column may be flexible,
+/// and is truncated with `…` if the table would not fit.
 #[derive(Clone, Debug)]
 pub(super) struct Table {
     headings: Vec<String>,
@@ -151,14 +150,14 @@ impl Table {
         }
     }
 
-    /// Adds a row; cells that are missing at its end are empty.
+    /// Adds a row. Missing cells at its end are empty.
     pub(super) fn row(&mut self, cells: impl IntoIterator<Item = Cell>) {
         let mut row: Vec<Cell> = cells.into_iter().collect();
         row.resize(self.headings.len(), Cell::default());
         self.rows.push(row);
     }
 
-    /// The lines of the table, headings first, without line ends.
+    /// Renders the table, headings first, as lines without newlines.
     pub(super) fn lines(&self, look: Look) -> Vec<String> {
         let widths = self.widths(look.width);
         let headings: Vec<Cell> = self
@@ -172,7 +171,7 @@ impl Table {
             .collect()
     }
 
-    /// Whether it fits without losing more than the end of its flexible column.
+    /// Whether the table fits if only its flexible column is truncated.
     pub(super) fn fits(&self, look: Look) -> bool {
         let widths = self.widths(look.width);
         let total = widths.iter().sum::<usize>() + GAP.len() * widths.len().saturating_sub(1);
@@ -225,7 +224,7 @@ impl Table {
     }
 }
 
-/// `text` cut to at most `width` columns, with `…` as its last one when something is missing.
+/// Truncates `text` to at most `width` columns, ending in `…` if anything was cut.
 pub(super) fn shorten(text: &str, width: usize) -> String {
     if text.width() <= width {
         return text.to_owned();
@@ -246,8 +245,8 @@ pub(super) fn shorten(text: &str, width: usize) -> String {
     kept
 }
 
-/// `text` without anything that a terminal would obey: control characters and those that change
-/// the direction of writing become `�`. Those that join letters are part of the text.
+/// Makes untrusted text safe for a terminal: control characters and bidirectional overrides become
+/// `�`. The zero-width joiner and non-joiner are kept, because some scripts need them.
 pub(super) fn printable(text: &str) -> String {
     let joins = |letter: char| matches!(letter, '\u{200c}' | '\u{200d}');
     let obeyed = |letter: char| is_unseen(letter) && !joins(letter);

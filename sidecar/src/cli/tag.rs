@@ -1,4 +1,4 @@
-//! `muster tag`.
+//! `muster tag`: lists and changes the local member's tags.
 
 use clap::{Args, Subcommand};
 use muster_client::AsyncClient;
@@ -9,7 +9,8 @@ use super::{Failure, OutputArgs};
 use crate::shapes::Member;
 
 const EXAMPLES: &str = "\
-Tags are small key/values (64 of them, 1 KiB together) that all members see in `muster members`.
+Tags are key-value pairs that all members see in `muster members`. A member can have up to 64 tags,
+with a total size of 1 KiB.
 
 Examples:
   muster tag set zone=a role=db
@@ -29,23 +30,23 @@ enum TagCommand {
     List(OutputArgs),
     /// Set one or more tags
     Set {
-        /// Key and value; the value may be empty
+        /// Tags to set; a value may be empty
         #[arg(required = true, value_name = "K=V", value_parser = pair)]
         tags: Vec<(String, String)>,
     },
     /// Remove one or more tags
     Remove {
-        /// The keys
+        /// Keys of the tags to remove
         #[arg(required = true, value_name = "K")]
         keys: Vec<String>,
     },
 }
 
-/// `key=value`, split at the first `=`.
+/// Parses `key=value`, split at the first `=`.
 pub(super) fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err("a tag is given as KEY=VALUE".to_owned()),
+        _ => Err("expected KEY=VALUE".to_owned()),
     }
 }
 

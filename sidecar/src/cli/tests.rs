@@ -31,7 +31,7 @@ fn the_socket_may_stand_before_or_after_the_command() {
 fn the_agent_takes_its_own_flags() {
     let cli = parse("muster agent --socket /s --name n1 --join 127.0.0.1:1 --join 127.0.0.1:2");
     assert!(matches!(
-        cli.expect("all are flags of the agent").command,
+        cli.expect("the agent's flags are valid").command,
         Command::Agent(_)
     ));
 }

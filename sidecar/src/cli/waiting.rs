@@ -1,14 +1,14 @@
-//! Waiting for an agent that does not answer yet.
+//! Retries requests while the agent is starting or restarting.
 
 use std::time::{Duration, Instant};
 
 use muster_client::Error;
 use smol::Timer;
 
-/// The pause between two looks for an agent that is waited for.
+/// The interval between attempts to reach the agent.
 pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Whether an agent that starts, or starts anew, is reason enough for it.
+/// Whether the error may be caused by an agent that is starting or restarting.
 pub(super) fn may_pass(error: &Error) -> bool {
     matches!(
         error,
@@ -16,7 +16,7 @@ pub(super) fn may_pass(error: &Error) -> bool {
     )
 }
 
-/// Asks again until an agent answers, or for so long.
+/// Retries `ask` after transient errors, for up to `wait`.
 pub(super) async fn once_there<T>(
     wait: Duration,
     ask: impl AsyncFn() -> Result<T, Error>,

@@ -1,4 +1,4 @@
-//! `muster watch`.
+//! `muster watch`: prints events, or runs a command for each.
 
 use std::io::{self, Write};
 use std::path::Path;
@@ -15,18 +15,18 @@ use super::{Failure, words};
 use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
 
 const EXAMPLES: &str = "\
-The stream survives a restart of the agent: it goes on after the last cursor, and when events were
-lost on the way it shows `reset` with the members as they are now.
+The command reconnects if the agent restarts, and resumes after the last cursor. If events were
+missed, it prints a `reset` event with the current member list.
 
-A command of --exec runs through `sh -c`, one at a time and in order, with the event as JSON on
-standard input and MUSTER_EVENT_TYPE, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW,
-MUSTER_EPOCH, MUSTER_CURSOR and MUSTER_SOCKET in its environment (no member, view and epoch for
-`reset`).
+--exec runs its command with `sh -c`, for one event at a time and in order. The event is passed as
+JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
+except for `reset`, MUSTER_MEMBER_NAME, MUSTER_MEMBER_ADDR, MUSTER_VIEW and MUSTER_EPOCH. Events
+about an app also set MUSTER_APP.
 
 Examples:
   muster watch
   muster watch --types member-dead,member-left --output json
-  muster watch --types member-dead --count 1       wait for the next death
+  muster watch --types member-dead --count 1       wait until a member dies
   muster watch --since 1767323045678901.42
   muster watch --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> /var/log/members'";
 
@@ -37,15 +37,15 @@ pub(super) struct WatchArgs {
     #[arg(long, value_name = "CURSOR")]
     since: Option<String>,
 
-    /// Only events of these types, separated by commas; `reset` always comes
+    /// Show only these event types, separated by commas; `reset` is always shown
     #[arg(long, value_delimiter = ',', value_parser = EVENT_TYPES)]
     types: Vec<String>,
 
-    /// End after so many events; `reset` is none
+    /// Exit after N events, not counting `reset`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
 
-    /// Wait for the agent when none answers yet
+    /// Wait for the agent if it is not running yet
     #[arg(long)]
     wait: bool,
 
@@ -53,7 +53,7 @@ pub(super) struct WatchArgs {
     #[arg(long, value_name = "CMD", conflicts_with = "output")]
     exec: Option<String>,
 
-    /// How to print: a line for people, or one JSON document a line
+    /// Output format; JSON is printed as one document per line
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
 }
@@ -61,7 +61,7 @@ pub(super) struct WatchArgs {
 pub(super) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
     let unread = async {
         match args.exec {
-            // What a command does may matter without a reader.
+            // With --exec, the commands matter even if nobody reads their output.
             Some(_) => std::future::pending().await,
             None => reader_gone().await,
         }
@@ -74,7 +74,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
     let (client, mut events) = match open(socket, args).await {
         Err(error) if args.wait && may_pass(&error) => {
             let why = words::of_error(&error);
-            notice!("{why}\nmuster: waiting for one");
+            notice!("{why}\nmuster: waiting for an agent");
             once_there(Duration::MAX, async || open(socket, args).await).await?
         }
         opened => opened?,
@@ -90,13 +90,13 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
             }
             Ok(News::Lost(None)) => {
                 let socket = client.socket().display();
-                say_lost(&format!("the agent at {socket} ended the stream"));
+                say_lost(&format!("the agent at {socket} closed the stream"));
             }
             Ok(News::Lost(Some(error))) => say_lost(&words::of_error(&error)),
             Err(error) if may_pass(&error) => say_lost(&words::of_error(&error)),
             Ok(News::Back) => {
                 let cursor = events.cursor().unwrap_or_default();
-                notice!("connected again, going on after cursor {cursor}");
+                notice!("reconnected, resuming after cursor {cursor}");
             }
             Err(error) => return Err(error.into()),
         }
@@ -104,17 +104,17 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
 }
 
 fn say_lost(why: &str) {
-    notice!("{why}; waiting for it to come back");
+    notice!("{why}; waiting to reconnect");
 }
 
-/// The agent, and its events after a cursor.
+/// Connects to the agent and opens its event stream.
 async fn open(
     socket: Option<&Path>,
     args: &WatchArgs,
 ) -> Result<(AsyncClient, AsyncEvents), Error> {
     let client = AsyncClient::find(socket)?;
-    // A cursor from the start: without it, events between a loss of the connection before the
-    // first event and the next connection would be lost without a word.
+    // Always start from a cursor. Otherwise, if the connection broke before the first event, the
+    // events until the reconnect would be lost silently.
     let cursor = match &args.since {
         Some(since) => since.clone(),
         None => cursor_of(&client).await?,
@@ -124,15 +124,15 @@ async fn open(
     Ok((client, events))
 }
 
-/// The end of the agent's stream of events as it is now.
+/// Returns the cursor of the agent's latest event.
 pub(super) async fn cursor_of(client: &AsyncClient) -> Result<String, Error> {
-    // One member of possibly many: only the cursor is wanted.
+    // Only the cursor is needed, so filter the list down to one member.
     let name = client.status().await?.name;
     Ok(client.members(&[("name", &name)]).await?.cursor)
 }
 
-/// Counts an event; whether it was the last one that was asked for. A `reset` may come at any time,
-/// so it does not count.
+/// Counts an event against `--count`, and returns whether it was the last. A `reset` can arrive at
+/// any time, so it is not counted.
 fn was_last(message: &Message, left: &mut Option<u64>) -> bool {
     if message.event != RESET {
         *left = left.map(|left| left - 1);
@@ -153,7 +153,7 @@ fn print(text: &str) -> Result<(), Failure> {
     Ok(writeln!(io::stdout(), "{text}")?)
 }
 
-/// An event in one line; a `reset` has one more for each member.
+/// Formats an event as one line. A `reset` has an additional line for each member.
 fn lines(message: &Message, look: Look) -> Vec<String> {
     if message.event == RESET {
         if let Ok(reset) = serde_json::from_str::<Reset>(&message.data) {
@@ -162,7 +162,7 @@ fn lines(message: &Message, look: Look) -> Vec<String> {
     } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
         return vec![event_line(&event, look)];
     }
-    // An event of a later version, without a member: better shown raw than not at all.
+    // An event from a later release may have no member. Print it raw instead of dropping it.
     vec![format!(
         "{} {}",
         printable(&message.event),
@@ -203,7 +203,7 @@ fn reset_lines(reset: &Reset, look: Look) -> Vec<String> {
     lines
 }
 
-/// What belongs to an event's type as ` key=value`, in the order of the API.
+/// Formats the type-specific fields of an event as ` key=value`, in the order of the API.
 pub(super) fn details(details: &Details) -> String {
     let grounds = details.grounds.as_ref();
     let names = |list: Option<&Vec<String>>| {
@@ -265,13 +265,13 @@ fn execute(command: &str, message: &Message, socket: &Path) -> Result<(), Failur
         .spawn()
         .map_err(cannot_run)?;
     if let Some(mut input) = child.stdin.take() {
-        // A command need not read its input: a closed pipe is none of our business.
+        // The command need not read its input, so a closed pipe is not an error.
         let _ = writeln!(input, "{}", message.data);
     }
     let status = child.wait().map_err(cannot_run)?;
     if !status.success() {
         let cursor = message.id.as_deref().unwrap_or("-");
-        notice!("the command ended with {status} for the event at cursor {cursor}");
+        notice!("the command failed ({status}) for the event at cursor {cursor}");
     }
     Ok(())
 }

@@ -1,12 +1,13 @@
-//! What an agent says to a client of its API, and why it could not be asked, in the words of the
-//! command line.
+//! Formats client errors for the command line, replacing API routes and parameters with the
+//! equivalent commands and flags.
 
 use std::io;
 
 use muster_client::shapes::Problem;
 use muster_client::{Attempt, Error};
 
-/// Words of the API, and those of the commands for the same.
+/// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
+/// text in `api` exactly, and must come before any shorter phrase that it contains.
 const WORDS: [(&str, &str); 10] = [
     (
         "`GET /v1/coordinator?wait=true`",
@@ -29,7 +30,7 @@ const WORDS: [(&str, &str); 10] = [
     ("GET /v1/members", "`muster members`"),
 ];
 
-/// The detail of a problem as the user of a command understands it.
+/// Rewrites the `detail` of an API problem in terms of commands and flags.
 pub(super) fn of_commands(detail: &str) -> String {
     WORDS
         .iter()
@@ -38,16 +39,17 @@ pub(super) fn of_commands(detail: &str) -> String {
         })
 }
 
-/// Why an agent could not be asked, or what it answered instead.
+/// Formats a client error, with advice where there is any.
 pub(super) fn of_error(error: &Error) -> String {
     match error {
         Error::NoAgent(attempts) => no_agent(attempts),
         Error::Broken { socket, reason } => format!(
-            "the connection to the agent at {} failed: {reason}; did it just stop?",
+            "the connection to the agent at {} failed: {reason}; check whether the agent has \
+             stopped",
             socket.display()
         ),
         Error::Silent { socket, waited } => format!(
-            "the agent at {} did not answer within {}; is it stopped or overloaded?",
+            "the agent at {} did not answer within {}; check whether it is suspended or overloaded",
             socket.display(),
             humantime::format_duration(*waited)
         ),
@@ -58,7 +60,7 @@ pub(super) fn of_error(error: &Error) -> String {
         } => refusal(problem),
         Error::OtherVersion { socket, reason, .. } | Error::NotMuster { socket, reason } => {
             format!(
-                "the agent at {} gave an answer that this `muster` cannot read: {reason}",
+                "cannot parse the response of the agent at {}: {reason}",
                 socket.display()
             )
         }
@@ -67,13 +69,14 @@ pub(super) fn of_error(error: &Error) -> String {
 }
 
 fn no_agent(attempts: &[Attempt]) -> String {
-    let mut text = String::from("no agent answers; looked at");
+    let mut text = String::from("no agent answers; tried these sockets:");
     for attempt in attempts {
         let (socket, why) = (attempt.socket.display(), failed(attempt));
         text.push_str(&format!("\n  {socket}: {why}"));
     }
     text.push_str(
-        "\nStart one with `muster agent`, try a whole cluster with `muster dev`, or name another \
+        "\n\
+         Start an agent with `muster agent`, run a demo cluster with `muster dev`, or specify the \
          socket with --socket or MUSTER_SOCKET.",
     );
     text
@@ -82,11 +85,11 @@ fn no_agent(attempts: &[Attempt]) -> String {
 fn failed(attempt: &Attempt) -> String {
     let is = |kind| attempt.error.kind() == kind;
     let why = if attempt.is_no_socket() {
-        "this is not a socket"
+        "not a socket"
     } else if is(io::ErrorKind::NotFound) {
-        "there is no such file"
+        "no such file"
     } else if is(io::ErrorKind::ConnectionRefused) {
-        "the agent that made this socket no longer runs"
+        "the agent that created this socket is no longer running"
     } else if is(io::ErrorKind::PermissionDenied) {
         "permission denied; run this as the agent's user or root, or start the agent with \
          --socket-group"
@@ -99,10 +102,10 @@ fn failed(attempt: &Attempt) -> String {
 fn refusal(problem: &Problem) -> String {
     match problem.detail.as_str() {
         "" => format!(
-            "the agent refused: {} (HTTP status {})",
+            "the agent rejected the request: {} (HTTP status {})",
             problem.title, problem.status
         ),
-        detail => format!("the agent refused: {}", of_commands(detail)),
+        detail => format!("the agent rejected the request: {}", of_commands(detail)),
     }
 }
 
@@ -126,7 +129,7 @@ mod tests {
     use super::{of_commands, of_error};
 
     fn said(socket: &Path) -> String {
-        let nobody = Client::find(Some(socket)).expect_err("nobody listens there");
+        let nobody = Client::find(Some(socket)).expect_err("nothing listens on the socket");
         of_error(&nobody)
     }
 
@@ -152,19 +155,19 @@ mod tests {
     #[test]
     fn without_an_agent_it_says_where_it_looked_and_how_to_start_one() {
         let text = said(Path::new("/nowhere/a.sock"));
-        let place = "\n  /nowhere/a.sock: there is no such file\n";
+        let place = "\n  /nowhere/a.sock: no such file\n";
         assert!(text.contains(place), "{text}");
         assert!(
             text.contains("muster agent") && text.contains("muster dev"),
             "{text}"
         );
-        let folder = tempfile::tempdir().expect("a folder can be made");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let text = said(folder.path());
-        assert!(text.contains(": this is not a socket"), "{text}");
+        assert!(text.contains(": not a socket"), "{text}");
         let path = folder.path().join("stale.sock");
         drop(std::os::unix::net::UnixListener::bind(&path).expect("a socket can be bound"));
         let text = said(&path);
-        let stale = "stale.sock: the agent that made this socket no longer runs";
+        let stale = "stale.sock: the agent that created this socket is no longer running";
         assert!(text.contains(stale), "{text}");
     }
 
@@ -179,14 +182,14 @@ mod tests {
             reason: String::new(),
             problem: Some(problem),
         };
-        let refused = "the agent refused: 'x' has no port: `muster status`";
+        let refused = "the agent rejected the request: 'x' has no port: `muster status`";
         assert_eq!(of_error(&lacks), refused);
         let Error::OtherVersion { problem, .. } = lacks else {
-            unreachable!("it is one");
+            unreachable!("constructed above");
         };
-        let mut problem = problem.expect("it has one");
+        let mut problem = problem.expect("constructed above");
         problem.detail.clear();
-        let refused = "the agent refused: Bad seed (HTTP status 400)";
+        let refused = "the agent rejected the request: Bad seed (HTTP status 400)";
         assert_eq!(of_error(&Error::Refused(problem)), refused);
     }
 

@@ -1,5 +1,5 @@
-//! A member inside of another program: it takes no signals of the process, writes no log, and
-//! leaves the limits of the process alone.
+//! Runs a member inside another program. It installs no signal handlers and no logger, and does not
+//! change the resource limits of the process.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -12,10 +12,10 @@ use crate::agent::{AgentError, Rest, Signal, system};
 use crate::api;
 use crate::settings::Settings;
 
-/// Orders of a kind that may wait: another one says nothing more.
+/// The capacity of each channel. Repeating a request has no further effect.
 const ORDERS: usize = 1;
 
-/// How the program tells its member to leave, or to end. A cheap clone, for any thread.
+/// A handle for stopping an embedded member. It is cheap to clone and can be used from any thread.
 #[derive(Clone, Debug)]
 pub struct Orders {
     signals: Sender<Signal>,
@@ -38,22 +38,22 @@ impl Default for Orders {
 }
 
 impl Orders {
-    /// Has the member say goodbye and end. Said again, also after a leave that was asked for over
-    /// the local socket, it goes on with that.
+    /// Makes the member leave the cluster gracefully and stop. This has no effect if it is already
+    /// leaving, including after a request through the local socket.
     pub fn leave(&self) {
-        // Full: it was told already.
+        // A full channel already holds this request.
         let _ = self.signals.try_send(Signal::Leave);
     }
 
-    /// Has the member end as a process that is killed does: without a goodbye.
+    /// Stops the member immediately, without a leave message, as if its process were killed.
     pub fn end(&self) {
-        // Full: it was told already.
+        // A full channel already holds this request.
         let _ = self.end.try_send(());
     }
 }
 
-/// Runs a member on this thread until it has left or cannot go on. `serving` is told the path of
-/// its local socket once that can be connected to.
+/// Runs a member on this thread until it has left or fails. `serving` is called with the path of
+/// the local socket once it accepts connections.
 pub fn run_embedded(
     settings: Settings,
     orders: &Orders,
@@ -71,7 +71,7 @@ pub fn run_embedded(
         serving,
     );
     let ended = async {
-        // Its sender is in `orders`, so it comes or never does.
+        // `orders` holds the sender, so the channel cannot close.
         let _ = orders.ended.recv().await;
         Err(DaemonError::from(AgentError::Interrupted {
             signal: "KILL",

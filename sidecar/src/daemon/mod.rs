@@ -1,5 +1,4 @@
-//! A whole sidecar, from its settings to its end: the agent, and beside it the local socket and the
-//! TCP address.
+//! Runs a complete agent: the member itself, and its API on the local socket and the TCP address.
 
 mod embedded;
 #[cfg(test)]
@@ -25,25 +24,27 @@ use crate::clock::Clock;
 use crate::log::Log;
 use crate::settings::{self, Settings};
 
-/// Why a sidecar could not start, or had to end without having left.
+/// An error that prevented an agent from starting, or stopped it without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
-    /// Its member could not.
+    /// The member failed.
     #[error(transparent)]
     Agent(#[from] AgentError),
-    /// The local socket cannot be opened. Nothing was started.
+    /// The local socket could not be opened. The agent did not start.
     #[error(transparent)]
     LocalSocket(#[from] SocketError),
-    /// The TCP address cannot be opened. Nothing was started.
+    /// The TCP address could not be opened. The agent did not start.
     #[error(transparent)]
     Http(#[from] HttpError),
-    /// The usual folder of the local socket cannot be used. Nothing was started.
-    #[error("cannot use the usual folder of the local socket: {0}; choose a path with --socket")]
+    /// The default directory of the local socket is unusable. The agent did not start.
+    #[error(
+        "cannot use the default directory of the local socket: {0}; choose a path with --socket"
+    )]
     Folder(io::Error),
 }
 
 impl DaemonError {
-    /// The exit code: that of the member, or 1.
+    /// The exit status: that of the [`AgentError`], or otherwise 1.
     pub fn exit_code(&self) -> u8 {
         match self {
             DaemonError::Agent(error) => error.exit_code(),
@@ -52,17 +53,17 @@ impl DaemonError {
     }
 }
 
-/// Runs a member until it has left or cannot go on. Blocks; call it once per process.
+/// Runs an agent until it has left or fails. This blocks, and must be called only once per process.
 pub fn run(settings: Settings) -> Result<(), DaemonError> {
     if let Some(parent) = settings.parent {
-        process::end_with(parent).map_err(system("end with the parent"))?;
+        process::end_with(parent).map_err(system("set the parent-death signal"))?;
     }
     let log = Log::start(settings.log_level, settings.log_format).map_err(AgentError::from)?;
     process::raise_descriptor_limit();
     let executor = Rc::new(LocalExecutor::new());
     let rest = Rest::new().map_err(system("wait for datagrams"))?;
     let life = async {
-        let signals = process::signals(&executor).map_err(system("take signals"))?;
+        let signals = process::signals(&executor).map_err(system("install signal handlers"))?;
         let (log, executor) = (Some(log.clone()), Rc::clone(&executor));
         live(settings, executor, &rest, signals, log, drop).await
     };
@@ -71,9 +72,11 @@ pub fn run(settings: Settings) -> Result<(), DaemonError> {
     result
 }
 
-/// A member, on an executor that runs meanwhile, on the thread that rests there. `serving` is told
-/// the path of the local socket once the kernel takes connections to it. With a `log` the process
-/// is the member's own: its supervisor is spoken to.
+/// Runs a member, and starts a new instance whenever its name becomes free again.
+///
+/// The caller drives `executor` and `rest` on this thread. `serving` is called with the path of the
+/// local socket once it accepts connections. `log` is set if the agent owns the process, in which
+/// case it also notifies systemd.
 async fn live(
     mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
@@ -115,16 +118,16 @@ async fn live(
     }
 }
 
-/// What a member does when another one has its name.
+/// What a member does if another member has its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Place {
-    /// It ends, unless it had the name before.
+    /// It exits, unless it held the name before.
     Asked,
-    /// It had the name in a former life, and waits for it.
+    /// An earlier instance held the name, so it waits for the name to become free.
     Insisted,
 }
 
-/// One life of a member.
+/// Runs one instance of the member.
 async fn live_once(
     settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
@@ -152,12 +155,13 @@ async fn live_once(
             path
         }
     };
-    // A process of its own on a network remembers by itself; what is tried on loopback, or lives in
-    // another program, only where it is told to.
+    // A standalone agent on a network gets a default data directory. On loopback or when embedded,
+    // it has one only if that is configured.
     let remembers = log.is_some() && !sockets.addr.ip().is_loopback();
     let usual = remembers.then(|| settings::usual_data_directories(&settings.name));
     let (memory, store) = {
-        let _slow = report::tell_if_slow("the data directory does not answer: its disk hangs");
+        let _slow =
+            report::tell_if_slow("the data directory is not responding; its disk may be hung");
         agent::remember(&settings, usual.flatten()).map_err(AgentError::from)?
     };
     for doubt in settings.doubts() {
@@ -165,7 +169,7 @@ async fn live_once(
     }
     let listener = api::bind(&socket, &settings.access)?;
     let http = open_http(&settings)?;
-    let seed = agent::draw_seed().map_err(system("draw random numbers"))?;
+    let seed = agent::draw_seed().map_err(system("generate random numbers"))?;
     let origin = identity.instance.0;
     let node = Node::new(settings.swim.clone(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;
@@ -186,7 +190,7 @@ async fn live_once(
     handle.show_places(agent::places(&settings, store.as_ref().map(Store::dir)));
     let (stop, stopped) = bounded::<()>(1);
     let until_stopped = async move {
-        // Nothing is ever sent: the end of the channel is the message.
+        // Nothing is sent on this channel: closing it is the signal.
         let _ = stopped.recv().await;
     };
     let access = settings.access.clone();
@@ -224,8 +228,9 @@ async fn live_once(
     Ok(result?)
 }
 
-/// What came of the beginning, with a reload that was asked for meanwhile; `None`: a signal ended
-/// the agent first. It is in no cluster yet, so there is nobody to say goodbye to.
+/// Runs the startup step `begun`, and returns its result with any reload signal received meanwhile.
+/// Returns `None` if a signal stopped the agent first. It has not joined yet, so it sends no leave
+/// message.
 async fn unless_ended<T>(
     begun: impl Future<Output = Result<T, AgentError>>,
     signals: &Receiver<Signal>,
@@ -236,7 +241,7 @@ async fn unless_ended<T>(
             match signals.recv().await {
                 Ok(Signal::Terminate | Signal::Interrupt | Signal::Leave) => return Ok(None),
                 Ok(Signal::Reload) => missed.set(Some(Signal::Reload)),
-                // Without a sender there will be no signal.
+                // The channel is closed, so no signal can arrive.
                 Err(_) => std::future::pending().await,
             }
         }
@@ -258,9 +263,9 @@ fn announce_http(http: &HttpListener) {
     } else {
         tracing::warn!(
             %addr,
-            consequence = "whoever reaches this address reads members, events and metrics, and \
-                           nobody is asked who they are",
-            advice = "let only a network that you trust reach it, or name a loopback address",
+            consequence = "@@0@@xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\
+        x",
+            advice = "restrict it to a trusted network with a firewall, or use a loopback address",
             "http-open-to-network"
         );
     }

@@ -18,7 +18,7 @@ use crate::settings::Flags;
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// Agents on one executor, with their sockets in a folder of their own.
+/// Agents on one executor, with their sockets in a temporary directory.
 struct Agents {
     executor: Rc<LocalExecutor<'static>>,
     rest: Rc<Rest>,
@@ -34,8 +34,8 @@ struct Agent {
 impl Agents {
     fn run(story: impl AsyncFnOnce(&Agents)) {
         let executor = Rc::new(LocalExecutor::new());
-        let folder = TempDir::new().expect("a temporary folder");
-        let rest = Rc::new(Rest::new().expect("descriptors are there"));
+        let folder = TempDir::new().expect("a temporary directory");
+        let rest = Rc::new(Rest::new().expect("descriptors are available"));
         let agents = Agents {
             executor: Rc::clone(&executor),
             rest: Rc::clone(&rest),
@@ -53,11 +53,9 @@ impl Agents {
         }
         all.extend(arguments);
         let command = Flags::augment_args(Clap::new("agent").no_binary_name(true));
-        let matches = command
-            .try_get_matches_from(all)
-            .expect("flags that clap knows");
-        let flags = Flags::from_arg_matches(&matches).expect("taken as they are");
-        let settings = Settings::load_with(flags, |_| None).expect("allowed");
+        let matches = command.try_get_matches_from(all).expect("valid flags");
+        let flags = Flags::from_arg_matches(&matches).expect("valid flags");
+        let settings = Settings::load_with(flags, |_| None).expect("valid settings");
         let (signals, receiver) = bounded(8);
         let (executor, rest) = (Rc::clone(&self.executor), Rc::clone(&self.rest));
         let life = async move { live(settings, executor, &rest, receiver, None, drop).await };
@@ -83,7 +81,7 @@ impl Agent {
         .await
     }
 
-    /// Waits until the agent shows `name` as `state`, and returns how it shows it.
+    /// Waits until the agent shows member `name` in `state`, and returns the member.
     async fn sees(&self, name: &str, state: &str) -> Value {
         wait(async || {
             let member = self.get(&format!("/v1/members/{name}")).await?;
@@ -93,23 +91,26 @@ impl Agent {
     }
 
     async fn signal(&self, signal: Signal) {
-        self.signals.send(signal).await.expect("it runs");
+        self.signals
+            .send(signal)
+            .await
+            .expect("the agent is running");
     }
 }
 
-/// Waits until `condition` gives something.
+/// Waits until `condition` returns a value.
 async fn wait<T>(condition: impl AsyncFn() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = condition().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "waited {PATIENCE:?} in vain");
+        assert!(Instant::now() < deadline, "timed out after {PATIENCE:?}");
         Timer::after(Duration::from_millis(10)).await;
     }
 }
 
-/// The body of an answer that is no error.
+/// Sends a request, and returns the body of a successful response.
 async fn ask(socket: &Path, method: &str, path: &str, body: &str) -> Option<Value> {
     let mut stream = Async::<UnixStream>::connect(socket).await.ok()?;
     let length = body.len();
@@ -154,7 +155,10 @@ fn two_agents_find_each_other_and_hear_of_tags_and_goodbyes() {
         a.sees("b", "left").await;
         assert!(!b.socket.exists(), "the socket file is removed");
         let left = ask(&a.socket, "POST", "/v1/leave", "").await;
-        assert!(left.is_some(), "the answer comes before the end");
+        assert!(
+            left.is_some(),
+            "the response is sent before the agent exits"
+        );
         a.life.await.expect("it left");
     });
 }
@@ -169,7 +173,8 @@ fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
         );
         let write = |text: &str, zone: &str| {
             std::fs::write(&keys, text).expect("written");
-            std::fs::set_permissions(&keys, Permissions::from_mode(0o600)).expect("ours");
+            std::fs::set_permissions(&keys, Permissions::from_mode(0o600))
+                .expect("the test owns the file");
             std::fs::write(&config, format!("[tags]\nzone = \"{zone}\"\n")).expect("written");
         };
         let (keys_path, config_path) = (keys.display().to_string(), config.display().to_string());
@@ -197,23 +202,24 @@ fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
             write(&format!("{}\n{}\n", key(step[0]), key(step[1])), zone);
             reloaded(zone).await;
         }
-        // A mistake: nothing of it counts, the tags beside it neither.
+        // After an invalid key file, the reload applies nothing, not even the tags.
         write("no key at all", "4");
         a.signal(Signal::Reload).await;
         wait(async || a.signals.is_empty().then_some(())).await;
-        // The file is read and written by one after the other: when this is answered, it was read.
-        // It is not written, for what stands there was not taken.
+        // Reads and writes of the key file are serialized, so it has been read when this request
+        // returns. The request fails, because the agent does not overwrite a file that it rejected.
         let id = muster_swim::Key::new([1; 32]).id();
         let used = ask(&a.socket, "PUT", &format!("/v1/keys/{id}/primary"), "").await;
-        let left = std::fs::read_to_string(&keys).expect("it is there");
+        let left = std::fs::read_to_string(&keys).expect("it exists");
         assert_eq!((used, left.as_str()), (None, "no key at all"));
         assert_eq!(a.sees("a", "alive").await["tags"]["zone"], "3");
         write(&key(2), "5");
         reloaded("5").await;
-        // With the first key nobody gets in any more, with the second one.
+        // The first key is now rejected, and the second one is accepted.
         let old = agents.folder.path().join("old");
         std::fs::write(&old, key(1)).expect("written");
-        std::fs::set_permissions(&old, Permissions::from_mode(0o600)).expect("ours");
+        std::fs::set_permissions(&old, Permissions::from_mode(0o600))
+            .expect("the test owns the file");
         let old = old.display().to_string();
         let late = agents.start(
             "c.sock",
@@ -257,7 +263,7 @@ fn a_leave_that_is_ordered_twice_is_one() {
         a.sees("b", "alive").await;
         b.signal(Signal::Leave).await;
         b.signal(Signal::Leave).await;
-        b.life.await.expect("it said goodbye");
+        b.life.await.expect("it left gracefully");
         a.sees("b", "left").await;
     });
 }
@@ -304,7 +310,10 @@ fn a_place_that_is_taken_is_an_error_that_says_where() {
             matches!(error, DaemonError::LocalSocket(SocketError::InUse { .. })),
             "{error}"
         );
-        assert!(a.get("/v1/status").await.is_some(), "the first one goes on");
+        assert!(
+            a.get("/v1/status").await.is_some(),
+            "the first agent keeps running"
+        );
     });
 }
 
@@ -312,7 +321,8 @@ fn a_place_that_is_taken_is_an_error_that_says_where() {
 fn a_signal_ends_the_wait_for_a_seed_that_shows_no_address() {
     Agents::run(async |agents| {
         for signal in [Signal::Terminate, Signal::Interrupt] {
-            // An IPv4 socket reaches no IPv6 address: the same as a name that does not resolve.
+            // An IPv4 socket cannot reach an IPv6 address, so this acts like a name that does not
+            // resolve.
             let arguments = [
                 "--bind",
                 "0.0.0.0:0",
@@ -326,7 +336,7 @@ fn a_signal_ends_the_wait_for_a_seed_that_shows_no_address() {
             a.signal(signal).await;
             a.life
                 .await
-                .expect("it is in no cluster that it could leave");
+                .expect("it has not joined, so stopping is not an error");
             assert!(!a.socket.exists(), "it was not started");
         }
     });
@@ -338,7 +348,7 @@ fn noise_from_the_network_is_counted_and_nothing_else() {
         let a = agents.start("a.sock", &["--name", "a"]);
         let addr = a.addr().await;
         let noise = UdpSocket::bind("127.0.0.1:0").expect("a free port");
-        // More than one turn takes, of every length up to beyond the longest.
+        // More datagrams than one loop iteration reads, with lengths up to beyond the maximum.
         let sizes: Vec<usize> = (0..200).map(|n| n * 7).collect();
         for size in &sizes {
             noise.send_to(&vec![0xa5; *size], &*addr).expect("sent");

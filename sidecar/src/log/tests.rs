@@ -2,7 +2,7 @@ use std::sync::Mutex;
 
 use super::*;
 
-/// What `lines` makes of the events that `speak` gives.
+/// Returns the lines that are logged while `speak` runs.
 pub(crate) fn written(level: LevelFilter, format: LogFormat, speak: impl FnOnce()) -> Vec<String> {
     let written = Arc::new(Mutex::new(Vec::new()));
     let into = Arc::clone(&written);

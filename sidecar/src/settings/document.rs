@@ -1,4 +1,4 @@
-//! A TOML text in which everything has its place: the settings' file, and files like it.
+//! A TOML document with source positions, for settings files and scenario files.
 
 use std::collections::BTreeSet;
 use std::io::Read;
@@ -10,36 +10,36 @@ use toml::de::DeTable;
 
 use super::problem::{Place, Problem};
 
-/// Largest file that is read.
+/// The maximum file size.
 const FILE_BYTES: u64 = 1024 * 1024;
 
-/// Longest piece of the file that a message repeats, in characters.
+/// The maximum number of characters of a value that an error message quotes.
 const SHOWN: usize = 60;
 
-/// The text of a file.
+/// Reads a file of at most [`FILE_BYTES`].
 pub(crate) fn read_text(path: &Path) -> std::io::Result<String> {
     let mut text = String::new();
     let file = std::fs::File::open(path)?;
     file.take(FILE_BYTES + 1).read_to_string(&mut text)?;
     if text.len() as u64 > FILE_BYTES {
         return Err(std::io::Error::other(format!(
-            "it has more than {FILE_BYTES} bytes"
+            "the file is larger than {FILE_BYTES} bytes"
         )));
     }
     Ok(text)
 }
 
-/// What is needed to say where in a text something stands.
+/// The source text of a TOML file, for mapping offsets to lines and columns.
 #[derive(Debug)]
 pub(crate) struct Document<'a> {
     path: &'a Path,
     text: &'a str,
-    /// Lines that are no TOML: what was made of them is not judged a second time.
+    /// The lines with syntax errors. No further errors are reported for their keys and values.
     broken: BTreeSet<usize>,
 }
 
 impl<'a> Document<'a> {
-    /// Parses the text of the file at `path`; what is no TOML goes to `problems`.
+    /// Parses `text`, which came from `path`, and appends syntax errors to `problems`.
     pub(crate) fn parse(
         path: &'a Path,
         text: &'a str,
@@ -61,14 +61,14 @@ impl<'a> Document<'a> {
         (document, table)
     }
 
-    /// Where something stands that begins at this offset.
+    /// The location of a byte offset.
     pub(crate) fn place(&self, offset: usize) -> Place {
         let (line, column) = self.position(offset);
         let path = self.path.to_owned();
         Place::File { path, line, column }
     }
 
-    /// The value as it stands in the file, on one line.
+    /// The source text of a value, truncated to one short line.
     pub(crate) fn shown(&self, at: &Range<usize>) -> String {
         let source = self.text.get(at.clone()).unwrap_or_default();
         let mut shown: String = source.lines().next().unwrap_or_default().to_owned();
@@ -78,19 +78,19 @@ impl<'a> Document<'a> {
         shown
     }
 
-    /// Whether a key is the author's, not the parser's guess about a line that it cannot read.
+    /// Whether a key is on a valid line, and so was not guessed by the parser's error recovery.
     pub(crate) fn has_key(&self, at: &Range<usize>) -> bool {
         !self.broken.contains(&self.position(at.start).0)
     }
 
-    /// The same of a value.
+    /// Like [`Document::has_key`], for a value.
     pub(crate) fn has_value(&self, at: &Range<usize>) -> bool {
-        // The parser puts a value nowhere that it made up for one that it cannot read.
+        // The placeholder for a value that does not parse has an empty span.
         let is_made_up = at.is_empty() && !self.broken.is_empty();
         !is_made_up && self.has_key(at)
     }
 
-    /// Line and column of an offset, both from 1.
+    /// The line and column of a byte offset, both starting at 1.
     fn position(&self, offset: usize) -> (usize, usize) {
         let before = self.text.get(..offset).unwrap_or(self.text);
         let line_start = before.rfind('\n').map_or(0, |newline| newline + 1);

@@ -1,4 +1,4 @@
-//! Settings in TOML: every value with its line and column, every problem at once.
+//! Reads settings from TOML. Every value keeps its line and column, and all errors are collected.
 
 use std::ops::Range;
 use std::path::Path;
@@ -12,18 +12,18 @@ use super::misplaced;
 use super::problem::Problem;
 use super::table::{self, Form, Setting};
 
-/// Which settings a table of them may have, and which of them count.
+/// Which settings a table may contain, and which of them are used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Scope {
-    /// An agent's file, all of it.
+    /// An agent's file: all settings are used.
     Agent,
-    /// An agent's file, of which only the settings of the protocol count.
+    /// An agent's file, of which only the protocol settings are used.
     ProtocolOfAgent,
-    /// The settings of the protocol and no others.
+    /// Only protocol settings are allowed.
     Protocol,
 }
 
-/// Reads the settings of a file; what cannot be taken goes to `problems`.
+/// Reads a settings file, and appends its errors to `problems`.
 pub(super) fn read(path: &Path, scope: Scope, problems: &mut Vec<Problem>) -> Layer {
     match read_text(path) {
         Ok(text) => of_text(path, &text, scope, problems),
@@ -39,13 +39,13 @@ pub(super) fn read(path: &Path, scope: Scope, problems: &mut Vec<Problem>) -> La
     }
 }
 
-/// The settings that the text of the file at `path` gives.
+/// Parses the text of the settings file at `path`.
 pub(super) fn of_text(path: &Path, text: &str, scope: Scope, problems: &mut Vec<Problem>) -> Layer {
     let (document, table) = Document::parse(path, text, problems);
     from_table(&document, table.get_ref(), scope, problems)
 }
 
-/// The settings that a table of a document gives.
+/// Reads the settings in one table of a document.
 pub(crate) fn from_table(
     document: &Document<'_>,
     table: &DeTable<'_>,
@@ -89,7 +89,7 @@ impl Reader<'_> {
                 tags.iter()
                     .for_each(|(key, value)| self.tag(setting, key, value));
             }
-            // One, or several as in a flag.
+            // A string may hold several items, with the same separators as a flag.
             (Form::List(_), DeValue::String(text)) => {
                 for item in layer::listed(setting, text) {
                     self.add(setting, setting.name, item.to_owned(), &value.span());
@@ -98,7 +98,7 @@ impl Reader<'_> {
             (Form::Tags, DeValue::String(_)) => {
                 self.refuse(setting, setting.name, &value.span());
             }
-            // Also a number or a switch in quotes: what it means is as clear.
+            // A quoted number or boolean is accepted, because its meaning is clear.
             (_, DeValue::String(_)) => self.text(setting, value),
             (Form::Switch, DeValue::Boolean(chosen)) => {
                 self.number(setting, value, Some(chosen.to_string()));
@@ -108,7 +108,7 @@ impl Reader<'_> {
                 self.number(setting, value, digits.ok().map(|n| n.to_string()));
             }
             (Form::Mode, DeValue::Integer(number)) => {
-                // `0o660` is octal already; a bare 660 would be decimal and mean something else.
+                // Only `0o660` is accepted. A bare 660 would be decimal, which is a different mode.
                 let octal = (number.radix() == 8).then(|| number.as_str().to_owned());
                 self.number(setting, value, octal);
             }

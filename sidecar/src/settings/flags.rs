@@ -1,4 +1,4 @@
-//! The settings as flags of a command.
+//! The settings as command-line flags.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -7,10 +7,10 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
 
 use super::table::{Form, Setting, TABLE};
 
-/// The texts given for each setting.
+/// The raw values given for each setting.
 pub(super) type Values = BTreeMap<&'static str, Vec<String>>;
 
-/// What was given on the command line. Made by clap: `#[command(flatten)]` takes it.
+/// The settings given on the command line. Include it in a clap command with `#[command(flatten)]`.
 #[derive(Clone, Debug, Default)]
 pub struct Flags {
     pub(super) values: Values,
@@ -18,15 +18,15 @@ pub struct Flags {
     pub(super) parent: Option<Parent>,
 }
 
-/// The process with which the agent ends, also when that one is killed.
+/// The parent process whose exit terminates the agent, even if the parent is killed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Parent {
-    /// Its id; when not given, whichever is the parent at the start.
+    /// Its pid. `None` means the parent at the time the agent starts.
     pub pid: Option<u32>,
 }
 
 impl Flags {
-    /// Nothing but a file.
+    /// Flags that specify only a settings file.
     pub(crate) fn of_file(config: PathBuf) -> Flags {
         Flags {
             config: Some(config),
@@ -44,7 +44,8 @@ impl Args for Flags {
                     .value_name("PATH")
                     .value_parser(clap::value_parser!(PathBuf))
                     .help(
-                        "TOML file of settings, with the names of the flags [env: MUSTER_CONFIG]",
+                        "TOML settings file; its keys are the flag names with underscores [env: \
+                         MUSTER_CONFIG]",
                     ),
             )
             .arg(
@@ -88,19 +89,19 @@ impl FromArgMatches for Flags {
     }
 }
 
-/// The settings of the protocol as flags of a command that runs it without an agent.
+/// The protocol settings as flags, for a command that runs the protocol without an agent.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct ProtocolFlags {
     pub(super) values: Values,
 }
 
 impl ProtocolFlags {
-    /// Whether none was given.
+    /// Whether no flag was given.
     pub(crate) fn is_empty(&self) -> bool {
         self.values.is_empty()
     }
 
-    /// What was given, as one gives it.
+    /// The given flags as command-line arguments.
     pub(crate) fn arguments(&self) -> Vec<String> {
         let given = protocol().flat_map(|setting| {
             let values = self.values.get(setting.name).into_iter().flatten();

@@ -1,4 +1,4 @@
-//! The values that one source gives, as text, each with its place.
+//! The raw values from one source (flags, variables or a file), with their locations.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -6,14 +6,14 @@ use std::ffi::OsString;
 use super::problem::{Place, Problem};
 use super::table::{Form, Setting, TABLE};
 
-/// One value as it was given.
+/// One value from a source.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Given {
-    /// What the setting takes.
+    /// The text to parse.
     pub(super) text: String,
-    /// What the user wrote, for messages.
+    /// The value as the user wrote it, for error messages.
     pub(super) shown: String,
-    /// The setting's name, for messages; of a tag with its key.
+    /// The setting's name for error messages. For a tag in a file, it includes the key.
     pub(super) name: String,
     pub(super) place: Place,
 }
@@ -25,7 +25,7 @@ impl Given {
     }
 }
 
-/// All values of one source, by the name of the setting.
+/// All values from one source, keyed by setting name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layer(BTreeMap<&'static str, Vec<Given>>);
 
@@ -47,7 +47,7 @@ impl Layer {
     }
 }
 
-/// Of flags, by the names of their settings.
+/// Builds a layer from flag values, keyed by setting name.
 pub(super) fn from_flags(flags: &BTreeMap<&'static str, Vec<String>>) -> Layer {
     let mut layer = Layer::default();
     for setting in TABLE {
@@ -62,7 +62,8 @@ pub(super) fn from_flags(flags: &BTreeMap<&'static str, Vec<String>>) -> Layer {
     layer
 }
 
-/// An empty variable counts as not set: container files cannot unset one.
+/// Builds a layer from environment variables. An empty variable counts as unset, because a
+/// container's configuration cannot unset one.
 pub(super) fn from_variables(
     variable: impl Fn(&str) -> Option<OsString>,
     problems: &mut Vec<Problem>,
@@ -99,8 +100,8 @@ fn given(setting: &Setting, text: &str, place: Place) -> Given {
     }
 }
 
-/// What a value begins or ends with and was hardly meant: env files of Docker know no quotes, and
-/// keep the carriage returns of files that were written on Windows.
+/// Describes any characters at the ends of a value that are probably unintended. Docker's env files
+/// do not strip quotes, or the carriage returns of files written on Windows.
 pub(super) fn stray(setting: &Setting, text: &str) -> Option<&'static str> {
     let (key, value) = match setting.form {
         Form::Tags => text.split_once('=').unwrap_or((text, "")),
@@ -118,16 +119,16 @@ pub(super) fn stray(setting: &Setting, text: &str) -> Option<&'static str> {
         } else if part.starts_with(['"', '\'']) {
             Some("quotes")
         } else {
-            (part != part.trim()).then_some("space at an end")
+            (part != part.trim()).then_some("leading or trailing space")
         }
     };
     found(key).or_else(|| found(value))
 }
 
-/// What stands between the values of a list, with space around it as one likes.
+/// Matches the separator of list items. Whitespace around an item is ignored.
 type Separator = fn(char) -> bool;
 
-/// Hosts have no spaces in their names; users, groups and tags may.
+/// Whitespace separates only seeds, because users, groups and tags may contain spaces.
 fn separator(setting: &Setting) -> Option<Separator> {
     match setting.form {
         Form::List(_) if setting.name == "join" => Some(|c| c == ',' || c.is_whitespace()),
@@ -138,7 +139,7 @@ fn separator(setting: &Setting) -> Option<Separator> {
     }
 }
 
-/// The values of a list that is given as one text.
+/// Splits a list that is given as one string.
 pub(super) fn listed<'a>(setting: &Setting, text: &'a str) -> impl Iterator<Item = &'a str> {
     items(text, separator(setting))
 }

@@ -1,7 +1,7 @@
-//! Settings of the agent: flags, `MUSTER_*` variables and one TOML file, merged and checked.
+//! The agent's settings, merged from flags, `MUSTER_*` variables and a TOML file, and validated.
 //!
-//! One table ([`TABLE`]) names every setting with its text, its range and how it is taken; flags,
-//! variables, file and help are made from it.
+//! [`TABLE`] defines each setting's name, description, valid values and parser. The flags,
+//! variables, file keys and help are generated from it.
 
 mod document;
 mod effective;
@@ -48,86 +48,86 @@ pub(crate) use values::{human, is_secret, key_grace, nearest, seed, tidy_range};
 
 use layer::Given;
 
-/// The port of UDP and TCP when none is given.
+/// The default UDP and TCP port.
 pub const DEFAULT_PORT: u16 = 7946;
 
-/// Everything the agent needs to know before it starts, checked.
+/// The validated settings of an agent.
 #[derive(Clone, Debug)]
 pub struct Settings {
-    /// The cluster; traffic of another one is refused.
+    /// The cluster name. Traffic from other clusters is rejected.
     pub cluster: Name,
-    /// Unique in the cluster; the host name when not given.
+    /// The member name, unique in the cluster. It defaults to the host name.
     pub name: Name,
-    /// Where UDP and TCP listen; port 0 takes a free one.
+    /// The UDP and TCP listen address. Port 0 selects a free port.
     pub bind: SocketAddr,
-    /// Where others reach this member, when that is not what `bind` says.
+    /// The address at which other members reach this one, if it differs from `bind`.
     pub advertise: Option<Advertise>,
-    /// Members to join through, each `host:port`; also where none was given.
+    /// The seeds to join through, each as `host:port` with the default port filled in.
     pub seeds: Vec<String>,
-    /// Where the keys of the cluster stand; `None`: nothing is sealed.
+    /// The file with the cluster's keys. `None` disables encryption.
     pub key_file: Option<PathBuf>,
-    /// How long a removed key still opens.
+    /// How long a removed key is still accepted for decryption.
     pub key_grace: Duration,
-    /// What is done about traffic that is not sealed; `None`: nothing was said.
+    /// The policy for unencrypted traffic, or `None` if it is not set.
     pub plaintext: Option<Plaintext>,
-    /// What this member publishes from the start.
+    /// The tags that this member starts with.
     pub tags: Tags,
-    /// Where this member remembers how it voted; `None`: nowhere.
+    /// The directory for this member's persistent state, or `None` if it is not set.
     pub data_dir: Option<PathBuf>,
-    /// Whether it never votes; then there is no `data_dir`.
+    /// Whether this member never votes. If so, `data_dir` is `None`.
     pub non_voting: bool,
-    /// The app without which this member does not take part.
+    /// An app that must be attached for this member to be in the cluster.
     pub require: Option<String>,
     /// How long the ledgers of attached apps are withheld from takers after a graceful stop.
     pub restart_grace: Duration,
-    /// The local socket; `None`: the usual place of [`default_socket`].
+    /// The path of the local socket. `None` means [`default_socket`].
     pub socket: Option<PathBuf>,
-    /// Who may use the local socket.
+    /// The access rules of the local socket.
     pub access: Access,
-    /// The TCP address for reading; `None`: there is none.
+    /// The TCP address of the read-only API, if it is enabled.
     pub http: Option<SocketAddr>,
-    /// Names by which that may be asked, in lower case.
+    /// The host names that the read-only API accepts in `Host`, in lower case.
     pub http_hosts: Vec<String>,
-    /// Events kept for clients that come back.
+    /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
-    /// The least important lines that are logged.
+    /// The log level.
     pub log_level: LevelFilter,
-    /// How they are written.
+    /// The log format.
     pub log_format: LogFormat,
-    /// What the protocol's settings start from.
+    /// The preset on which the protocol settings are based.
     pub preset: Preset,
-    /// Settings of the protocol.
+    /// The protocol settings.
     pub swim: Config,
-    /// The process with which the agent ends.
+    /// The parent process whose exit terminates the agent.
     pub parent: Option<Parent>,
-    /// Whether a variable that is not read may have a key.
+    /// Whether one of the [`MISTAKEN`] variables is set, and so may expose a key.
     key_in_sight: bool,
-    /// Variables that are set and that nobody reads.
+    /// Warnings about unknown `MUSTER_*` variables.
     unread: Vec<Problem>,
-    /// Whether they are to be simulated.
+    /// Whether the settings are for the simulator, which also allows the presets of the papers.
     simulated: bool,
     given: Layers,
 }
 
-/// An address that others are told, with the port of `bind` unless it has its own.
+/// The address that a member gives to other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Advertise {
-    /// Never an unspecified one.
+    /// The IP address, which is never a wildcard.
     pub ip: IpAddr,
-    /// Never 0.
+    /// The port, which is never 0. `None` means the port of `bind`.
     pub port: Option<u16>,
 }
 
-/// How log lines are written.
+/// The format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
     /// `TIME LEVEL type key=value ...`
     Text,
-    /// One JSON object a line.
+    /// One JSON object per line.
     Json,
 }
 
-/// Values of the protocol's settings that go together.
+/// A consistent set of values for the protocol settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Preset {
     /// [`Config::lan`].
@@ -150,7 +150,7 @@ pub enum Preset {
     LifeguardTuned,
 }
 
-/// What was given where; kept so that the file can be read again.
+/// The raw values from each source. They are kept so that the file can be reloaded.
 #[derive(Clone, Debug, Default)]
 struct Layers {
     config: Option<PathBuf>,
@@ -160,7 +160,7 @@ struct Layers {
 }
 
 impl Layers {
-    /// Values that are taken as they stand, and hardly meant so.
+    /// Warnings about values that are valid but probably not what the user meant.
     fn doubts(&self) -> Vec<String> {
         let mut doubts = Vec::new();
         for (setting, layer) in TABLE
@@ -171,7 +171,8 @@ impl Layers {
             let stray = values.filter(|given| layer::stray(setting, &given.text).is_some());
             doubts.extend(stray.map(|given| {
                 format!(
-                    "{}: {} is {}, which counts as a part of it: leave that out if it is none",
+                    "{}: {} is {}, which is treated as part of the value; remove it if that is \
+                     not intended",
                     given.place, given.name, given.shown
                 )
             }));
@@ -183,14 +184,14 @@ impl Layers {
         let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0));
         if let Some(seeds) = seeds.filter(|count| *count > most) {
             doubts.push(format!(
-                "join names {seeds} members: only the first {most} are tried"
+                "join lists {seeds} seeds, but only the first {most} are tried"
             ));
         }
         doubts
     }
 }
 
-/// Whether a seed is on another host, as far as that can be told from its address.
+/// Whether a seed appears to be on another host, judging by its address alone.
 fn is_elsewhere(seed: &str) -> bool {
     let host = seed.rsplit_once(':').map_or(seed, |(host, _)| host);
     let host = host.trim_start_matches('[').trim_end_matches(']');
@@ -199,10 +200,10 @@ fn is_elsewhere(seed: &str) -> bool {
 }
 
 impl Preset {
-    /// Those of agents.
+    /// The presets that an agent accepts.
     pub const ALL: [Preset; 3] = [Preset::Lan, Preset::Wan, Preset::Local];
 
-    /// Those of the papers, to be simulated.
+    /// The presets from the SWIM and Lifeguard papers, which only the simulator accepts.
     pub const PAPERS: [Preset; 6] = [
         Preset::Swim,
         Preset::LhaProbe,
@@ -212,19 +213,19 @@ impl Preset {
         Preset::LifeguardTuned,
     ];
 
-    /// The one of agents with this word.
+    /// Looks up an agent's preset by name.
     pub fn named(word: &str) -> Option<Preset> {
         let mut all = Preset::ALL.into_iter();
         all.find(|preset| preset.as_str() == word)
     }
 
-    /// The one with this word that can be simulated.
+    /// Looks up any preset by name, including those of the papers.
     pub fn simulated(word: &str) -> Option<Preset> {
         let mut all = Preset::ALL.into_iter().chain(Preset::PAPERS);
         all.find(|preset| preset.as_str() == word)
     }
 
-    /// The word for it.
+    /// The preset's name.
     pub fn as_str(self) -> &'static str {
         match self {
             Preset::Lan => "lan",
@@ -239,7 +240,7 @@ impl Preset {
         }
     }
 
-    /// Its values.
+    /// The preset's values.
     pub fn config(self) -> Config {
         match self {
             Preset::Lan => Config::lan(),
@@ -256,14 +257,14 @@ impl Preset {
 }
 
 impl LogFormat {
-    /// The one with this word.
+    /// Looks up a format by name.
     pub fn named(word: &str) -> Option<LogFormat> {
         [LogFormat::Text, LogFormat::Json]
             .into_iter()
             .find(|format| format.as_str() == word)
     }
 
-    /// The word for it.
+    /// The format's name.
     pub fn as_str(self) -> &'static str {
         match self {
             LogFormat::Text => "text",
@@ -273,13 +274,13 @@ impl LogFormat {
 }
 
 impl Settings {
-    /// Merges flags, the variables of this process and the file that either of them names.
+    /// Merges the flags, the process's environment, and the file that either of them specifies.
     pub fn load(flags: Flags) -> Result<Settings, SettingsError> {
         let loaded = Settings::load_with(flags, |name| std::env::var_os(name));
         unread::noted(loaded, unread::unread(std::env::vars_os()))
     }
 
-    /// The same with variables of the caller's choice.
+    /// Like [`Settings::load`], but looks up variables with `variable`.
     pub fn load_with(
         flags: Flags,
         variable: impl Fn(&str) -> Option<OsString>,
@@ -308,8 +309,8 @@ impl Settings {
         problem::none_of(problems).map(|()| settings)
     }
 
-    /// What the text of a settings' file says, which is called `name` where something is wrong with
-    /// it; neither flags nor variables count.
+    /// Parses the text of a settings file, ignoring flags and variables. Error messages use `name`
+    /// as the file name.
     pub fn of_text(name: &Path, text: &str) -> Result<Settings, SettingsError> {
         let mut problems = Vec::new();
         let layers = Layers {
@@ -320,7 +321,7 @@ impl Settings {
         problem::none_of(problems).map(|()| settings)
     }
 
-    /// Reads the file again, with the flags and variables of the start. `self` is unchanged.
+    /// Reads the file again, and merges it with the original flags and variables.
     pub fn reload(&self) -> Result<Settings, SettingsError> {
         let mut problems = Vec::new();
         let mut layers = self.given.clone();
@@ -332,8 +333,7 @@ impl Settings {
         problem::none_of(problems).map(|()| settings)
     }
 
-    /// Settings that the file gives otherwise than at `self`'s start and that a reload cannot
-    /// change: they wait for a restart.
+    /// The settings that have changed in the file but take effect only after a restart.
     pub(crate) fn waiting_for_restart(&self, reloaded: &Settings) -> Vec<&'static str> {
         let same = |name: &str| {
             self.given
@@ -352,8 +352,8 @@ impl Settings {
         fixed.filter(|name| !same(name)).collect()
     }
 
-    /// What `published` tags become when these settings follow `before`: only what differs between
-    /// the two is changed, so that tags set meanwhile by other means stay.
+    /// Applies the difference between the tags of `before` and of `self` to `published`. Tags that
+    /// were set through the API in the meantime are kept.
     pub(crate) fn changed_tags(
         &self,
         before: &Settings,
@@ -375,50 +375,50 @@ impl Settings {
         Ok(tags)
     }
 
-    /// The file that was read.
+    /// The path of the settings file, if there is one.
     pub(crate) fn config(&self) -> Option<&Path> {
         self.given.config.as_deref()
     }
 
-    /// What is allowed and will hardly do what was meant.
+    /// Warnings about settings that are valid but probably not what the user meant.
     pub fn doubts(&self) -> Vec<String> {
         let known = [
             (
                 self.non_voting && self.seeds.is_empty(),
-                "non_voting without join: a member that never votes forms no cluster, and nothing \
-                 is decided until it joins one with a voter",
+                "non_voting without join: a non-voting member never forms a cluster, so nothing \
+                 is decided until it joins one that has a voter",
             ),
             (
                 self.non_voting && self.swim.expect > 1,
-                "non_voting with expect: only members that vote are expected, and a member that \
-                 never votes forms no cluster; expect is of no use here",
+                "non_voting with expect: expect has no effect, because it counts only voting \
+                 members and a non-voting member never forms a cluster",
             ),
             (
                 self.bind.ip().is_loopback()
                     && self.advertise.is_none()
                     && self.seeds.iter().any(|seed| is_elsewhere(seed)),
-                "join names other hosts, and bind an address that only this one reaches: to be a \
-                 member of their cluster start the agent with --bind 0.0.0.0",
+                "join lists other hosts, but bind is a loopback address that they cannot reach; \
+                 start the agent with --bind 0.0.0.0",
             ),
             (
                 self.key_in_sight,
-                "MUSTER_KEY, MUSTER_KEYS, MUSTER_SECRET or MUSTER_ENCRYPT is set, and no such \
-                 variable is read: keys stand in a file, named by key_file. If there is a key in \
-                 it, others may have seen it: unset it, and make another one",
+                "MUSTER_KEY, MUSTER_KEYS, MUSTER_SECRET or MUSTER_ENCRYPT is set, but the agent \
+                 ignores these variables and reads keys only from key_file. If the variable \
+                 contains a key, other users may have seen it: unset it, and generate a new key",
             ),
         ];
         let held = known.into_iter().filter(|(holds, _)| *holds);
         let mut doubts: Vec<String> = held.map(|(_, words)| words.to_owned()).collect();
-        // The other seeds may do.
+        // This is only a warning, because the other seeds may work.
         let zoned = self.seeds.iter().filter(|seed| seed.contains('%'));
-        doubts.extend(zoned.map(|seed| format!("join: {seed} is never reached, for {ZONED}")));
+        doubts.extend(zoned.map(|seed| format!("join: {seed} is unreachable, because {ZONED}")));
         doubts.extend(self.unread.iter().map(Problem::to_string));
         doubts.extend(self.given.doubts());
         doubts
     }
 
     fn of_preset(preset: Preset, given: Layers) -> Settings {
-        let known = |text| Name::new(text).expect("a literal that is a name");
+        let known = |text| Name::new(text).expect("the literal is a valid name");
         Settings {
             cluster: known("muster"),
             name: known("unnamed"),
@@ -451,7 +451,7 @@ impl Settings {
     }
 }
 
-/// Applies file, variables and flags in this order onto the preset that they choose.
+/// Applies the file, the variables and the flags, in this order, to the preset that they select.
 fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     let rising = [&layers.file, &layers.variables, &layers.flags].map(Clone::clone);
     let rising: Vec<&Layer> = rising.iter().collect();
@@ -471,8 +471,8 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     ) {
         problems.push(Problem::Other {
             place: given.place.clone(),
-            text: "non_voting and data_dir contradict each other: a member that never votes \
-                   remembers nothing; leave out one of the two"
+            text: "non_voting and data_dir cannot be combined, because a non-voting member stores \
+                no state; remove one of them"
                 .to_owned(),
         });
     }
@@ -483,9 +483,9 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
         problems.push(Problem::Other {
             place: given.place.clone(),
             text: format!(
-                "bind is {}, which others can reach, and there is no key: anybody there could join. \
-                 Give all members of the cluster one key with --key-file (`muster keys generate` \
-                 makes it), or say --plaintext send where everybody who can reach the port is trusted",
+                "bind is {}, which other hosts can reach, but there is no key, so anyone could \
+                 join. Give all members the same --key-file (create one with `muster keys \
+                 generate`), or pass --plaintext send if you trust everyone who can reach the port",
                 settings.bind
             ),
         });
@@ -497,8 +497,7 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     ) {
         problems.push(Problem::Other {
             place: given.place.clone(),
-            text: "plaintext is accept, which needs a key: name its file with --key-file"
-                .to_owned(),
+            text: "plaintext is accept, which needs a key; specify one with --key-file".to_owned(),
         });
     }
     if !problems.is_empty() {
@@ -508,19 +507,18 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
     settings
 }
 
-/// The local socket that a file of settings names, whatever else may be wrong with the file.
+/// The socket path in a settings file, even if the file has other errors.
 pub(crate) fn socket_of_file(path: &Path) -> Option<PathBuf> {
     let layer = file::read(path, Scope::Agent, &mut Vec::new());
     layer.texts("socket").last().and_then(values::socket)
 }
 
-/// A key where the name of its file belongs. Never says which.
-const IN_SIGHT: &str = "key_file is to name a file, and this is a key itself. Arguments and \
-                        variables of a process can be seen by others: throw this key away, have \
-                        `muster keys generate FILE` write another one into a file with mode 0600, \
-                        and name that";
+/// The error for a key given in place of a path. It must not repeat the key.
+const IN_SIGHT: &str = "key_file must be a path, but the value is a secret key. Other users can \
+    see the arguments and environment of a process, so discard this key. Run `muster keys \
+    generate FILE` to write a new one to a file with mode 0600, and use that path";
 
-/// Variables that are not read, and that somebody may put a key into.
+/// Variables that the agent ignores, but that a user might put a key into.
 const MISTAKEN: [&str; 4] = [
     "MUSTER_KEY",
     "MUSTER_KEYS",
@@ -528,13 +526,13 @@ const MISTAKEN: [&str; 4] = [
     "MUSTER_ENCRYPT",
 ];
 
-/// An address whose zone belongs to this host alone.
-pub(crate) const ZONED: &str = "addresses with a zone (%) are not supported: give one that is valid \
-                                beyond its own link, such as 10.0.0.5 or [fd00::5]";
+/// The error for an IPv6 address with a zone, which is meaningful only on this host.
+pub(crate) const ZONED: &str = "addresses with a zone (%) are not supported; use an address that \
+    is not link-local, such as 10.0.0.5 or [fd00::5]";
 
-/// Why a value cannot be taken, where more is to be said than what is allowed.
+/// A specific error for values that need more explanation than the list of valid values.
 fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
-    // Neither quotes nor spaces around it make a key less of a secret.
+    // A key with quotes or spaces around it is still a secret.
     let bare = text.trim_matches(['"', '\'', ' ', '\r']);
     match setting.name {
         "key_file" if values::is_secret(bare) => Some(IN_SIGHT),
@@ -543,15 +541,15 @@ fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     }
 }
 
-/// The one that the highest layer with a good word for one chooses.
+/// The preset of the highest layer that has a valid one. `rising` is ordered lowest first.
 fn preset_of(rising: &[&Layer], named: fn(&str) -> Option<Preset>) -> Preset {
     let mut falling = rising.iter().rev();
     let chosen = falling.find_map(|layer| layer.texts("preset").find_map(named));
     chosen.unwrap_or(Preset::Lan)
 }
 
-/// Applies layers onto settings, the lowest first, and judges the ranges. Gives where each setting
-/// comes from that any layer gave.
+/// Applies the layers to `settings`, lowest first, and checks the ranges. Returns the origin of
+/// each setting that some layer sets.
 fn apply<'a>(
     rising: &[&Layer],
     table: impl Iterator<Item = &'a Setting>,
@@ -578,7 +576,7 @@ fn apply<'a>(
     origins
 }
 
-/// The ranges of the protocol's settings are the core's to judge.
+/// Checks the protocol settings against the ranges that `muster_swim` defines.
 fn check_ranges(
     settings: &Settings,
     origins: &BTreeMap<&'static str, Given>,

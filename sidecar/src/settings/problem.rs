@@ -1,4 +1,4 @@
-//! What can be wrong with settings, and how it is said.
+//! Errors in settings, and their messages.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -8,15 +8,15 @@ use muster_swim::NameError;
 use super::layer::Given;
 use super::table::Setting;
 
-/// Every problem of the given settings, at least one. Nothing was started.
+/// All errors in the settings. There is at least one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SettingsError(pub Vec<Problem>);
 
-/// One thing that is wrong.
+/// One error in the settings.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
-    /// A value that cannot be taken.
-    #[error("{place}: {name} is {given}, allowed is {allowed}")]
+    /// An invalid value.
+    #[error("{place}: {name} is {given}, but must be {allowed}")]
     Value {
         /// Where it was given.
         place: Place,
@@ -24,85 +24,85 @@ pub enum Problem {
         name: String,
         /// The value as it was written.
         given: String,
-        /// What it may be.
+        /// A description of the valid values.
         allowed: String,
     },
-    /// A key of the file that there is not.
+    /// An unknown key or variable.
     #[error("{place}: unknown {what} {key:?}{}", hint(.nearest.as_deref()))]
     Unknown {
         /// Where it was given.
         place: Place,
-        /// What it would be: `setting`.
+        /// What kind of name it is: `setting`, `key` or `variable`.
         what: &'static str,
-        /// The key.
+        /// The unknown name.
         key: String,
-        /// What was probably meant.
+        /// The most similar known name, if any is close.
         nearest: Option<String>,
     },
-    /// A setting of an agent where only those of the protocol count.
-    #[error("{place}: {key} is a setting of one agent; only those of the protocol can be here")]
+    /// A per-agent setting where only protocol settings are allowed.
+    #[error("{place}: {key} is a per-agent setting; only protocol settings are allowed here")]
     OfAgent {
         /// Where it was given.
         place: Place,
         /// The setting.
         key: String,
     },
-    /// What is wrong in words of its own.
+    /// Any other error.
     #[error("{place}: {text}")]
     Other {
-        /// Where.
+        /// Where the error is.
         place: Place,
-        /// What, and what could be there.
+        /// The message.
         text: String,
     },
-    /// Text that is not TOML.
+    /// A TOML syntax error.
     #[error("{place}: {message}")]
     Syntax {
-        /// Where.
+        /// Where the error is.
         place: Place,
-        /// What the parser says.
+        /// The parser's message.
         message: String,
     },
-    /// A file that cannot be read.
+    /// The agent's settings file cannot be read.
     #[error("cannot read the settings in {path}: {error}; check --config and MUSTER_CONFIG")]
     Unreadable {
         /// The file.
         path: String,
-        /// What the system says.
+        /// The I/O error.
         error: String,
     },
-    /// A file, named on the command line, that cannot be read.
+    /// Another file given on the command line cannot be read.
     #[error("cannot read {path}: {error}")]
     NoFile {
         /// The file.
         path: String,
-        /// What the system says.
+        /// The I/O error.
         error: String,
     },
-    /// There is no name, and the host's does not do.
-    #[error("the host name is no name for a member ({0}); give --name")]
+    /// `name` is not set, and the host name is not a valid member name.
+    #[error("the host name is not a valid member name ({0}); set one with --name")]
     HostName(NameError),
 }
 
 /// Where a value was given.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Place {
-    /// A flag, by its name with the dashes.
+    /// A flag, including its dashes.
     Flag(String),
     /// An environment variable.
     Variable(String),
     /// A file.
     File {
-        /// As it was named.
+        /// The path as it was given.
         path: PathBuf,
-        /// From 1.
+        /// The line, starting at 1.
         line: usize,
-        /// In characters, from 1.
+        /// The column in characters, starting at 1.
         column: usize,
     },
-    /// Nowhere: it is the preset's.
+    /// The value comes from this preset.
     Preset(&'static str),
-    /// Nowhere: it is a built-in scenario's.
+    /// The value comes from this built-in scenario.
     BuiltIn(String),
 }
 
@@ -116,7 +116,7 @@ impl Problem {
         }
     }
 
-    /// The file that it is about, if it is about one.
+    /// The file that the problem is in, if any.
     pub(crate) fn file(&self) -> Option<&Path> {
         let place = match self {
             Problem::Value { place, .. }
@@ -135,7 +135,7 @@ impl Problem {
         }
     }
 
-    /// For sorting: what stands in a file by its line and column, then the rest.
+    /// A sort key: problems in a file by line and column, then all others.
     pub(crate) fn position(&self) -> (usize, usize) {
         let place = match self {
             Problem::Value { place, .. }
@@ -155,7 +155,7 @@ impl Problem {
     }
 }
 
-/// An error of all problems, if there are any: the file's in the order of its lines, then the rest.
+/// Fails if there are any problems, sorted by [`Problem::position`].
 pub(super) fn none_of(mut problems: Vec<Problem>) -> Result<(), SettingsError> {
     problems.sort_by_key(Problem::position);
     if problems.is_empty() {
@@ -180,7 +180,7 @@ impl fmt::Display for Place {
 
 impl fmt::Display for SettingsError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("the settings are refused:")?;
+        formatter.write_str("invalid settings:")?;
         for problem in &self.0 {
             write!(formatter, "\n  {problem}")?;
         }

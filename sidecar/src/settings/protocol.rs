@@ -1,4 +1,4 @@
-//! The settings of the protocol alone, for commands that run it without an agent.
+//! Loads only the protocol settings, for commands that run the protocol without an agent.
 
 use std::path::Path;
 
@@ -10,17 +10,17 @@ use super::layer::{self, Layer};
 use super::problem::Problem;
 use super::{Layers, Preset, Settings, TABLE, apply, preset_of};
 
-/// Those that an agent's file gives; what else it gives is ignored.
+/// Reads the protocol settings in an agent's file, and ignores its other settings.
 pub(crate) fn protocol_of_file(path: &Path, problems: &mut Vec<Problem>) -> Layer {
     file::read(path, Scope::ProtocolOfAgent, problems)
 }
 
-/// Those that the command line gives.
+/// Reads the protocol settings on the command line.
 pub(crate) fn protocol_of_flags(flags: &ProtocolFlags) -> Layer {
     layer::from_flags(&flags.values)
 }
 
-/// Applies layers, the lowest first, onto the preset that they choose.
+/// Applies the layers, lowest first, to the preset that they select.
 pub(crate) fn merge_protocol(rising: &[&Layer], problems: &mut Vec<Problem>) -> Config {
     let preset = preset_of(rising, Preset::simulated);
     let mut settings = Settings::of_preset(preset, Layers::default());

@@ -1,4 +1,4 @@
-//! The place of the local socket.
+//! The default location of the local socket.
 
 use std::fs;
 use std::io;
@@ -7,20 +7,20 @@ use std::path::{Path, PathBuf};
 
 pub use muster_client::socket_candidates;
 
-/// Longest path of a socket: `sun_path` has 108 bytes, the last one is zero.
+/// The maximum length of a socket path: `sun_path` has 108 bytes, including the terminating NUL.
 pub const PATH_BYTES: usize = 107;
 
-/// Where the agent puts its socket when none is given: the best place in which it may write.
+/// The default socket path: the first of [`socket_candidates`] that is meant for this user.
 pub fn default_socket() -> PathBuf {
     let mut candidates = socket_candidates();
-    // Without a runtime directory of the user's the first one is root's.
+    // Without `XDG_RUNTIME_DIR`, the first candidate is in `/run/muster`, which is for root.
     let has_first = candidates.len() > 2 || rustix::process::geteuid().is_root();
     let place = if has_first { 0 } else { candidates.len() - 1 };
     candidates.swap_remove(place)
 }
 
-/// Makes the directory of a default socket. The one in `/tmp` must be the user's own and closed to
-/// others: anyone could have made it first.
+/// Creates the directory of a default socket. The directory in `/tmp` must be private and owned by
+/// this user, because anyone could have created it first.
 pub fn prepare_directory(socket: &Path) -> io::Result<()> {
     let Some(directory) = socket.parent() else {
         return Ok(());
@@ -42,12 +42,12 @@ fn prepare_private(directory: &Path) -> io::Result<()> {
         return Ok(());
     }
     Err(io::Error::other(format!(
-        "{} is not a directory of user {owner} that is closed to others (mode 0700)",
+        "{} must be a directory with mode 0700 that user {owner} owns",
         directory.display()
     )))
 }
 
-/// The folder of the last of the usual places.
+/// The directory of the last candidate, which is in `/tmp`.
 fn private_directory() -> PathBuf {
     let mut last = socket_candidates().pop().unwrap_or_default();
     last.pop();

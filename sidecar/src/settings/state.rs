@@ -1,4 +1,4 @@
-//! The usual places of the data directory.
+//! The default locations of the data directory.
 
 use std::env;
 use std::ffi::OsString;
@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use muster_swim::Name;
 
-/// Where a member remembers when no data directory is given: in the first place, or in the second
-/// one while another member of this machine has the first. `None` without a folder for state.
+/// The default data directory, and the fallback for when another member on this machine uses the
+/// first. Returns `None` if there is no state directory.
 pub fn usual_data_directories(member: &Name) -> Option<[PathBuf; 2]> {
     let given = |variable: &str| env::var_os(variable);
     let is_root = rustix::process::geteuid().is_root();
@@ -15,12 +15,12 @@ pub fn usual_data_directories(member: &Name) -> Option<[PathBuf; 2]> {
     Some(places(&folder, member))
 }
 
-/// The folder for state: systemd's, the machine's for root, else the user's (XDG Base Directory
-/// Specification).
+/// The state directory: systemd's, or `/var/lib/muster` for root, or else the user's (XDG Base
+/// Directory Specification).
 fn folder(given: impl Fn(&str) -> Option<OsString>, is_root: bool) -> Option<PathBuf> {
     let absolute = |path: PathBuf| path.is_absolute().then_some(path);
     let folder = |variable| given(variable).map(PathBuf::from).and_then(absolute);
-    // There may be several, with colons between them.
+    // systemd may list several, separated by colons.
     let of_service = given("STATE_DIRECTORY").and_then(|all| env::split_paths(&all).next());
     if let Some(of_service) = of_service.and_then(absolute) {
         return Some(of_service);

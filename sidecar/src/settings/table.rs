@@ -1,22 +1,22 @@
-//! The one table of settings.
+//! The table that defines all settings.
 
 use muster_swim::{App, Config, Name, limits};
 
 use super::{LogFormat, Preset, Settings, values};
 
-const NAME: &str = "1 to 128 bytes of printable characters without space at the ends";
+const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
 
-/// Users or groups that may be listed.
+/// The maximum length of a list of users or groups.
 const ACCOUNTS: usize = 1024;
 
-/// Names of the TCP address that may be listed.
+/// The maximum length of `http_hosts`.
 const HOSTS: usize = 64;
 
-/// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` of the file.
+/// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` in the file.
 pub struct Setting {
-    /// Its name in the file.
+    /// The key in the settings file.
     pub name: &'static str,
-    /// What it is for, one sentence without a full stop.
+    /// The description for the help, without a final full stop.
     pub doc: &'static str,
     pub(super) value_name: &'static str,
     pub(super) form: Form,
@@ -25,38 +25,38 @@ pub struct Setting {
     pub(super) show: fn(&Settings) -> String,
 }
 
-/// How a value is written.
+/// The syntax of a value.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
     /// A string.
     Text,
     /// Octal digits.
     Mode,
-    /// A whole number.
+    /// An integer.
     Count,
     /// A string such as `500ms`.
     Duration,
-    /// Strings: a list in the file, a flag that is repeated, separated by commas in a variable.
+    /// A list of strings: an array in the file, a repeated flag, or a comma-separated variable.
     List(fn(&mut Settings) -> &mut Vec<String>),
-    /// `key=value`: a table in the file, otherwise as a list. Each key is a setting of its own.
+    /// `key=value` pairs: a table in the file, and otherwise a list. Each key is merged separately.
     Tags,
-    /// A string or a whole number.
+    /// A string or an integer.
     Choice,
-    /// Yes or no: a flag that needs no value, `true` or `false` elsewhere.
+    /// A boolean. The flag needs no value; elsewhere it is `true` or `false`.
     Switch,
 }
 
-/// Which values there may be.
+/// The source of the description of the valid values.
 enum Allowed {
-    /// Those that the words say.
+    /// This text, for a per-agent setting.
     Words(&'static str),
-    /// Those that the core takes.
+    /// The range that `muster_swim` checks, for a protocol setting.
     Core,
-    /// The same, where it is no range.
+    /// This text, for a protocol setting whose values are not a range.
     CoreWords(&'static str),
 }
 
-/// A duration of the protocol.
+/// Defines a protocol setting that is a duration.
 macro_rules! duration {
     ($field:ident, $doc:literal) => {
         Setting {
@@ -71,7 +71,7 @@ macro_rules! duration {
     };
 }
 
-/// A number of the protocol.
+/// Defines a protocol setting that is an integer.
 macro_rules! count {
     ($field:ident, $doc:literal) => {
         Setting {
@@ -90,7 +90,7 @@ macro_rules! count {
 pub static TABLE: &[Setting] = &[
     Setting {
         name: "cluster",
-        doc: "Cluster to belong to; traffic of another one is refused",
+        doc: "Name of the cluster; traffic from other clusters is rejected",
         value_name: "NAME",
         form: Form::Text,
         allowed: Allowed::Words(NAME),
@@ -108,41 +108,43 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "bind",
-        doc: "Where UDP and TCP listen; port 0 takes a free one",
+        doc: "UDP and TCP listen address; port 0 selects a free port",
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(
-            "an IP address, with a port or without, such as 10.0.0.5:7946, [::]:7946 or 10.0.0.5",
+            "an IP address with an optional port, such as 10.0.0.5:7946, [::]:7946 or 10.0.0.5",
         ),
         take: |s, text| put(&mut s.bind, values::bind(text)),
         show: |s| s.bind.to_string(),
     },
     Setting {
         name: "advertise",
-        doc: "Where others reach this member, when that is not where it binds",
+        doc: "Address at which other members reach this one, if it differs from the bind address",
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(
-            "an IP address that is not 0.0.0.0, [::] or link-local (fe80::), with a port (not 0) or \
-             without",
+            "an IP address other than 0.0.0.0, [::] or link-local (fe80::), with an optional \
+             non-zero port",
         ),
         take: |s, text| put(&mut s.advertise, values::advertise(text).map(Some)),
         show: |_| {
-            "the address of bind, or the one on the route to the first seed, or one of the host"
+            "the bind address, or else the local address on the route to the first seed, or else \
+             an address of the host"
                 .to_owned()
         },
     },
     Setting {
         name: "join",
-        doc: "Members to join through; tried for ever, names are resolved again each time",
+        doc: "Seeds to join through; they are retried forever, and names are resolved on each \
+            attempt",
         value_name: "HOST:PORT",
         form: Form::List(|s| &mut s.seeds),
         allowed: Allowed::Words(
-            "hosts with a port or without (7946), such as db1.example:7946, 10.0.0.5 or \
-             [2001:db8::5]; the first 64 are tried",
+            "hosts with an optional port (default 7946), such as db1.example:7946, 10.0.0.5 or \
+             [2001:db8::5]; only the first 64 are tried",
         ),
         take: |s, text| match values::seed(text) {
-            // Those beyond the limit are doubted, not refused: one that answers is enough.
+            // Extra seeds cause a warning and not an error, because one working seed is enough.
             Some(_) if s.seeds.len() >= limits::SEEDS => true,
             seed => push(&mut s.seeds, limits::SEEDS, seed),
         },
@@ -150,11 +152,11 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "tags",
-        doc: "What this member publishes",
+        doc: "Tags that this member publishes",
         value_name: "KEY=VALUE",
         form: Form::Tags,
         allowed: Allowed::Words(
-            "key=value without control characters, at most 64 tags and 1024 bytes together",
+            "key=value without control characters, at most 64 tags and 1024 bytes in total",
         ),
         take: |s, text| {
             let tags = values::with_tag(&s.tags, text);
@@ -164,61 +166,61 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "key_file",
-        doc: "File with the keys of the cluster, one in each line, the one that seals first; without one \
-              only loopback can be bound",
+        doc: "File with the cluster's keys, one per line; the first key encrypts. Without it, the \
+            agent binds only to loopback unless plaintext is set",
         value_name: "PATH",
         form: Form::Text,
-        allowed: Allowed::Words("a path of a file that nobody else can read"),
+        allowed: Allowed::Words("the path of a file that other users cannot read"),
         take: |s, text| put(&mut s.key_file, values::directory(text).map(Some)),
-        show: |_| "none: nothing is sealed".to_owned(),
+        show: |_| "none, so traffic is not encrypted".to_owned(),
     },
     Setting {
         name: "key_grace",
-        doc: "How long a key that is removed still opens, so that members that are away now get in",
+        doc: "How long a removed key still decrypts, so that members that are offline can rejoin",
         value_name: "DURATION",
         form: Form::Duration,
-        allowed: Allowed::Words("0s to 30d; 0s: it is forgotten at once"),
+        allowed: Allowed::Words("0s to 30d; 0s deletes the key immediately"),
         take: |s, text| put(&mut s.key_grace, values::key_grace(text)),
         show: |s| values::human(s.key_grace),
     },
     Setting {
         name: "plaintext",
-        doc: "What is done about traffic that is not sealed: `send` sends it and understands both, \
-              `accept` seals and understands both, `refuse` neither",
-        value_name: "WORD",
+        doc: "Policy for unencrypted traffic: `send` sends plaintext and accepts both kinds, \
+            `accept` encrypts and accepts both kinds, `refuse` allows only encrypted traffic",
+        value_name: "POLICY",
         form: Form::Choice,
         allowed: Allowed::Words("send, accept or refuse"),
         take: |s, text| put(&mut s.plaintext, values::plaintext(text).map(Some)),
-        show: |_| "refuse with a key, else send".to_owned(),
+        show: |_| "refuse if there is a key, otherwise send".to_owned(),
     },
     Setting {
         name: "data_dir",
-        doc: "Directory in which this member remembers its cluster and how it voted; what listens only \
-              on loopback has none by itself, and is a new voter after each start",
+        doc: "Directory in which this member stores its cluster's identity and its votes. An \
+            agent on loopback has none by default, and counts as a new voter after each start",
         value_name: "DIR",
         form: Form::Text,
-        allowed: Allowed::Words("a path; what is not there is made"),
+        allowed: Allowed::Words("a path, which is created if it does not exist"),
         take: |s, text| put(&mut s.data_dir, values::directory(text).map(Some)),
         show: |_| "data in $STATE_DIRECTORY, /var/lib/muster or ~/.local/state/muster".to_owned(),
     },
     Setting {
         name: "non_voting",
-        doc: "Never vote: be counted and told everything, decide nothing, and form no cluster, so that \
-              it must join one",
+        doc: "Never become a voter. The member receives all events, but cannot form a cluster and \
+            must join one",
         value_name: "true|false",
         form: Form::Switch,
-        allowed: Allowed::Words("true or false, and true only without data_dir"),
+        allowed: Allowed::Words("true or false; true cannot be combined with data_dir"),
         take: |s, text| put(&mut s.non_voting, text.parse().ok()),
         show: |s| s.non_voting.to_string(),
     },
     Setting {
         name: "require",
-        doc: "An app without which this member does not take part: it joins once that is attached, and \
-              leaves when it ends",
+        doc: "App that this member depends on: the member joins once the app is attached, and \
+            leaves when the app ends",
         value_name: "APP",
         form: Form::Text,
         allowed: Allowed::Words(
-            "the name of an app: 1 to 128 bytes of printable characters without =",
+            "an app name of 1 to 128 bytes of printable characters other than =",
         ),
         take: |s, text| {
             let name = App::check_name(text).ok().map(|()| text.to_owned());
@@ -228,7 +230,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "socket",
-        doc: "The local socket",
+        doc: "Path of the local socket",
         value_name: "PATH",
         form: Form::Text,
         allowed: Allowed::Words("a path of 1 to 107 bytes"),
@@ -240,7 +242,9 @@ pub static TABLE: &[Setting] = &[
         doc: "Permissions of the local socket",
         value_name: "MODE",
         form: Form::Mode,
-        allowed: Allowed::Words("0 to 0777 in octal, in the file as \"0660\" or 0o660"),
+        allowed: Allowed::Words(
+            "an octal mode from 0 to 0777, written as \"0660\" or 0o660 in the file",
+        ),
         take: |s, text| put(&mut s.access.mode, values::mode(text)),
         show: |s| format!("{:04o}", s.access.mode),
     },
@@ -249,65 +253,65 @@ pub static TABLE: &[Setting] = &[
         doc: "Group that owns the local socket",
         value_name: "GROUP",
         form: Form::Text,
-        allowed: Allowed::Words("a group by number or by its name in /etc/group"),
+        allowed: Allowed::Words("a group id, or a name in /etc/group"),
         take: |s, text| put(&mut s.access.group, values::group(text).map(Some)),
         show: |_| "the group of the process".to_owned(),
     },
     Setting {
         name: "read_users",
-        doc: "Users who may read on the local socket, beside those who may change things; with neither \
-              this nor read_groups, whoever may open it",
+        doc: "Users with read access to the API, in addition to those with write access. If this \
+            and read_groups are empty, everyone who can open the socket has read access",
         value_name: "USER",
         form: Form::List(|s| &mut s.access.read_users),
-        allowed: Allowed::Words("users by number or by their names in /etc/passwd"),
+        allowed: Allowed::Words("user ids or names in /etc/passwd"),
         take: |s, text| push(&mut s.access.read_users, ACCOUNTS, values::user(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "read_groups",
-        doc: "Groups whose members may read on the local socket",
+        doc: "Groups with read access to the API",
         value_name: "GROUP",
         form: Form::List(|s| &mut s.access.read_groups),
-        allowed: Allowed::Words("groups by number or by their names in /etc/group"),
+        allowed: Allowed::Words("group ids or names in /etc/group"),
         take: |s, text| push(&mut s.access.read_groups, ACCOUNTS, values::group(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "allow_users",
-        doc: "Users who may change things, beside root and the agent's own",
+        doc: "Users with write access to the API, in addition to root and the agent's user",
         value_name: "USER",
         form: Form::List(|s| &mut s.access.allow_users),
-        allowed: Allowed::Words("users by number or by their names in /etc/passwd"),
+        allowed: Allowed::Words("user ids or names in /etc/passwd"),
         take: |s, text| push(&mut s.access.allow_users, ACCOUNTS, values::user(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "allow_groups",
-        doc: "Groups whose members may change things",
+        doc: "Groups with write access to the API",
         value_name: "GROUP",
         form: Form::List(|s| &mut s.access.allow_groups),
-        allowed: Allowed::Words("groups by number or by their names in /etc/group"),
+        allowed: Allowed::Words("group ids or names in /etc/group"),
         take: |s, text| push(&mut s.access.allow_groups, ACCOUNTS, values::group(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "http",
-        doc: "TCP address that serves the local socket's routes for reading, /metrics, /healthz and \
-              /readyz, without asking who reads",
+        doc: "TCP address that serves the read-only API routes, /metrics, /healthz and /readyz, \
+            without authentication",
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(
-            "an IP address, with a port or without, such as 127.0.0.1:7980 or 127.0.0.1",
+            "an IP address with an optional port, such as 127.0.0.1:7980 or 127.0.0.1",
         ),
         take: |s, text| put(&mut s.http, values::http(text).map(Some)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "http_hosts",
-        doc: "Names by which the TCP address may be asked, beside IP addresses and localhost",
+        doc: "Host names that the http address accepts, in addition to IP addresses and localhost",
         value_name: "NAME",
         form: Form::List(|s| &mut s.http_hosts),
-        allowed: Allowed::Words("host names without a port, at most 64 of them"),
+        allowed: Allowed::Words("up to 64 host names without a port"),
         take: |s, text| push(&mut s.http_hosts, HOSTS, values::host(text)),
         show: |_| "none".to_owned(),
     },
@@ -323,7 +327,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "event_buffer",
-        doc: "Events kept for clients that come back",
+        doc: "Number of events kept for clients that reconnect",
         value_name: "N",
         form: Form::Count,
         allowed: Allowed::Words("16 to 1048576"),
@@ -332,7 +336,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "log_level",
-        doc: "Least important lines that are logged",
+        doc: "Minimum level of log lines",
         value_name: "LEVEL",
         form: Form::Text,
         allowed: Allowed::Words("error, warn, info, debug, trace or off"),
@@ -341,7 +345,7 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "log_format",
-        doc: "How log lines are written",
+        doc: "Format of log lines",
         value_name: "FORMAT",
         form: Form::Text,
         allowed: Allowed::Words("text or json"),
@@ -350,14 +354,14 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "preset",
-        doc: "What the settings of the protocol start from",
+        doc: "Base values for the protocol settings",
         value_name: "PRESET",
         form: Form::Text,
         allowed: Allowed::Words(
-            "lan, wan or local; to be simulated also swim, lha-probe, lha-suspicion, buddy-system, \
-             lifeguard or lifeguard-tuned, as their papers have it",
+            "lan, wan or local; `muster simulate` also accepts the protocols of the papers: swim, \
+             lha-probe, lha-suspicion, buddy-system, lifeguard or lifeguard-tuned",
         ),
-        // Chosen before anything else was applied: this only judges the word.
+        // The preset was applied before all other settings, so this only validates the name.
         take: |s, text| {
             let papers = s.simulated && Preset::simulated(text).is_some();
             papers || Preset::named(text).is_some()
@@ -366,43 +370,46 @@ pub static TABLE: &[Setting] = &[
     },
     duration!(
         period,
-        "Each successor and one random member are pinged once in this time"
+        "Probe interval: each successor and one random member are pinged once per period"
     ),
     count!(
         rings,
-        "Rings over all members; each adds two buddies to every member"
+        "Number of rings; each ring gives every member two more buddies"
     ),
-    duration!(probe_timeout_min, "Shortest wait for an ack"),
-    duration!(probe_timeout_max, "Longest wait for an ack"),
-    count!(indirect_probes, "Relays asked when an ack does not come"),
+    duration!(probe_timeout_min, "Minimum time to wait for an ack"),
+    duration!(probe_timeout_max, "Maximum time to wait for an ack"),
+    count!(
+        indirect_probes,
+        "Number of relays for an indirect probe, after an ack is missed"
+    ),
     duration!(
         suspicion,
-        "How long a confirmed suspicion lasts in a cluster of 10"
+        "Timeout of a fully confirmed suspicion, in a cluster of 10 members"
     ),
     count!(
         suspicion_max_factor,
-        "An unconfirmed suspicion lasts so many times as long"
+        "Factor by which the timeout of an unconfirmed suspicion is longer"
     ),
     count!(
         confirmations,
-        "Confirmations that make a suspicion as short as it gets"
+        "Number of confirmations that reduce the suspicion timeout to its minimum"
     ),
-    duration!(gossip_interval, "Time between two pushes of fresh updates"),
+    duration!(gossip_interval, "Interval between pushes of new updates"),
     count!(
         gossip_fanout,
-        "Random members that a push goes to, beside the successors"
+        "Number of random members that receive each push, in addition to the successors"
     ),
     count!(
         gossip_multiplier,
-        "An update is passed on this many times log2(members)"
+        "Each update is retransmitted this many times log2(members)"
     ),
     duration!(
         reconnect_interval,
-        "Time between two contacts to lost members or seeds"
+        "Interval between attempts to contact lost members and seeds"
     ),
     duration!(
         leave_timeout,
-        "How long a leaving member waits for its buddies to hear of it"
+        "How long a leaving member waits for its buddies to receive its leave message"
     ),
     duration!(
         forget_after,
@@ -410,12 +417,12 @@ pub static TABLE: &[Setting] = &[
     ),
     count!(
         expect,
-        "A fresh cluster forms when so many members have found each other; 1 lets a member without \
-         seeds start alone"
+        "Number of members that must find each other to form a new cluster. With 1, a majority of \
+         the seeds forms it, and a member without seeds starts alone"
     ),
     Setting {
         name: "voters",
-        doc: "How many members vote; auto: as many as suit the size of the cluster",
+        doc: "Number of voters; auto chooses it from the cluster size",
         value_name: "N",
         form: Form::Choice,
         allowed: Allowed::CoreWords("auto, 1, 3, 5 or 7"),
@@ -427,19 +434,21 @@ pub static TABLE: &[Setting] = &[
     },
     duration!(
         lease,
-        "How long a voter that confirmed the coordinator grants no other one"
+        "Maximum length of the coordinator's lease, during which no other coordinator is elected"
     ),
     duration!(
         stall_timeout,
-        "How long a process may not answer while its host does before it is convicted"
+        "How long a process may be unresponsive, while its host responds, before it is declared \
+         dead"
     ),
     duration!(
         readmission,
-        "How long a removed member must be reachable until it is a member again, the first time"
+        "How long a removed member must be reachable before it is readmitted; repeated removals \
+         lengthen the wait"
     ),
     count!(
         protocol,
-        "Which protocol this member speaks: 1 as the first release did, to try a mixed cluster"
+        "Protocol version; 1 behaves like release 0.1, for testing a mixed cluster"
     ),
 ];
 
@@ -463,7 +472,7 @@ impl Setting {
         format!("MUSTER_{}", self.name.to_uppercase())
     }
 
-    /// The values it may have, in words.
+    /// A description of the valid values.
     pub fn allowed(&self) -> String {
         match self.allowed {
             Allowed::Words(words) | Allowed::CoreWords(words) => words.to_owned(),
@@ -471,12 +480,12 @@ impl Setting {
         }
     }
 
-    /// Its value when it is not given.
+    /// The default value, or a description of it.
     pub fn default_value(&self) -> String {
         (self.show)(&Settings::of_preset(Preset::Lan, super::Layers::default()))
     }
 
-    /// Whether it is of [`muster_swim::Config`], or what that starts from.
+    /// Whether this is a field of [`muster_swim::Config`], or the preset.
     pub(crate) fn is_protocol(&self) -> bool {
         match self.allowed {
             Allowed::Core | Allowed::CoreWords(_) => true,
@@ -490,7 +499,7 @@ impl Setting {
 
     pub(super) fn help_without_variable(&self) -> String {
         let (allowed, default) = (self.allowed(), self.default_value());
-        format!("{}: {allowed} [default: {default}]", self.doc)
+        format!("{}. Values: {allowed} [default: {default}]", self.doc)
     }
 
     pub(super) fn heading(&self) -> &'static str {
@@ -500,23 +509,23 @@ impl Setting {
         }
     }
 
-    /// A source that gives values of a list replaces those of the sources below it.
+    /// Prepares for the values of one source. Its list replaces the lists of lower sources.
     pub(super) fn begin(&self, settings: &mut Settings, gives_values: bool) {
         if let (Form::List(list), true) = (self.form, gives_values) {
             list(settings).clear();
         }
     }
 
-    /// Takes one value; false: it cannot be one, and nothing was changed.
+    /// Parses and applies one value. Returns false, and changes nothing, if it is invalid.
     pub(super) fn take(&self, settings: &mut Settings, text: &str) -> bool {
         (self.take)(settings, text)
     }
 
-    /// [`Setting::allowed`] for someone who may not know how such a value is written.
+    /// [`Setting::allowed`] with a hint about the syntax, for error messages.
     pub(super) fn allowed_with_form(&self) -> String {
         let allowed = self.allowed();
         match self.form {
-            Form::Duration => format!("{allowed}, written like \"500ms\" or \"1m 30s\""),
+            Form::Duration => format!("{allowed}, with a unit as in \"500ms\" or \"1m 30s\""),
             Form::List(_) => format!("a list of {allowed}"),
             Form::Text | Form::Mode | Form::Count | Form::Tags | Form::Choice | Form::Switch => {
                 allowed
@@ -524,7 +533,7 @@ impl Setting {
         }
     }
 
-    /// Offers a value that is far too large and returns what is said about the range.
+    /// Finds the valid range by applying a huge value and reading the error from `muster_swim`.
     fn ask_the_core(&self) -> String {
         let mut settings = Settings::of_preset(Preset::Lan, super::Layers::default());
         let huge = match self.form {
@@ -546,8 +555,7 @@ impl Setting {
     }
 }
 
-/// The settings of the protocol and their values in `config`, written as in the file, in the order
-/// of the table.
+/// The protocol settings in `config`, in the order of the table and formatted as in the file.
 pub(crate) fn of_protocol(config: &Config) -> Vec<(&'static str, String)> {
     let mut settings = Settings::of_preset(Preset::Lan, super::Layers::default());
     settings.swim = config.clone();
@@ -563,13 +571,14 @@ pub(super) fn find(name: &str) -> Option<&'static Setting> {
     TABLE.iter().find(|setting| setting.name == name)
 }
 
-/// The setting among those that are `known` whose name is like `key`, if one is.
+/// The `known` setting whose name is most similar to `key`, if any is close.
 pub(super) fn nearest(key: &str, known: impl Fn(&Setting) -> bool) -> Option<&'static str> {
     let settings = TABLE.iter().filter(|setting| known(setting));
     nearest_of(key, settings.map(|setting| setting.name))
 }
 
-/// The same among these names. Words that other programs have for a setting are like its name.
+/// The one of `names` that is most similar to `key`. The names that other programs use for a
+/// setting, such as `seeds` for `join`, also match.
 pub(super) fn nearest_of<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     const OTHERS: [(&str, &str); 5] = [
         ("seeds", "join"),

@@ -13,13 +13,13 @@ mod protocol;
 mod sealing;
 mod written;
 
-/// Flags as a command line gives them.
+/// Parses command-line arguments.
 fn flags(arguments: &[&str]) -> Flags {
     let command = Flags::augment_args(Command::new("agent").no_binary_name(true));
     let matches = command
         .try_get_matches_from(arguments)
-        .expect("flags that clap knows");
-    Flags::from_arg_matches(&matches).expect("taken as they are")
+        .expect("valid flags");
+    Flags::from_arg_matches(&matches).expect("valid flags")
 }
 
 fn load(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Settings, SettingsError> {
@@ -30,7 +30,7 @@ fn load(arguments: &[&str], variables: &[(&str, &str)]) -> Result<Settings, Sett
     Settings::load_with(flags(arguments), variable)
 }
 
-/// Settings of a file, with the file's name in messages replaced by `muster.toml`.
+/// Loads a settings file. Errors show its path as `muster.toml`.
 fn load_file(text: &str) -> Result<Settings, String> {
     let file = file_of(text);
     let path = file.path().display().to_string();
@@ -40,21 +40,22 @@ fn load_file(text: &str) -> Result<Settings, String> {
 
 fn file_of(text: &str) -> NamedTempFile {
     let mut file = NamedTempFile::new().expect("a temporary file");
-    file.write_all(text.as_bytes()).expect("room for it");
+    file.write_all(text.as_bytes())
+        .expect("the file is writable");
     file
 }
 
 fn refused(problems: &[&str]) -> String {
     problems
         .iter()
-        .fold("the settings are refused:".to_owned(), |all, one| {
+        .fold("invalid settings:".to_owned(), |all, one| {
             all + "\n  " + one
         })
 }
 
 #[test]
 fn what_is_not_given_has_its_default() {
-    let settings = load(&[], &[]).expect("nothing to refuse");
+    let settings = load(&[], &[]).expect("valid settings");
     assert_eq!(settings.cluster.as_str(), "muster");
     let host = rustix::system::uname()
         .nodename()
@@ -100,7 +101,7 @@ rings = 4
 zone = "eu-1"
 note = "a=b, c"
 "#;
-    let settings = load_file(text).expect("all of it is allowed");
+    let settings = load_file(text).expect("valid settings");
     assert_eq!(settings.key_file, Some("/etc/muster/keys".into()));
     assert_eq!(settings.plaintext, Some(Plaintext::Accept));
     assert_eq!(settings.cluster.as_str(), "prod");
@@ -141,7 +142,7 @@ fn a_flag_goes_before_a_variable_before_the_file_before_the_preset() {
         ("MUSTER_CONFIRMATIONS", "5"),
         ("MUSTER_CONFIG", &path),
     ];
-    let settings = load(&["--confirmations", "7"], &variables).expect("all of it is allowed");
+    let settings = load(&["--confirmations", "7"], &variables).expect("valid settings");
     let expected = Config {
         period: Duration::from_secs(2),
         rings: 5,
@@ -149,19 +150,19 @@ fn a_flag_goes_before_a_variable_before_the_file_before_the_preset() {
         ..Config::local()
     };
     assert_eq!(settings.swim, expected);
-    let settings = load(&["--preset", "wan"], &variables).expect("all of it is allowed");
+    let settings = load(&["--preset", "wan"], &variables).expect("valid settings");
     assert_eq!(settings.swim.suspicion, Config::wan().suspicion);
 }
 
 #[test]
 fn a_switch_needs_no_value_and_can_be_turned_off_again() {
     let variables = [("MUSTER_NON_VOTING", "true"), ("MUSTER_VOTERS", "5")];
-    let settings = load(&["--non-voting"], &[]).expect("allowed");
+    let settings = load(&["--non-voting"], &[]).expect("valid settings");
     assert!(settings.non_voting);
-    let settings = load(&[], &variables).expect("allowed");
+    let settings = load(&[], &variables).expect("valid settings");
     assert_eq!((settings.non_voting, settings.swim.voters), (true, 5));
     let settings = load(&["--non-voting=false", "--voters", "auto"], &variables);
-    let settings = settings.expect("allowed");
+    let settings = settings.expect("valid settings");
     assert_eq!((settings.non_voting, settings.swim.voters), (false, 0));
     let error = load(&["--data-dir", "/d"], &variables).expect_err("a contradiction");
     assert!(error.to_string().contains("MUSTER_NON_VOTING: "), "{error}");
@@ -169,7 +170,7 @@ fn a_switch_needs_no_value_and_can_be_turned_off_again() {
 
 #[test]
 fn who_never_votes_and_joins_nobody_is_warned() {
-    let doubts = |flags: &[&str]| load(flags, &[]).expect("allowed").doubts();
+    let doubts = |flags: &[&str]| load(flags, &[]).expect("valid settings").doubts();
     let joins = ["--join", "127.0.0.1:1"];
     assert!(doubts(&[]).is_empty() && doubts(&["--expect", "3"]).is_empty());
     assert!(doubts(&["--non-voting", joins[0], joins[1]]).is_empty());
@@ -187,14 +188,14 @@ fn lists_replace_each_other_and_tags_are_settings_each() {
         ("MUSTER_JOIN", "c:1 d:1,"),
         ("MUSTER_TAGS", "zone=y, rack=1"),
     ];
-    let settings = load(&["--config", &path], &variables).expect("all of it is allowed");
+    let settings = load(&["--config", &path], &variables).expect("valid settings");
     assert_eq!(settings.seeds, ["c:1", "d:1"]);
     let tags: Vec<_> = settings.tags.iter().collect();
     assert_eq!(tags, [("rack", "1"), ("role", "db"), ("zone", "y")]);
     let more = [
         "--config", &path, "--join", "e:1", "--join", "f:1,g:1", "--tag", "zone=a,b",
     ];
-    let settings = load(&more, &variables).expect("all of it is allowed");
+    let settings = load(&more, &variables).expect("valid settings");
     assert_eq!(settings.seeds, ["e:1", "f:1", "g:1"]);
     assert_eq!(
         settings.tags.value("zone"),
@@ -206,133 +207,133 @@ fn lists_replace_each_other_and_tags_are_settings_each() {
 #[test]
 fn an_empty_variable_is_not_set() {
     let settings = load(&[], &[("MUSTER_CLUSTER", ""), ("MUSTER_CONFIG", "")]);
-    assert_eq!(
-        settings.expect("nothing to refuse").cluster.as_str(),
-        "muster"
-    );
+    assert_eq!(settings.expect("valid settings").cluster.as_str(), "muster");
 }
 
 #[test]
 fn bad_files_are_refused_with_line_column_field_and_range() {
     for (text, problem) in [
-        ("rings = 99", "1:9: rings is 99, allowed is 1 to 8"),
-        ("\n  rings = -1", "2:11: rings is -1, allowed is 1 to 8"),
+        ("rings = 99", "1:9: rings is 99, but must be 1 to 8"),
+        ("\n  rings = -1", "2:11: rings is -1, but must be 1 to 8"),
         (
             "rings = 5000000000",
-            "1:9: rings is 5000000000, allowed is 1 to 8",
+            "1:9: rings is 5000000000, but must be 1 to 8",
         ),
-        ("rings = \"9\"", "1:9: rings is \"9\", allowed is 1 to 8"),
+        ("rings = \"9\"", "1:9: rings is \"9\", but must be 1 to 8"),
         (
             "indirect_probes = 17",
-            "1:19: indirect_probes is 17, allowed is 0 to 16",
+            "1:19: indirect_probes is 17, but must be 0 to 16",
         ),
         (
             "period = \"20ms\"",
-            "1:10: period is \"20ms\", allowed is 100ms to 1m",
+            "1:10: period is \"20ms\", but must be 100ms to 1m",
         ),
         (
             "period = 4",
-            "1:10: period is 4, allowed is 100ms to 1m, written like \"500ms\" or \"1m 30s\"",
+            "1:10: period is 4, but must be 100ms to 1m, with a unit as in \"500ms\" or \"1m 30s\"",
         ),
         (
             "period = \"4 parsecs\"",
-            "1:10: period is \"4 parsecs\", allowed is 100ms to 1m, written like \"500ms\" or \
-             \"1m 30s\"",
+            "1:10: period is \"4 parsecs\", but must be 100ms to 1m, with a unit as in \"500ms\" \
+             or \"1m 30s\"",
         ),
         (
             "forget_after = \"2years\"",
-            "1:16: forget_after is \"2years\", allowed is 1m to 366days",
+            "1:16: forget_after is \"2years\", but must be 1m to 366days",
         ),
         (
             "probe_timeout_max = \"10ms\"",
-            "1:21: probe_timeout_max is \"10ms\", allowed is 50ms to 30s",
+            "1:21: probe_timeout_max is \"10ms\", but must be 50ms to 30s",
         ),
         (
             "event_buffer = 1",
-            "1:16: event_buffer is 1, allowed is 16 to 1048576",
+            "1:16: event_buffer is 1, but must be 16 to 1048576",
         ),
         (
             "log_level = \"loud\"",
-            "1:13: log_level is \"loud\", allowed is error, warn, info, debug, trace or off",
+            "1:13: log_level is \"loud\", but must be error, warn, info, debug, trace or off",
         ),
         (
             "log_level = \"3\"",
-            "1:13: log_level is \"3\", allowed is error, warn, info, debug, trace or off",
+            "1:13: log_level is \"3\", but must be error, warn, info, debug, trace or off",
         ),
         (
             "log_format = \"xml\"",
-            "1:14: log_format is \"xml\", allowed is text or json",
+            "1:14: log_format is \"xml\", but must be text or json",
         ),
         (
             "preset = \"moon\"",
-            "1:10: preset is \"moon\", allowed is lan, wan or local; to be simulated also swim, \
-             lha-probe, lha-suspicion, buddy-system, lifeguard or lifeguard-tuned, as their papers \
-             have it",
+            "1:10: preset is \"moon\", but must be lan, wan or local; `muster simulate` also \
+             accepts the protocols of the papers: swim, lha-probe, lha-suspicion, buddy-system, \
+             lifeguard or lifeguard-tuned",
         ),
         (
             "voters = 2",
-            "1:10: voters is 2, allowed is auto, 1, 3, 5 or 7",
+            "1:10: voters is 2, but must be auto, 1, 3, 5 or 7",
         ),
         (
             "voters = \"0\"",
-            "1:10: voters is \"0\", allowed is auto, 1, 3, 5 or 7",
+            "1:10: voters is \"0\", but must be auto, 1, 3, 5 or 7",
         ),
         (
             "expect = 1001",
-            "1:10: expect is 1001, allowed is 1 to 1000",
+            "1:10: expect is 1001, but must be 1 to 1000",
         ),
         (
             "non_voting = \"yes\"",
-            "1:14: non_voting is \"yes\", allowed is true or false, and true only without data_dir",
+            "1:14: non_voting is \"yes\", but must be true or false; true cannot be combined with \
+             data_dir",
         ),
         (
             "data_dir = \"\"",
-            "1:12: data_dir is \"\", allowed is a path; what is not there is made",
+            "1:12: data_dir is \"\", but must be a path, which is created if it does not exist",
         ),
         (
             "data_dir = \"/d\"\nnon_voting = true",
-            "2:14: non_voting and data_dir contradict each other: a member that never votes \
-             remembers nothing; leave out one of the two",
+            "2:14: non_voting and data_dir cannot be combined, because a non-voting member stores \
+             no state; remove one of them",
         ),
         (
             "socket_mode = 660",
-            "1:15: socket_mode is 660, allowed is 0 to 0777 in octal, in the file as \"0660\" or \
-             0o660",
+            "1:15: socket_mode is 660, but must be an octal mode from 0 to 0777, written as \
+             \"0660\" or 0o660 in the file",
         ),
         (
             "http = \"localhost\"",
-            "1:8: http is \"localhost\", allowed is an IP address, with a port or without, such as \
+            "1:8: http is \"localhost\", but must be an IP address with an optional port, such as \
              127.0.0.1:7980 or 127.0.0.1",
         ),
         (
             "http_hosts = [\"muster.example:80\"]",
-            "1:15: http_hosts is \"muster.example:80\", allowed is a list of host names without a \
-             port, at most 64 of them",
+            "1:15: http_hosts is \"muster.example:80\", but must be a list of up to 64 host names \
+             without a port",
         ),
         (
             "read_groups = [\"no such\"]",
-            "1:16: read_groups is \"no such\", allowed is a list of groups by number or by their \
-             names in /etc/group",
+            "1:16: read_groups is \"no such\", but must be a list of group ids or names in \
+             /etc/group",
         ),
         (
             "advertise = \"0.0.0.0\"",
-            "1:13: advertise is \"0.0.0.0\", allowed is an IP address that is not 0.0.0.0, [::] or \
-             link-local (fe80::), with a port (not 0) or without",
+            "1:13: advertise is \"0.0.0.0\", but must be an IP address other than 0.0.0.0, [::] \
+             or link-local (fe80::), with an optional non-zero port",
         ),
         (
             "join = [\"a:1\",\n  \"b:0\"]",
-            "2:3: join is \"b:0\", allowed is a list of hosts with a port or without (7946), such \
-             as db1.example:7946, 10.0.0.5 or [2001:db8::5]; the first 64 are tried",
+            "2:3: join is \"b:0\", but must be a list of hosts with an optional port (default \
+             7946), such as db1.example:7946, 10.0.0.5 or [2001:db8::5]; only the first 64 are \
+             tried",
         ),
         (
             "join = \"a:1, b:0\"",
-            "1:8: join is \"a:1, b:0\", allowed is a list of hosts with a port or without (7946), such \
-             as db1.example:7946, 10.0.0.5 or [2001:db8::5]; the first 64 are tried",
+            "1:8: join is \"a:1, b:0\", but must be a list of hosts with an optional port \
+             (default 7946), such as db1.example:7946, 10.0.0.5 or [2001:db8::5]; only the first \
+             64 are tried",
         ),
         (
             "[tags]\nzone = 3",
-            "2:8: tags.zone is 3, allowed is key=value without control characters, at most 64 tags \
-             and 1024 bytes together",
+            "2:8: tags.zone is 3, but must be key=value without control characters, at most 64 \
+             tags and 1024 bytes in total",
         ),
         (
             "ring = 3",
@@ -346,8 +347,8 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
         ("[swim]\nrings = 3", "1:2: unknown setting \"swim\""),
         (
             "name = \" x\"",
-            "1:8: name is \" x\", allowed is 1 to 128 bytes of printable characters \
-          without space at the ends",
+            "1:8: name is \" x\", but must be 1 to 128 bytes of printable characters, without \
+             leading or trailing space",
         ),
     ] {
         let error = load_file(text).expect_err(text);
@@ -385,7 +386,7 @@ fn what_does_not_parse_is_not_judged_as_a_value_too() {
         "name = \"x\"\njoin = = 1\n",
     ] {
         let error = load_file(text).expect_err(text);
-        assert!(!error.contains("allowed is"), "{text:?}: {error}");
+        assert!(!error.contains("but must be"), "{text:?}: {error}");
         for problem in error.lines().skip(1) {
             assert!(problem.starts_with("  muster.toml:2:"), "{text:?}: {error}");
         }
@@ -398,10 +399,10 @@ fn all_problems_are_told_at_once_in_the_order_of_the_lines() {
     assert_eq!(
         load_file(text).expect_err("five mistakes"),
         refused(&[
-            "muster.toml:1:9: rings is \"x\", allowed is 1 to 8",
+            "muster.toml:1:9: rings is \"x\", but must be 1 to 8",
             "muster.toml:2:1: unknown setting \"nope\"",
-            "muster.toml:3:14: log_format is \"xml\", allowed is text or json",
-            "muster.toml:4:10: period is \"1us\", allowed is 100ms to 1m",
+            "muster.toml:3:14: log_format is \"xml\", but must be text or json",
+            "muster.toml:4:10: period is \"1us\", but must be 100ms to 1m",
             "muster.toml:5:1: unknown setting \"periods\", did you mean \"period\"?",
         ])
     );
@@ -411,15 +412,15 @@ fn all_problems_are_told_at_once_in_the_order_of_the_lines() {
 fn users_and_groups_that_do_not_exist_are_told_beside_the_rest() {
     let text =
         "rings = 9\nallow_users = [\"root\", \"no such\", \"\"]\nsocket_group = \"nor this\"\n";
-    let users = "allowed is a list of users by number or by their names in /etc/passwd";
+    let users = "but must be a list of user ids or names in /etc/passwd";
     assert_eq!(
         load_file(text).expect_err("four mistakes"),
         refused(&[
-            "muster.toml:1:9: rings is 9, allowed is 1 to 8",
+            "muster.toml:1:9: rings is 9, but must be 1 to 8",
             &format!("muster.toml:2:24: allow_users is \"no such\", {users}"),
             &format!("muster.toml:2:35: allow_users is \"\", {users}"),
-            "muster.toml:3:16: socket_group is \"nor this\", allowed is a group by number or by \
-             its name in /etc/group",
+            "muster.toml:3:16: socket_group is \"nor this\", but must be a group id, or a name in \
+             /etc/group",
         ])
     );
     let arguments = ["--allow-groups", "root,4242,no such"];
@@ -429,8 +430,8 @@ fn users_and_groups_that_do_not_exist_are_told_beside_the_rest() {
     assert_eq!(
         problems,
         [
-            "--allow-groups: allow_groups is \"no such\", allowed is a list of groups by number \
-             or by their names in /etc/group",
+            "--allow-groups: allow_groups is \"no such\", but must be a list of group ids or \
+             names in /etc/group",
             &format!("MUSTER_ALLOW_USERS: allow_users is \"gone away\", {users}"),
         ]
     );
@@ -445,13 +446,14 @@ fn flags_and_variables_are_named_in_their_problems() {
     assert_eq!(
         problems,
         [
-            "--join: join is \"x:\", allowed is a list of hosts with a port or without (7946), such \
-             as db1.example:7946, 10.0.0.5 or [2001:db8::5]; the first 64 are tried",
-            "--rings: rings is \"9\", allowed is 1 to 8",
-            "MUSTER_PERIOD: period is \"soon\", allowed is 100ms to 1m, written like \"500ms\" or \
-             \"1m 30s\"",
-            "MUSTER_TAGS: tags is \"oops\", allowed is key=value without control characters, at \
-             most 64 tags and 1024 bytes together",
+            "--join: join is \"x:\", but must be a list of hosts with an optional port (default \
+             7946), such as db1.example:7946, 10.0.0.5 or [2001:db8::5]; only the first 64 are \
+             tried",
+            "--rings: rings is \"9\", but must be 1 to 8",
+            "MUSTER_PERIOD: period is \"soon\", but must be 100ms to 1m, with a unit as in \
+             \"500ms\" or \"1m 30s\"",
+            "MUSTER_TAGS: tags is \"oops\", but must be key=value without control characters, at \
+             most 64 tags and 1024 bytes in total",
         ]
     );
 }
@@ -468,10 +470,10 @@ fn a_file_that_is_not_there_is_named() {
 
 #[test]
 fn a_range_that_the_preset_breaks_names_the_preset() {
-    let error = load(&["--probe-timeout-min", "5s"], &[]).expect_err("above the longest wait");
+    let error = load(&["--probe-timeout-min", "5s"], &[]).expect_err("above probe_timeout_max");
     assert_eq!(
         error.to_string(),
-        refused(&["preset lan: probe_timeout_max is 500ms, allowed is 5s to 30s"])
+        refused(&["preset lan: probe_timeout_max is 500ms, but must be 5s to 30s"])
     );
 }
 
@@ -484,7 +486,7 @@ fn every_setting_of_the_core_is_in_the_table_once() {
         names.len(),
         "no name twice"
     );
-    // Exhaustive: a field added to the core stops this from compiling until it is listed here.
+    // This pattern is exhaustive, so a new field of `Config` does not compile until it is listed.
     let Config {
         period,
         rings,
@@ -506,7 +508,7 @@ fn every_setting_of_the_core_is_in_the_table_once() {
         stall_timeout,
         readmission,
         protocol,
-        // No setting of an agent: the simulator takes parts away.
+        // Not a setting: only the simulator disables parts of the protocol.
         parts: _,
     } = &mut broken;
     for duration in [
@@ -554,14 +556,16 @@ fn every_setting_of_the_core_is_in_the_table_once() {
 fn a_reload_takes_level_and_tags_and_names_what_must_wait() {
     let file = file_of("log_level = \"info\"\nrings = 3\n[tags]\nzone = \"a\"\nold = \"1\"\n");
     let path = file.path().display().to_string();
-    let before = load(&["--config", &path, "--tag", "fixed=1"], &[]).expect("allowed");
+    let before = load(&["--config", &path, "--tag", "fixed=1"], &[]).expect("valid settings");
     let text = "log_level = \"debug\"\nrings = 4\n[tags]\nzone = \"b\"\nfixed = \"2\"\n";
     std::fs::write(file.path(), text).expect("written");
-    let after = before.reload().expect("allowed");
+    let after = before.reload().expect("valid settings");
     assert_eq!(after.log_level, LevelFilter::DEBUG);
     assert_eq!(before.waiting_for_restart(&after), ["rings"]);
-    let published = before.tags.with("runtime", "x").expect("allowed");
-    let tags = after.changed_tags(&before, &published).expect("allowed");
+    let published = before.tags.with("runtime", "x").expect("valid settings");
+    let tags = after
+        .changed_tags(&before, &published)
+        .expect("valid settings");
     let tags: Vec<_> = tags.iter().collect();
     assert_eq!(tags, [("fixed", "1"), ("runtime", "x"), ("zone", "b")]);
 
@@ -573,7 +577,7 @@ fn a_reload_takes_level_and_tags_and_names_what_must_wait() {
         .replace(&path, "muster.toml");
     assert_eq!(
         error,
-        refused(&["muster.toml:2:9: rings is 0, allowed is 1 to 8"])
+        refused(&["muster.toml:2:9: rings is 0, but must be 1 to 8"])
     );
 }
 

@@ -1,4 +1,4 @@
-//! Variables that look like settings and that nobody reads.
+//! Warns about `MUSTER_*` variables that are not settings.
 
 use std::ffi::OsString;
 
@@ -7,8 +7,8 @@ use super::{MISTAKEN, Settings, TABLE, table};
 
 const PREFIX: &str = "MUSTER_";
 
-/// Those that are no settings and have a use: the file of settings, and what `muster attach`,
-/// `muster lock` and `muster watch --exec` tell their commands, of which an agent may be one.
+/// Known variables that are not settings: the path of the settings file, and those that `muster
+/// attach`, `muster lock` and `muster watch --exec` pass to their command, which may be an agent.
 const OF_COMMANDS: [&str; 10] = [
     "MUSTER_CONFIG",
     "MUSTER_APP",
@@ -22,7 +22,7 @@ const OF_COMMANDS: [&str; 10] = [
     "MUSTER_MEMBER_ADDR",
 ];
 
-/// What is wrong with each of these variables that would be a setting and is none.
+/// Returns a problem for each unknown `MUSTER_*` variable.
 pub(super) fn unread(variables: impl Iterator<Item = (OsString, OsString)>) -> Vec<Problem> {
     let set = variables.filter(|(_, value)| !value.is_empty());
     let mut names: Vec<String> = set
@@ -39,7 +39,8 @@ pub(super) fn unread(variables: impl Iterator<Item = (OsString, OsString)>) -> V
     problems.collect()
 }
 
-/// They stop no agent. Where it is refused for something else, one of them may well be the cause.
+/// Adds the unknown variables to the result of loading. They are only warnings. If loading failed,
+/// those that resemble a setting are listed with the errors, because they may be the cause.
 pub(super) fn noted(
     loaded: Result<Settings, SettingsError>,
     unread: Vec<Problem>,
@@ -69,9 +70,9 @@ fn is_known(name: &str) -> bool {
         || is_of_kubernetes(name)
 }
 
-/// Kubernetes tells each container of the services in its namespace: of one named `muster` in
-/// `MUSTER_SERVICE_HOST`, `MUSTER_SERVICE_PORT_HTTP`, `MUSTER_PORT`, `MUSTER_PORT_7946_TCP_ADDR`
-/// and their like, of one named `muster-nodes` in `MUSTER_NODES_SERVICE_HOST` and so on.
+/// Whether Kubernetes may have set the variable to describe a service in the namespace. A service
+/// named `muster` causes `MUSTER_SERVICE_HOST`, `MUSTER_SERVICE_PORT_HTTP`, `MUSTER_PORT`,
+/// `MUSTER_PORT_7946_TCP_ADDR` and so on, and `muster-nodes` causes `MUSTER_NODES_SERVICE_HOST`.
 pub(super) fn is_of_kubernetes(name: &str) -> bool {
     let mut ports = name.split("_PORT_").skip(1);
     name.ends_with("_SERVICE_HOST")

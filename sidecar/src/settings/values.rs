@@ -1,4 +1,4 @@
-//! How the value of a setting is read from its text, and written.
+//! Parses and formats the values of settings.
 
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -10,14 +10,14 @@ use tracing::level_filters::LevelFilter;
 
 use super::{Advertise, DEFAULT_PORT, PATH_BYTES};
 
-/// Where HTTP listens when only an IP address is given.
+/// The default port of `http`.
 const HTTP_PORT: u16 = 7980;
 use crate::access::{is_group, is_user};
 
-/// Longest name of a host (RFC 1035, section 2.3.4).
+/// The maximum length of a host name (RFC 1035, section 2.3.4).
 const HOST_BYTES: usize = 255;
 
-/// An address to listen on. A mapped IPv4 address is meant as what it is.
+/// Parses a listen address. An IPv4-mapped address becomes plain IPv4.
 pub(super) fn bind(text: &str) -> Option<SocketAddr> {
     let (ip, port) = address(text)?;
     Some(SocketAddr::new(
@@ -26,31 +26,31 @@ pub(super) fn bind(text: &str) -> Option<SocketAddr> {
     ))
 }
 
-/// An address to tell others.
+/// Parses the address to advertise.
 pub(super) fn advertise(text: &str) -> Option<Advertise> {
     let (ip, port) = address(text)?;
     let ip = ip.to_canonical();
-    // Its zone has another name on each host, so that nobody else can reach such an address.
+    // A link-local address needs a zone, whose name differs on each host.
     let needs_zone = matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local());
     let usable = !ip.is_unspecified() && !needs_zone && port != Some(0);
     usable.then_some(Advertise { ip, port })
 }
 
-/// An address for HTTP.
+/// Parses the listen address of the read-only API.
 pub(super) fn http(text: &str) -> Option<SocketAddr> {
     let (ip, port) = address(text)?;
     let port = port.unwrap_or(HTTP_PORT);
     Some(SocketAddr::new(ip.to_canonical(), port))
 }
 
-/// A name of a host, as it stands in the `Host` of a request.
+/// Parses a host name as it appears in a `Host` header.
 pub(super) fn host(text: &str) -> Option<String> {
     let fits = (1..=HOST_BYTES).contains(&text.len());
     let is_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '.' | '_');
     (fits && text.chars().all(is_name)).then(|| text.to_ascii_lowercase())
 }
 
-/// `IP:PORT`, `[IP]:PORT`, `[IP]` or `IP`.
+/// Parses `IP:PORT`, `[IP]:PORT`, `[IP]` or `IP`.
 fn address(text: &str) -> Option<(IpAddr, Option<u16>)> {
     if let Ok(address) = text.parse::<SocketAddr>() {
         return Some((address.ip(), Some(address.port())));
@@ -62,16 +62,16 @@ fn address(text: &str) -> Option<(IpAddr, Option<u16>)> {
     Some((bare.parse().ok()?, None))
 }
 
-/// `host:port` of that, or of `host`, which means the usual port; an IPv6 address in brackets.
+/// Parses `host` or `host:port`, and adds the default port if needed. IPv6 addresses need brackets.
 pub(crate) fn seed(text: &str) -> Option<String> {
-    // A colon before the bracket at the end is one of the address.
+    // If the text ends with a bracket, its last colon belongs to the IPv6 address.
     let split = text.rsplit_once(':').filter(|_| !text.ends_with(']'));
     let (host, seed) = match split {
         Some((host, port)) => {
             let is_port = port.parse().is_ok_and(|port: u16| port != 0);
             (host, is_port.then(|| text.to_owned())?)
         }
-        // A number alone is a port without its host, which resolvers would take for an address.
+        // A bare number is a port without a host, but a resolver would treat it as an address.
         None if text.bytes().all(|byte| byte.is_ascii_digit()) => return None,
         None => (text, format!("{text}:{DEFAULT_PORT}")),
     };
@@ -82,27 +82,27 @@ pub(crate) fn seed(text: &str) -> Option<String> {
     (is_host && seed.len() <= limits::SEED_BYTES).then_some(seed)
 }
 
-/// The tags with one more, given as `key=value`.
+/// Returns `tags` with the tag `key=value` added.
 pub(super) fn with_tag(tags: &Tags, text: &str) -> Option<Tags> {
     let (key, value) = text.split_once('=')?;
     tags.with(key, value).ok()
 }
 
-/// A path that fits a socket's address.
+/// Parses a path that fits into a socket address.
 pub(super) fn socket(text: &str) -> Option<PathBuf> {
     let fits = (1..=PATH_BYTES).contains(&text.len()) && !text.contains('\0');
     fits.then(|| text.into())
 }
 
-/// A path of a directory, whether it is there or not.
+/// Parses a path, which need not exist.
 pub(super) fn directory(text: &str) -> Option<PathBuf> {
     (!text.is_empty() && !text.contains('\0')).then(|| text.into())
 }
 
-/// Longest grace of a removed key.
+/// The maximum of `key_grace`.
 const GRACE: Duration = Duration::from_secs(30 * 24 * 3600);
 
-/// How long a removed key still opens.
+/// Parses how long a removed key is still accepted.
 pub(crate) fn key_grace(text: &str) -> Option<Duration> {
     let grace = humantime::parse_duration(text).ok()?;
     (grace <= GRACE).then_some(grace)
@@ -113,15 +113,15 @@ pub(super) fn restart_grace(text: &str) -> Option<Duration> {
     (grace <= muster_swim::limits::RESTART_GRACE).then_some(grace)
 }
 
-/// Whether this is a key rather than the name of a file that has one: 32 bytes in base64, with
-/// padding or without, or in hexadecimal digits. Also behind `./` or the name of a folder, where
-/// somebody took it for a file.
+/// Whether `text` is a secret key and not a path: 32 bytes in hexadecimal, or in base64 with or
+/// without padding. A key is also recognized after `./` or a directory, where a user has mistaken
+/// it for a file name.
 pub(crate) fn is_secret(text: &str) -> bool {
     let mut text = text;
     while let Some(rest) = text.strip_prefix("./") {
         text = rest;
     }
-    // Files in folders may well have long names, but none that ends so.
+    // A real file name may be as long as a key, but is unlikely to end with `=`.
     let mut in_folders = text.match_indices('/');
     is_key(text) || text.ends_with('=') && in_folders.any(|(at, _)| is_key(&text[at + 1..]))
 }
@@ -131,7 +131,7 @@ fn is_key(text: &str) -> bool {
     let digits = text.strip_suffix('=').unwrap_or(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/-_".contains(&byte);
     let fits = digits.len() == 43 && digits.bytes().all(is_base64);
-    // A long path may look so, but hardly in all of this.
+    // A path can also be 43 base64 characters, so without padding require more evidence.
     let kinds = [
         u8::is_ascii_uppercase,
         u8::is_ascii_lowercase,
@@ -160,7 +160,7 @@ pub(super) fn plaintext_name(plaintext: Plaintext) -> &'static str {
     }
 }
 
-/// How many vote: a number that the core takes, or its 0 for `auto`.
+/// Parses the number of voters. `muster_swim` represents `auto` as 0.
 pub(super) fn voters(text: &str) -> Option<usize> {
     match text {
         "auto" => Some(0),
@@ -171,19 +171,19 @@ pub(super) fn voters(text: &str) -> Option<usize> {
     }
 }
 
-/// Permission bits in octal, with `0o` or without.
+/// Parses octal permission bits, with an optional `0o`.
 pub(super) fn mode(text: &str) -> Option<u32> {
     let digits = text.strip_prefix("0o").unwrap_or(text);
     let mode = u32::from_str_radix(digits, 8).ok()?;
     (digits.starts_with(|c: char| c.is_ascii_digit()) && mode <= 0o777).then_some(mode)
 }
 
-/// A user that exists, by name or number.
+/// Accepts an existing user, by name or id.
 pub(super) fn user(text: &str) -> Option<String> {
     (!text.is_empty() && is_user(text)).then(|| text.to_owned())
 }
 
-/// A group that exists, by name or number.
+/// Accepts an existing group, by name or id.
 pub(super) fn group(text: &str) -> Option<String> {
     (!text.is_empty() && is_group(text)).then(|| text.to_owned())
 }
@@ -192,13 +192,14 @@ pub(super) fn count(text: &str, range: RangeInclusive<usize>) -> Option<usize> {
     text.parse().ok().filter(|count| range.contains(count))
 }
 
-/// A word only: the numbers that `tracing` also knows would be a second way to say the same.
+/// Parses a level by name. The numbers that `tracing` also accepts are rejected as redundant.
 pub(super) fn log_level(text: &str) -> Option<LevelFilter> {
     let is_word = !text.is_empty() && text.chars().all(char::is_alphabetic);
     text.parse().ok().filter(|_| is_word)
 }
 
-/// The word that is like `given`, if one is; `joint` stands between the parts of a word.
+/// The word that is most similar to `given`, if any is close. `joint` is the separator that the
+/// words use, which replaces `-` and `_` in `given`.
 pub(crate) fn nearest<'a>(
     given: &str,
     words: impl Iterator<Item = &'a str>,
@@ -210,7 +211,7 @@ pub(crate) fn nearest<'a>(
     (distance <= 1.max(word.len() / 3)).then_some(word)
 }
 
-/// A range of the core with its durations as people write them: `100ms to 1m`.
+/// Reformats the durations in a range from `muster_swim` for display: `100ms to 1m`.
 pub(crate) fn tidy_range(range: &str) -> String {
     let tidy = |word: &str| match humantime::parse_duration(word) {
         Ok(duration) if word.ends_with('s') => human(duration),
@@ -219,7 +220,7 @@ pub(crate) fn tidy_range(range: &str) -> String {
     range.split(' ').map(tidy).collect::<Vec<_>>().join(" ")
 }
 
-/// A duration in the largest unit that gives a whole number.
+/// Formats a duration in the largest unit that gives an integer.
 pub(crate) fn human(duration: Duration) -> String {
     const UNITS: [(&str, u128); 6] = [
         ("days", 86_400_000_000_000),

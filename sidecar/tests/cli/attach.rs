@@ -1,4 +1,4 @@
-//! `muster attach`, and a member that requires its app.
+//! Tests of `muster attach` and of the `require` setting.
 
 use std::path::Path;
 use std::process::Command;
@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
 
 impl Agent {
-    /// `muster attach` of this agent, with these arguments.
+    /// A `muster attach` command for this agent.
     fn attach(&self, arguments: &[&str]) -> Command {
         attach(&self.socket, arguments)
     }
@@ -17,11 +17,11 @@ impl Agent {
     /// The apps of this member.
     fn apps(&self) -> Value {
         let text = stdout(&mut self.ask(&["members", "--output", "json"]));
-        let members: Value = serde_json::from_str(&text).expect("a document");
+        let members: Value = serde_json::from_str(&text).expect("valid JSON");
         members["members"][0]["apps"].clone()
     }
 
-    /// Waits until an app is as this says.
+    /// Waits until `holds` is true for an app.
     fn wait_for_app(&self, app: &str, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
         wait_for(
             what,
@@ -41,8 +41,8 @@ fn attach(socket: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// A command that says that it runs, and goes on until it is told to end, or whoever started it is
-/// gone: no test leaves it behind.
+/// A script that prints `runs`, and loops until it gets a signal or its parent exits, so that no
+/// test leaves it behind.
 const GOES_ON: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
 #[test]
@@ -56,7 +56,7 @@ fn the_status_of_the_command_is_told_and_given_back() {
         (0, 0),
         "{ended:?}"
     );
-    // It is told before the command line returns.
+    // The exit is reported before `muster attach` returns.
     let web = &agent.apps()["web"];
     assert_eq!(
         (&web["ended"], &web["status"]),
@@ -100,7 +100,9 @@ fn signals_go_to_the_command() {
     for (sent, word) in number {
         let traps = format!("trap 'exit 7' {word}; {GOES_ON}");
         let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &traps]));
-        running.stdout.line("a sign of it", |line| line == "runs");
+        running
+            .stdout
+            .line("the first output", |line| line == "runs");
         signal(running.pid(), sent);
         assert_eq!(running.wait().code(), Some(7), "{word}");
     }
@@ -122,7 +124,7 @@ fn a_command_that_cannot_be_run_is_told_as_a_shell_does() {
         assert_eq!(ended.status.code(), Some(code), "{stderr}");
         assert!(stderr.contains(words), "{stderr}");
         let apps = agent.apps();
-        assert!(apps["web"].is_null(), "an app that never was: {apps}");
+        assert!(apps["web"].is_null(), "the app was never attached: {apps}");
     }
     let ended = output(&mut agent.attach(&["--name", "web"]));
     assert_eq!(ended.status.code(), Some(2), "a command is required");
@@ -162,7 +164,7 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
     let first = Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", GOES_ON]));
-    first.stdout.line("a sign of it", |line| line == "runs");
+    first.stdout.line("the first output", |line| line == "runs");
     let ended = output(&mut agent.attach(&["--name", "web", "--", "sh", "-c", "echo started"]));
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
     assert_eq!(
@@ -172,7 +174,7 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
     );
     assert!(stderr.contains("\"web\" is already attached"), "{stderr}");
     agent.wait_until_up("web");
-    // Nobody is left to say how it ended.
+    // The wrapper is killed, so it cannot report how the command ended.
     signal(first.pid(), Signal::KILL);
     agent.wait_for_app("web", "a lost app", |app| app["ended"] == "lost");
 }
@@ -184,19 +186,25 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
     let goes_on = format!("trap 'exit 9' TERM; {GOES_ON}");
     let mut running =
         Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &goes_on]));
-    running.stdout.line("a sign of it", |line| line == "runs");
+    running
+        .stdout
+        .line("the first output", |line| line == "runs");
     signal(agent.running.pid(), Signal::KILL);
     drop(agent);
-    running.stderr.line("a word about it", |line| {
-        line.contains("holds \"web\" no more; the command goes on")
+    running.stderr.line("the message", |line| {
+        line.contains("dropped the attachment of \"web\"; the command keeps running")
     });
     let agent = Agent::start(&place, "n1");
-    running.stderr.line("a word about its return", |line| {
-        line.contains("attached again") && !line.contains("no more")
+    running.stderr.line("the reattach message", |line| {
+        line.contains("attached again") && !line.contains("dropped")
     });
     agent.wait_until_up("web");
     let words = running.stderr.get();
-    assert_eq!(words.lines().count(), 2, "each is said once: {words}");
+    assert_eq!(
+        words.lines().count(),
+        2,
+        "each message is printed once: {words}"
+    );
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(9));
     assert_eq!(agent.apps()["web"]["status"], 9);
@@ -208,16 +216,18 @@ fn an_app_without_an_agent_ends_with_its_own_status() {
     let agent = Agent::start(&place, "n1");
     let goes_on = format!("trap 'exit 9' TERM; {GOES_ON}");
     let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &goes_on]));
-    running.stdout.line("a sign of it", |line| line == "runs");
+    running
+        .stdout
+        .line("the first output", |line| line == "runs");
     drop(agent);
     running
         .stderr
-        .line("a word about it", |line| line.contains("no more"));
+        .line("the message", |line| line.contains("dropped"));
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(9));
     running
         .stderr
-        .line("a word about it", |line| line.contains("cannot report"));
+        .line("the message", |line| line.contains("cannot report"));
 }
 
 #[test]
@@ -242,7 +252,7 @@ fn a_member_takes_part_only_while_the_app_that_it_requires_runs() {
     let refused = output(&mut agent.ask(&["tag", "set", "a=b"]));
     let stderr = String::from_utf8_lossy(&refused.stderr).into_owned();
     assert!(stderr.contains("muster attach --name web"), "{stderr}");
-    // Another one does not do.
+    // Another app does not satisfy the requirement.
     let other = output(&mut agent.attach(&["--name", "db", "--", "true"]));
     assert!(other.status.success(), "{other:?}");
     let log = agent.running.stdout.clone();

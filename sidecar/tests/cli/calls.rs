@@ -1,4 +1,4 @@
-//! `muster call` and `muster answer`, between two members.
+//! Tests of `muster call` and `muster answer` between two members.
 
 use std::process::{Command, Output, Stdio};
 
@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
 
-/// Two members: the first has the consumers.
+/// Two members. The consumers run on `callee`.
 struct Pair {
     callee: Agent,
     caller: Agent,
@@ -20,7 +20,7 @@ impl Pair {
         let callee = Agent::start(&place, "n1");
         let status: Value =
             serde_json::from_str(&stdout(&mut callee.ask(&["status", "--output", "json"])))
-                .expect("a document");
+                .expect("valid JSON");
         let seed = status["addr"].as_str().expect("an address").to_owned();
         let caller = Agent::start_with(&place, "n2", &["--join", &seed]);
         let pair = Pair {
@@ -49,14 +49,14 @@ impl Pair {
         output(self.caller.ask(&["call"]).args(arguments))
     }
 
-    /// Answers a topic with a script, once it is known to do so.
+    /// Starts `muster answer` with a script, and waits until it accepts calls.
     fn answer(&self, topic: &str, script: &str) -> Running {
         let mut command = muster(&["answer", topic, "--", "sh", "-c", script]);
         let running = Running::start(command.env("MUSTER_SOCKET", &self.callee.socket));
         wait_for(
             "a consumer",
             || self.said(topic),
-            || (!self.said(topic).contains("nobody there")).then_some(()),
+            || (!self.said(topic).contains("has no consumer")).then_some(()),
         );
         running
     }
@@ -84,7 +84,7 @@ fn the_answer_and_the_status_are_those_of_the_command() {
     let lines = text(&all.stdout);
     assert!(lines.contains("n1: 0 for n2\n"), "{lines}");
     assert!(
-        lines.contains("n2: not-done, nobody there takes"),
+        lines.contains("n2: not-done, the topic has no consumer"),
         "{lines}"
     );
 }
@@ -96,7 +96,7 @@ fn what_was_not_done_and_what_is_unknown_have_their_own_status() {
     assert_eq!(none.status.code(), Some(125));
     let why = text(&none.stderr);
     assert!(
-        why.contains("n1 did nothing") && why.contains("muster answer"),
+        why.contains("n1 did not execute the call") && why.contains("muster answer"),
         "{why}"
     );
     let nobody = pair.call(&["n9", "job"]);
@@ -105,7 +105,7 @@ fn what_was_not_done_and_what_is_unknown_have_their_own_status() {
     let killed = pair.call(&["n1", "slow", "now", "--deadline", "50s"]);
     assert_eq!(killed.status.code(), Some(124), "{killed:?}");
     assert!(
-        text(&killed.stderr).contains("may have done it"),
+        text(&killed.stderr).contains("may have done the work"),
         "{killed:?}"
     );
     drop(slow);
@@ -118,14 +118,14 @@ fn a_body_comes_from_standard_input_and_may_be_no_text() {
     for length in [0, 1, 65_536] {
         let body = vec![0xff_u8; length];
         std::fs::write(pair.place.join("body"), &body).expect("it is written");
-        let file = std::fs::File::open(pair.place.join("body")).expect("it is there");
+        let file = std::fs::File::open(pair.place.join("body")).expect("it exists");
         let mut call: Command = pair.caller.ask(&["call", "n1", "echo", "-"]);
         let answer = output(call.stdin(Stdio::from(file)));
         assert!(answer.status.success(), "{:?}", answer.status);
         assert!(answer.stdout == body, "{length} bytes");
     }
     std::fs::write(pair.place.join("body"), vec![b'x'; 65_537]).expect("it is written");
-    let file = std::fs::File::open(pair.place.join("body")).expect("it is there");
+    let file = std::fs::File::open(pair.place.join("body")).expect("it exists");
     let mut call: Command = pair.caller.ask(&["call", "n1", "echo", "-"]);
     let refused = output(call.stdin(Stdio::from(file)));
     assert_eq!(refused.status.code(), Some(2));
@@ -148,7 +148,7 @@ fn who_answers_ends_after_the_command_that_runs() {
     let has_begun = || std::path::Path::new(&told).exists().then_some(());
     wait_for("the command", String::new, has_begun);
     signal(answers.pid(), Signal::TERM);
-    std::fs::remove_file(&told).expect("it is there");
+    std::fs::remove_file(&told).expect("it exists");
     called.stdout.line("the answer", |line| line == "done");
     assert!(answers.wait().success());
 }
@@ -166,7 +166,7 @@ fn what_goes_on_in_the_background_keeps_nobody_waiting() {
         (called.status.code(), text(&called.stdout)),
         (Some(0), "started\n".to_owned())
     );
-    std::fs::remove_file(&told).expect("it is there");
+    std::fs::remove_file(&told).expect("it exists");
 }
 
 #[test]
@@ -181,7 +181,7 @@ fn an_answer_that_is_too_long_is_refused_not_cut() {
     );
 }
 
-/// The time runs from when it was asked.
+/// The deadline counts from when the client sent the call, not from when the agent read it.
 #[test]
 fn a_stopped_agent_begins_nothing_late() {
     let pair = Pair::start();

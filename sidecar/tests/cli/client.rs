@@ -1,4 +1,4 @@
-//! The crate `muster-client` beside real agents.
+//! Tests of the `muster-client` crate against real agents.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Agent, Place, muster, signal, stdout};
 
-/// Nothing here takes nearly so long, also on a busy machine.
+/// A generous timeout, even for a busy machine.
 const PATIENCE: Duration = Duration::from_secs(60);
 
 fn client(agent: &Agent) -> Client {
@@ -16,18 +16,18 @@ fn client(agent: &Agent) -> Client {
     client.with_patience(PATIENCE)
 }
 
-/// The word of a refusal.
+/// The problem type of a rejected request.
 fn refused<T: std::fmt::Debug>(answer: Result<T, Error>) -> String {
     match answer {
         Err(Error::Refused(problem)) => problem.word().to_owned(),
-        other => panic!("it is no refusal: {other:?}"),
+        other => panic!("expected a rejection: {other:?}"),
     }
 }
 
 fn next_event(events: &mut Events) -> Event {
     match events.next() {
         Some(Ok(StreamData::Event(event))) => *event,
-        other => panic!("it is no event: {other:?}"),
+        other => panic!("expected an event: {other:?}"),
     }
 }
 
@@ -36,7 +36,7 @@ fn a_client_reads_all_that_an_agent_says() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
     let client = client(&agent);
-    let coordinator = client.coordinator(Some(PATIENCE)).expect("it decides");
+    let coordinator = client.coordinator(Some(PATIENCE)).expect("a coordinator");
     assert!(coordinator.is_self && coordinator.epoch > 0);
     let status = client.status().expect("it answers");
     assert_eq!((status.name.as_str(), &*status.quorum), ("n1", "held"));
@@ -44,11 +44,11 @@ fn a_client_reads_all_that_an_agent_says() {
     assert_eq!(status.stats.get("dropped.malformed"), 0);
     assert_eq!(client.version().expect("it answers"), status.version);
     assert!(client.ring().expect("it answers").buddies.is_empty());
-    client.healthy().expect("it gets on");
+    client.healthy().expect("it is healthy");
     client.ready().expect("the quorum is held");
     let members = client.members(&[("state", "alive"), ("name", "n1")]);
     let members = members.expect("it answers").members;
-    assert_eq!(members, [client.member("n1").expect("it is one")]);
+    assert_eq!(members, [client.member("n1").expect("it is a member")]);
     let waited = client.members(&[("at_least", "1"), ("consistent", "true")]);
     assert!(waited.expect("there is a view").view > 0);
     assert_eq!(refused(client.member("nobody")), "no-such-member");
@@ -63,15 +63,15 @@ fn a_client_changes_what_an_agent_does() {
     stdout(&mut muster(&["keys", "generate", &file]));
     let mut agent = Agent::start_with(&place, "n1", &["--key-file", &file]);
     let client = client(&agent);
-    client.coordinator(Some(PATIENCE)).expect("it decides");
-    let has = client.set_tag("role", "wörker").expect("there is room");
-    let member = client.member_since("n1", &has.expect("it says which"));
+    client.coordinator(Some(PATIENCE)).expect("a coordinator");
+    let has = client.set_tag("role", "wörker").expect("the tag fits");
+    let member = client.member_since("n1", &has.expect("an incarnation"));
     assert_eq!(member.expect("it is known").tags["role"], "wörker");
-    assert!(client.remove_tag("role").expect("it is there").is_some());
+    assert!(client.remove_tag("role").expect("it exists").is_some());
     assert_eq!(refused(client.remove_tag("role")), "no-such-tag");
 
     let old = client.keys().expect("it has one").keys[0].id.clone();
-    let new = client.add_key(None).expect("it draws one").keys[1]
+    let new = client.add_key(None).expect("it generates a key").keys[1]
         .id
         .clone();
     client.spread_key(&new).expect("all have it");
@@ -83,11 +83,11 @@ fn a_client_changes_what_an_agent_does() {
     let left = client.remove_key(&old, Some(Duration::ZERO), true);
     assert_eq!(left.expect("it is not used").keys.len(), 1);
 
-    client.join(&["127.0.0.1:1"]).expect("it tries");
+    client.join(&["127.0.0.1:1"]).expect("the seed is accepted");
     assert_eq!(refused(client.join(&["no port"])), "invalid-request");
     assert_eq!(refused(client.remove("nobody", false)), "no-such-member");
     assert_eq!(refused(client.recover(&["n1"])), "quorum-held");
-    client.leave().expect("nobody is to be told");
+    client.leave().expect("it leaves");
     assert!(agent.running.wait().success());
 }
 
@@ -98,7 +98,7 @@ fn a_client_attaches_an_app_and_says_how_it_is_and_how_it_ended() {
     let client = client(&agent);
     let now = client.members(&[]).expect("it answers").cursor;
     let types = ["app-up", "app-health", "app-down"];
-    let mut events = client.watch(Some(&now), &types).expect("it is there");
+    let mut events = client.watch(Some(&now), &types).expect("it exists");
     let mut web = client.attach("web", None).expect("the name is free");
     assert_eq!(refused(client.attach("web", None)), "app-attached");
     assert_eq!(next_event(&mut events).kind, "app-up");
@@ -115,9 +115,9 @@ fn a_client_attaches_an_app_and_says_how_it_is_and_how_it_ended() {
     };
     client.end_app("web", &ended).expect("it is up");
     let is_over = |app: &App| (app.ended.as_deref(), app.status) == (Some("exited"), Some(3));
-    assert!(is_over(&web.ended().expect("it is told")));
+    assert!(is_over(&web.ended().expect("it is reported")));
     assert_eq!(next_event(&mut events).details.status, Some(3));
-    // What is let go of without a word is lost.
+    // An attachment that is dropped without a report ends as `lost`.
     drop(client.attach("web", None));
     assert_eq!(next_event(&mut events).kind, "app-up");
     assert_eq!(
@@ -133,11 +133,11 @@ fn a_stream_of_events_outlives_its_agent_in_a_task_too() {
     let socket = agent.socket.clone();
     let task = AsyncClient::find(Some(&socket)).expect("it runs");
     let task = task.with_patience(PATIENCE);
-    let set = async |value: &str| task.set_tag("n", value).await.expect("there is room");
+    let set = async |value: &str| task.set_tag("n", value).await.expect("the tag fits");
     smol::block_on(async {
         let now = task.members(&[]).await.expect("it answers").cursor;
         let types = ["member-updated", "reset"];
-        let mut events = task.watch(Some(&now), &types).expect("it is there");
+        let mut events = task.watch(Some(&now), &types).expect("it exists");
         set("1").await;
         let told = events.next().await.expect("it is connected");
         assert!(matches!(told, StreamData::Event(told) if told.member.tags["n"] == "1"));

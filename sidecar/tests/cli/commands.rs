@@ -1,4 +1,4 @@
-//! The commands that ask one agent.
+//! Tests of the commands that query one agent.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -33,7 +33,7 @@ fn without_an_agent_every_command_says_where_it_looked() {
         let text = String::from_utf8_lossy(&output.stderr);
         assert_eq!(output.status.code(), Some(1), "{line}: {text}");
         assert!(
-            text.contains(&format!("{nowhere}: there is no such file")),
+            text.contains(&format!("{nowhere}: no such file")),
             "{line}: {text}"
         );
         assert!(text.contains("muster agent"), "{line}: {text}");
@@ -49,10 +49,13 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
     let text = String::from_utf8_lossy(&missing.stdout);
     assert_eq!(missing.status.code(), Some(1), "{text}");
     assert!(
-        text.starts_with("fail  agent      no agent answers; looked at "),
+        text.starts_with("fail  agent      no agent answers; tried these sockets: "),
         "{text}"
     );
-    assert!(text.contains("-> start one with `muster agent`"), "{text}");
+    assert!(
+        text.contains("-> start an agent with `muster agent`"),
+        "{text}"
+    );
     assert!(text.contains("did you mean \"MUSTER_DATA_DIR\"?"), "{text}");
     assert!(
         text.contains("\nok    clock ") && text.ends_with(" fail\n"),
@@ -63,11 +66,11 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
     let agent = Agent::start_with(&place, "n1", &["--data-dir", &data]);
     stdout(&mut agent.ask(&["coordinator", "--wait"]));
     let report = stdout(&mut agent.ask(&["doctor", "--output", "json"]));
-    let report: serde_json::Value = serde_json::from_str(&report).expect("a document");
+    let report: serde_json::Value = serde_json::from_str(&report).expect("valid JSON");
     assert_ne!(report["grade"], "fail", "{report}");
     let findings = report["findings"].as_array().expect("a list");
     let of = |check: &str| findings.iter().find(|found| found["check"] == check);
-    let found = of("data").expect("it remembers")["found"]
+    let found = of("data").expect("a data finding")["found"]
         .as_str()
         .expect("text");
     assert!(
@@ -77,7 +80,7 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
     assert_eq!(of("agent").expect("it answers")["grade"], "ok");
 
     let config = place.join("muster.toml");
-    std::fs::write(&config, "perod = \"1s\"\n").expect("it is ours");
+    std::fs::write(&config, "perod = \"1s\"\n").expect("the test owns the file");
     let doctor = || {
         let wrong = output(&mut muster(&[
             "doctor", "--socket", &socket, "--config", &config,
@@ -97,7 +100,7 @@ fn the_doctor_asks_the_agent_whose_socket_the_file_names() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
     let (config, socket) = (place.join("muster.toml"), agent.socket.display());
-    std::fs::write(&config, format!("socket = \"{socket}\"\n")).expect("it is ours");
+    std::fs::write(&config, format!("socket = \"{socket}\"\n")).expect("the test owns the file");
     for doctor in [
         muster(&["doctor", "--config", &config]).env("XDG_RUNTIME_DIR", place.path()),
         muster(&["doctor"]).env("MUSTER_CONFIG", &config),
@@ -115,7 +118,7 @@ fn a_reader_that_goes_away_is_not_an_error() {
     for mut command in [agent.ask(&["members"]), agent.ask(&["status"]), {
         muster(&["completions", "bash"])
     }] {
-        let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+        let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
         let output = output(command.stdout(writer).stderr(Stdio::piped()));
         let text = String::from_utf8_lossy(&output.stderr);
@@ -222,7 +225,7 @@ fn two_agents_join_show_each_other_and_leave() {
     let place = Place::new();
     let (one, mut two) = (Agent::start(&place, "n1"), Agent::start(&place, "n2"));
     let status = stdout(&mut one.ask(&["status", "--output", "json"]));
-    let status: serde_json::Value = serde_json::from_str(&status).expect("a document");
+    let status: serde_json::Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address").to_owned();
     stdout(&mut two.ask(&["join", &seed]));
     crate::harness::wait_for("two members", String::new, || {
@@ -246,7 +249,7 @@ fn two_agents_join_show_each_other_and_leave() {
 fn a_seed_that_is_joined_through_needs_no_port() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
-    // Of this host, and nobody's.
+    // A loopback address on which nothing listens.
     let failed = output(&mut agent.ask(&["join", "--timeout", "0s", "127.77.0.1"]));
     assert_eq!(failed.status.code(), Some(1), "{failed:?}");
     let status = stdout(&mut agent.ask(&["status"]));
@@ -299,7 +302,7 @@ fn the_manual_has_a_page_for_each_command_that_says_what_its_help_says() {
     }
     assert!(page("muster-janitor").is_err());
     let lock = page("muster-lock").expect("a page of `lock`");
-    // Lines of examples are not joined.
+    // The lines of the examples are not reflowed.
     let example = "\n  muster lock broker \\-\\- ./broker \\-\\-port 5672\n";
     let (_, notes) = lock.split_once(".SH NOTES\n.nf\n").expect("notes");
     assert!(notes.contains(example), "{notes}");

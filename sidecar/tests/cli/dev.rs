@@ -1,10 +1,10 @@
-//! `muster dev` without a terminal.
+//! Tests of `muster dev` without a terminal.
 
 use rustix::process::Signal;
 
 use crate::harness::{Place, Running, muster, output, signal, stdout, wait_for};
 
-/// A local cluster whose folder lies in a place of its own.
+/// A local cluster with its own `TMPDIR`.
 struct Dev {
     place: Place,
     running: Running,
@@ -12,7 +12,7 @@ struct Dev {
 }
 
 impl Dev {
-    /// Starts it and waits until all see all.
+    /// Starts the cluster and waits until every member sees all members.
     fn start(members: usize) -> Dev {
         let place = Place::new();
         let count = members.to_string();
@@ -27,7 +27,7 @@ impl Dev {
         dev
     }
 
-    /// The latest row of the table about a sidecar, in words.
+    /// The columns of the latest table row for an agent.
     fn row(&self, name: &str) -> Vec<String> {
         let text = self.running.stdout.get();
         let row = text
@@ -66,7 +66,7 @@ impl Dev {
     fn wait_until_all_see_all(&self) {
         for number in 1..=self.members {
             let all = format!("{0} of {0}", self.members);
-            self.wait_for_row(&format!("n{number}"), "all that see all", &all);
+            self.wait_for_row(&format!("n{number}"), "a complete member list", &all);
         }
     }
 }
@@ -74,8 +74,8 @@ impl Dev {
 #[test]
 fn a_killed_sidecar_is_noticed_restarted_and_nothing_is_left_at_the_end() {
     let mut dev = Dev::start(3);
-    // There is a verdict on the death of a member only.
-    dev.running.stdout.line("it is one", |line| {
+    // Only a member that is in the view can be declared dead.
+    dev.running.stdout.line("n3 in the view", |line| {
         line.contains("member-up") && line.contains("n3") && line.contains("seen by all")
     });
     let killed = dev.pid("n3");
@@ -88,10 +88,10 @@ fn a_killed_sidecar_is_noticed_restarted_and_nothing_is_left_at_the_end() {
         "a dead process that is declared dead",
         "killed (9) dead",
     );
-    dev.wait_for_row("n1", "one that sees the others", "2 of 3");
+    dev.wait_for_row("n1", "the updated count", "2 of 3");
 
     dev.running.type_line("restart n3");
-    dev.wait_for_row("n3", "a restarted sidecar", "running alive 3 of 3");
+    dev.wait_for_row("n3", "a restarted agent", "running alive 3 of 3");
     assert_ne!(dev.pid("n3"), killed);
     dev.wait_until_all_see_all();
 
@@ -110,7 +110,7 @@ fn each_sidecar_can_be_asked_at_the_socket_that_is_shown() {
         "--socket",
         &dev.socket("n2"),
     ]));
-    let members: serde_json::Value = serde_json::from_str(&json).expect("a document");
+    let members: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
     assert_eq!(members["members"][0]["name"], "n1");
     assert_eq!(members["members"][1]["self"], true);
     let text = dev.running.stdout.get();
@@ -119,7 +119,7 @@ fn each_sidecar_can_be_asked_at_the_socket_that_is_shown() {
         "{text}"
     );
     assert!(
-        text.contains("muster dev: 2 sidecars") && text.contains("explain n2 --socket"),
+        text.contains("muster dev: 2 agents") && text.contains("explain n2 --socket"),
         "{text}"
     );
     for name in ["n1", "n2"] {
@@ -132,9 +132,9 @@ fn each_sidecar_can_be_asked_at_the_socket_that_is_shown() {
 fn when_it_is_killed_itself_nothing_is_left_not_even_a_paused_sidecar() {
     let mut dev = Dev::start(3);
     dev.running.type_line("pause n2");
-    dev.wait_for_row("n2", "a paused sidecar", "paused");
+    dev.wait_for_row("n2", "a paused agent", "paused");
     assert!(!dev.place.files().is_empty());
-    // Three sidecars and the janitor.
+    // Three agents and the janitor.
     assert_eq!(dev.place.processes().len(), 4);
     signal(dev.running.pid(), Signal::KILL);
     dev.running.wait();
@@ -150,25 +150,25 @@ fn a_paused_sidecar_is_noticed_and_comes_back() {
     });
     dev.wait_for_row(
         "n2",
-        "a sidecar paused from elsewhere",
+        "an agent that was paused externally",
         "paused unreachable",
     );
     dev.running.type_line("resume n2");
     dev.wait_until_all_see_all();
-    dev.wait_for_row("n2", "a sidecar that goes on", "running alive");
+    dev.wait_for_row("n2", "a resumed agent", "running alive");
 }
 
 #[test]
 fn one_may_leave_and_another_be_added() {
     let mut dev = Dev::start(2);
     dev.running.type_line("leave n2");
-    dev.wait_for_row("n2", "a sidecar that left", "exited (0) left");
+    dev.wait_for_row("n2", "an agent that left", "exited (0) left");
     dev.running.type_line("add");
-    dev.wait_for_row("n3", "a third sidecar", "running alive 2 of 3");
+    dev.wait_for_row("n3", "a third agent", "running alive 2 of 3");
     dev.running.type_line("explode n1");
     dev.running
         .stdout
-        .line("a hint", |line| line.contains("`explode` is no command"));
+        .line("a hint", |line| line.contains("unknown command `explode`"));
 }
 
 #[test]
@@ -178,7 +178,7 @@ fn the_end_of_its_input_does_not_end_it_but_a_signal_does() {
         dev.running.close_stdin();
         let pid = dev.pid("n1");
         signal(pid, Signal::KILL);
-        dev.wait_for_row("n1", "news after the end of input", "killed (9)");
+        dev.wait_for_row("n1", "an update after the end of input", "killed (9)");
         signal(dev.running.pid(), ending);
         assert!(dev.running.wait().success());
         dev.place.wait_until_empty();
@@ -193,7 +193,7 @@ fn a_sidecar_that_cannot_start_is_an_error_that_shows_why() {
     let text = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(
-        text.contains("the first sidecar") && text.contains("period"),
+        text.contains("the first agent") && text.contains("period"),
         "{text}"
     );
     place.wait_until_empty();

@@ -1,4 +1,4 @@
-//! Running `muster` and waiting for what it does.
+//! Helpers for running `muster` and waiting for its effects.
 
 use std::ffi::OsString;
 use std::fs;
@@ -13,15 +13,15 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-/// Nothing here takes nearly so long, also on a busy machine.
+/// A generous timeout, even for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Asked when the test runs: what is built may be used in another clone.
+/// The path of the binary. It is read at run time, because a build may be reused in another clone.
 pub(crate) fn program() -> OsString {
-    std::env::var_os("CARGO_BIN_EXE_muster").expect("whoever runs the test says it")
+    std::env::var_os("CARGO_BIN_EXE_muster").expect("Cargo sets this variable")
 }
 
-/// The program without settings of the surroundings.
+/// A `muster` command without the `MUSTER_*` variables of the test's environment.
 pub(crate) fn muster(arguments: &[&str]) -> Command {
     let mut command = Command::new(program());
     for (name, _) in std::env::vars_os() {
@@ -33,7 +33,7 @@ pub(crate) fn muster(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs a command to its end.
+/// Runs a command to completion.
 pub(crate) fn output(command: &mut Command) -> Output {
     command.output().expect("the built program can be run")
 }
@@ -44,13 +44,13 @@ pub(crate) fn stdout(command: &mut Command) -> String {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(
         output.status.success(),
-        "{command:?} ended with {}: {stderr}",
+        "{command:?} failed ({}): {stderr}",
         output.status
     );
     String::from_utf8(output.stdout).expect("output is UTF-8")
 }
 
-/// Waits until `condition` gives something; `state` is told when it does not in time.
+/// Waits until `condition` returns a value. On timeout, panics with `what` and `state`.
 pub(crate) fn wait_for<T>(
     what: &str,
     state: impl Fn() -> String,
@@ -63,7 +63,7 @@ pub(crate) fn wait_for<T>(
         }
         assert!(
             start.elapsed() < DEADLINE,
-            "waited in vain for {what}; so far:\n{}",
+            "timed out waiting for {what}; current state:\n{}",
             state()
         );
         thread::sleep(Duration::from_millis(20));
@@ -79,7 +79,7 @@ pub(crate) fn signal(pid: u32, signal: Signal) {
     kill_process(pid, signal).expect("the process runs");
 }
 
-/// The text that a process wrote so far, collected by a thread.
+/// The output of a process so far, collected by a thread.
 #[derive(Clone, Default)]
 pub(crate) struct Text(Arc<Mutex<String>>);
 
@@ -101,7 +101,7 @@ impl Text {
         self.0.lock().expect("no holder panics").clone()
     }
 
-    /// Waits until a line satisfies `condition` and gives the last such line.
+    /// Waits until a line satisfies `condition`, and returns the last such line.
     pub(crate) fn line(&self, what: &str, condition: impl Fn(&str) -> bool) -> String {
         wait_for(
             what,
@@ -133,7 +133,7 @@ impl Running {
         Running::of(command.spawn().expect("the built program can be started"))
     }
 
-    /// The same, and nobody reads its standard output.
+    /// Starts a command whose standard output has no reader.
     pub(crate) fn start_unread(command: &mut Command) -> Running {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut process = command.spawn().expect("the built program can be started");
@@ -155,7 +155,7 @@ impl Running {
         self.process.id()
     }
 
-    /// Ends it without a word.
+    /// Sends SIGKILL.
     pub(crate) fn kill(&mut self) {
         self.process.kill().expect("it is our child");
     }
@@ -172,7 +172,7 @@ impl Running {
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let (stdout, stderr) = (self.stdout.clone(), self.stderr.clone());
         let state = || format!("{}{}", stdout.get(), stderr.get());
-        wait_for("the end of the process", state, || {
+        wait_for("the process to exit", state, || {
             self.process.try_wait().expect("it is our child")
         })
     }
@@ -185,12 +185,12 @@ impl Drop for Running {
     }
 }
 
-/// A folder in which to find out what is left behind.
+/// A temporary directory that can also list the files and processes left behind.
 pub(crate) struct Place(TempDir);
 
 impl Place {
     pub(crate) fn new() -> Place {
-        Place(tempfile::tempdir().expect("a folder can be made"))
+        Place(tempfile::tempdir().expect("a temporary directory"))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -201,7 +201,7 @@ impl Place {
         self.path().join(name).display().to_string()
     }
 
-    /// A file that can be run, with these lines.
+    /// Creates an executable file, and returns its path.
     pub(crate) fn script(&self, name: &str, lines: &str) -> String {
         let path = self.join(name);
         fs::write(&path, lines).expect("it is written");
@@ -209,7 +209,7 @@ impl Place {
         path
     }
 
-    /// Waits until no file is left here and no process that has to do with this folder.
+    /// Waits until the directory is empty and no process refers to it.
     pub(crate) fn wait_until_empty(&self) {
         let leftovers = || [self.files(), self.processes()].concat();
         let shown = || leftovers().join("\n");
@@ -226,7 +226,7 @@ impl Place {
             .collect()
     }
 
-    /// Processes that name the folder in their command line.
+    /// The processes whose command line contains the directory.
     pub(crate) fn processes(&self) -> Vec<String> {
         let folder = self.path().display().to_string();
         let processes = fs::read_dir("/proc").expect("a Linux system").flatten();
@@ -238,7 +238,7 @@ impl Place {
     }
 }
 
-/// One agent alone, with its socket in a place of its own.
+/// An agent with its socket in a test's directory.
 pub(crate) struct Agent {
     pub(crate) running: Running,
     pub(crate) socket: PathBuf,
@@ -249,7 +249,7 @@ impl Agent {
         Agent::start_with(place, name, &[])
     }
 
-    /// The same with further arguments.
+    /// Starts an agent with additional arguments, and waits until it responds.
     pub(crate) fn start_with(place: &Place, name: &str, more: &[&str]) -> Agent {
         let socket = place.path().join(format!("{name}.sock"));
         let path = socket.display().to_string();
@@ -278,7 +278,7 @@ impl Agent {
         agent
     }
 
-    /// A command that asks this agent.
+    /// A `muster` command that connects to this agent.
     pub(crate) fn ask(&self, arguments: &[&str]) -> Command {
         let mut command = muster(arguments);
         command.arg("--socket").arg(&self.socket);

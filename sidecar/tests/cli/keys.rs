@@ -1,4 +1,4 @@
-//! The keys of a cluster, by command.
+//! Tests of `muster keys`.
 
 use std::fs;
 use std::io::Write as _;
@@ -17,9 +17,9 @@ fn generate(path: &str) {
     stdout(&mut muster(&["keys", "generate", path]));
 }
 
-/// An agent alone with a key file in a folder of its own, which may be taken away.
+/// A single agent whose key file is in a separate directory, which a test can move away.
 fn sealed(place: &Place) -> (Agent, String) {
-    fs::create_dir(place.join("etc")).expect("a folder");
+    fs::create_dir(place.join("etc")).expect("a temporary directory");
     let file = place.join("etc/keys");
     generate(&file);
     (Agent::start_with(place, "n1", &["--key-file", &file]), file)
@@ -27,13 +27,13 @@ fn sealed(place: &Place) -> (Agent, String) {
 
 fn list(agent: &Agent) -> Value {
     let text = stdout(&mut agent.ask(&["keys", "list", "--output", "json"]));
-    serde_json::from_str(&text).expect("a document")
+    serde_json::from_str(&text).expect("valid JSON")
 }
 
 fn states(keys: &Value) -> Vec<String> {
     let keys = keys["keys"].as_array().expect("a list");
     keys.iter()
-        .map(|key| key["state"].as_str().expect("a word").to_owned())
+        .map(|key| key["state"].as_str().expect("a string").to_owned())
         .collect()
 }
 
@@ -50,7 +50,7 @@ fn refused(output: &Output) -> String {
 fn with_input(command: &mut Command, text: &str) -> Output {
     let command = command.stdin(Stdio::piped()).stderr(Stdio::piped());
     let mut process = command.stdout(Stdio::piped()).spawn().expect("it starts");
-    let mut stdin = process.stdin.take().expect("it was asked for");
+    let mut stdin = process.stdin.take().expect("it was requested");
     stdin.write_all(text.as_bytes()).expect("it reads");
     drop(stdin);
     process.wait_with_output().expect("it ends")
@@ -78,13 +78,13 @@ fn a_key_is_added_from_standard_input_used_and_removed_and_the_file_follows() {
     assert_eq!(states(&list(&agent)), ["primary", "retired"]);
     let text = fs::read_to_string(&file).expect("a key file");
     assert!(text.contains(SECRET) && text.contains(before.trim()) && text.contains("until="));
-    let mode = fs::metadata(&file).expect("it is there").mode() & 0o777;
+    let mode = fs::metadata(&file).expect("it exists").mode() & 0o777;
     assert_eq!(mode, 0o600);
     stdout(&mut agent.ask(&["keys", "remove", &old, "--grace", "0s"]));
     let text = fs::read_to_string(&file).expect("a key file");
     assert!(text.contains(SECRET) && !text.contains(before.trim()));
     let listed = stdout(&mut muster(&["keys", "list", &file]));
-    assert_eq!(listed, format!("{new}  seals and opens\n"));
+    assert_eq!(listed, format!("{new}  encrypts and decrypts\n"));
     let log = agent.running.stdout.get() + &agent.running.stderr.get();
     assert!(
         !log.contains(SECRET) && !log.contains(before.trim()),
@@ -102,7 +102,7 @@ fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
     for line in [
         "1/3 added: all 1",
         "2/3 used: all 1",
-        "3/3 removed: members that are away now",
+        "3/3 removed: members that are offline",
     ] {
         assert!(said.contains(line), "{said}");
     }
@@ -110,7 +110,7 @@ fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
     assert_eq!(states(&keys), ["primary", "retired"]);
     let second = id(&keys, 0);
     assert_eq!(id(&keys, 1), first);
-    // Interrupted after the first step, and again after the second one.
+    // Simulate an interruption after the first step, and then after the second.
     with_input(&mut agent.ask(&["keys", "add", "-"]), SECRET);
     let third = id(&list(&agent), 1);
     let third = if third == first {
@@ -120,7 +120,7 @@ fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
     };
     let said = stdout(&mut agent.ask(&["keys", "rotate", "--grace", "2h"]));
     assert!(
-        said.starts_with(&format!("A rotation to key {third} is under way")),
+        said.starts_with(&format!("Resuming the rotation to key {third}")),
         "{said}"
     );
     let keys = list(&agent);
@@ -129,23 +129,23 @@ fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
     stdout(&mut agent.ask(&["keys", "use", &second]));
     let said = stdout(&mut agent.ask(&["keys", "rotate"]));
     assert!(
-        said.starts_with(&format!("A rotation to key {second} is under way")),
+        said.starts_with(&format!("Resuming the rotation to key {second}")),
         "{said}"
     );
     assert_eq!(states(&list(&agent)), ["primary", "retired", "retired"]);
 }
 
-/// Two agents that know each other, each with its own file of one key.
+/// A cluster of two agents, each with its own copy of the key file.
 fn two_sealed(place: &Place) -> [Agent; 2] {
     let files = ["one", "two"].map(|name| {
-        fs::create_dir(place.join(name)).expect("a folder");
+        fs::create_dir(place.join(name)).expect("a temporary directory");
         place.join(&format!("{name}/keys"))
     });
     generate(&files[0]);
-    fs::copy(&files[0], &files[1]).expect("a folder of ours");
+    fs::copy(&files[0], &files[1]).expect("the test owns the directory");
     let first = Agent::start_with(place, "n1", &["--key-file", &files[0]]);
     let status = stdout(&mut first.ask(&["status", "--output", "json"]));
-    let status: Value = serde_json::from_str(&status).expect("a document");
+    let status: Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address");
     let more = ["--key-file", &files[1], "--join", seed];
     let second = Agent::start_with(place, "n2", &more);
@@ -183,7 +183,7 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     let edited = fs::read_to_string(&file).expect("a key file") + SECRET;
     // The agent would load a finished edit by itself.
     let unfinished = &edited[..edited.len() - 8];
-    fs::write(&file, unfinished).expect("it is ours");
+    fs::write(&file, unfinished).expect("the test owns the file");
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
     assert!(refusal.contains("could not be written"), "{refusal}");
     let line = |word: &str| {
@@ -198,9 +198,9 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     assert_eq!(states(&list(&agent)), ["primary", "old"]);
     stdout(&mut agent.ask(&["keys", "rotate"]));
     let text = fs::read_to_string(&file).expect("a key file");
-    assert!(text.contains(SECRET), "it still opens");
-    // A pipe in its place is told as one, and stops nobody.
-    fs::remove_file(&file).expect("it is ours");
+    assert!(text.contains(SECRET), "the edited key still decrypts");
+    // A named pipe in place of the file is reported, and does not block the agent.
+    fs::remove_file(&file).expect("the test owns the file");
     let rights = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
     let pipe = rustix::fs::FileType::Fifo;
     rustix::fs::mknodat(rustix::fs::CWD, &file, pipe, rights, 0).expect("a pipe");
@@ -240,7 +240,7 @@ fn a_cluster_without_keys_is_told_how_to_get_some() {
     assert!(stdout(&mut agent.ask(&["keys", "list"])).contains("plaintext = \"send\""));
     assert_eq!(list(&agent)["keys"], serde_json::json!([]));
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
-    assert!(refusal.contains("Nothing is sealed here"), "{refusal}");
+    assert!(refusal.contains("Encryption is off"), "{refusal}");
     let refusal = refused(&with_input(&mut agent.ask(&["keys", "add", "-"]), SECRET));
     assert!(
         refusal.contains("has no key") && !refusal.contains(SECRET),
@@ -264,13 +264,13 @@ fn keys_in_arguments_and_in_wrong_files_are_refused_and_not_said_again() {
         arguments.push(SECRET);
         let text = refused(&output(&mut muster(&arguments)));
         assert!(
-            text.contains("others") && !text.contains(SECRET),
+            text.contains("ther users") && !text.contains(SECRET),
             "{line}: {text}"
         );
     }
     let open = place.join("open");
     fs::write(&open, SECRET).expect("it can be written");
-    fs::set_permissions(&open, fs::Permissions::from_mode(0o644)).expect("it is ours");
+    fs::set_permissions(&open, fs::Permissions::from_mode(0o644)).expect("the test owns the file");
     let text = refused(&output(&mut muster(&["keys", "add", &open])));
     assert!(
         text.contains("chmod 600") && !text.contains(SECRET),
@@ -280,7 +280,7 @@ fn keys_in_arguments_and_in_wrong_files_are_refused_and_not_said_again() {
     generate(&one);
     let both = fs::read_to_string(&one).expect("a key") + SECRET;
     fs::write(&two, both).expect("it can be written");
-    fs::set_permissions(&two, fs::Permissions::from_mode(0o600)).expect("it is ours");
+    fs::set_permissions(&two, fs::Permissions::from_mode(0o600)).expect("the test owns the file");
     let text = refused(&output(&mut muster(&["keys", "rotate", &two])));
-    assert!(text.contains("has 2 keys"), "{text}");
+    assert!(text.contains("contains 2 keys"), "{text}");
 }

@@ -1,4 +1,4 @@
-//! What others find of an agent that was killed.
+//! Tests of what other hosts observe when an agent is killed.
 
 use std::fs;
 use std::io::{ErrorKind, Read};
@@ -11,24 +11,25 @@ use rustix::process::Signal;
 
 use crate::harness::{Agent, Place, signal, stdout, wait_for};
 
-/// Streams of others to an agent, as its links are.
+/// The number of connections to the agent, which stand in for its links.
 const STREAMS: usize = 8;
 
-/// The state of an open stream in `/proc/net/tcp`.
+/// The state of an established connection in `/proc/net/tcp`.
 const ESTABLISHED: &str = "01";
 
-/// Whoever asks what became of it is let in no more, and does not have to wait for an answer.
+/// A buddy that reconnects after its link closes must be refused immediately, instead of waiting
+/// for a response.
 #[test]
 fn who_sees_a_stream_of_a_killed_agent_end_is_refused_by_its_host() {
     let place = Place::new();
     for number in 0..10 {
         let mut agent = Agent::start(&place, &format!("n{number}"));
         let status = stdout(&mut agent.ask(&["status", "--output", "json"]));
-        let status: serde_json::Value = serde_json::from_str(&status).expect("a document");
+        let status: serde_json::Value = serde_json::from_str(&status).expect("valid JSON");
         let addr: SocketAddr = status["addr"]
             .as_str()
             .and_then(|addr| addr.parse().ok())
-            .expect("it says where it listens");
+            .expect("an address");
         let streams: Vec<TcpStream> = (0..STREAMS)
             .map(|_| TcpStream::connect(addr).expect("it listens"))
             .collect();
@@ -40,7 +41,8 @@ fn who_sees_a_stream_of_a_killed_agent_end_is_refused_by_its_host() {
         let asking = streams.into_iter().map(|mut stream| {
             let killed = Arc::clone(&killed);
             thread::spawn(move || {
-                // Closed or reset; before that only by an agent that waited for a word for seconds.
+                // Returns on close or reset. Before the kill, that happens only if the agent gave
+                // up on the idle connection.
                 let _ = stream.read(&mut [0]);
                 let ask = || TcpStream::connect(addr).map_err(|error| error.kind());
                 killed.load(Ordering::SeqCst).then(ask)
@@ -54,20 +56,23 @@ fn who_sees_a_stream_of_a_killed_agent_end_is_refused_by_its_host() {
                 continue;
             };
             let refused = matches!(answer, Err(ErrorKind::ConnectionRefused));
-            assert!(refused, "n{number} is killed, and then: {answer:?}");
+            assert!(
+                refused,
+                "n{number} was killed, but connecting returned {answer:?}"
+            );
         }
     }
 }
 
-/// The other one is stopped, and never hears the goodbye.
+/// The other member is paused, so it never acknowledges the leave message.
 #[test]
 fn a_second_signal_ends_an_agent_that_still_leaves_with_the_status_of_that_signal() {
     let place = Place::new();
     for (sent, status) in [(Signal::INT, 130), (Signal::TERM, 143)] {
         let mut agent = Agent::start(&place, &format!("a{status}"));
         let says = stdout(&mut agent.ask(&["status", "--output", "json"]));
-        let says: serde_json::Value = serde_json::from_str(&says).expect("a document");
-        let addr = says["addr"].as_str().expect("it says where it listens");
+        let says: serde_json::Value = serde_json::from_str(&says).expect("valid JSON");
+        let addr = says["addr"].as_str().expect("an address");
         let other = Agent::start_with(&place, &format!("b{status}"), &["--join", addr]);
         let log = (agent.running.stdout.clone(), agent.running.stderr.clone());
         let log = || log.0.get() + &log.1.get();
@@ -81,7 +86,7 @@ fn a_second_signal_ends_an_agent_that_still_leaves_with_the_status_of_that_signa
     }
 }
 
-/// How many streams to `addr` have a descriptor: before `accept` a socket has no inode (proc(5),
+/// The number of accepted connections to `addr`. Before `accept`, a socket has no inode (proc(5),
 /// `/proc/net/tcp`).
 fn accepted(addr: SocketAddr) -> usize {
     let local = format!(":{:04X}", addr.port());

@@ -1,4 +1,4 @@
-//! `muster ledger`, between members of which one is killed.
+//! Tests of `muster ledger` in a cluster where the writer is killed.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};
@@ -19,7 +19,7 @@ fn put(agent: &Agent, arguments: &[&str], body: &[u8]) -> Output {
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let mut child = command.spawn().expect("it starts");
     let mut input = child.stdin.take().expect("a pipe");
-    // Who has enough reads no more.
+    // The command stops reading at the size limit, so the write may fail.
     let _ = input.write_all(body);
     drop(input);
     child.wait_with_output().expect("it ends")
@@ -34,7 +34,7 @@ fn what_a_killed_member_had_in_hand_is_taken_over() {
     let place = Place::new();
     let mut agents = vec![Agent::start(&place, "n1")];
     let status = stdout(&mut agents[0].ask(&["status", "--output", "json"]));
-    let status: Value = serde_json::from_str(&status).expect("a document");
+    let status: Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address").to_owned();
     for name in ["n2", "n3", "n4"] {
         agents.push(Agent::start_with(&place, name, &["--join", &seed]));
@@ -42,7 +42,7 @@ fn what_a_killed_member_had_in_hand_is_taken_over() {
     let reader = &agents[0];
     let all_up = ["members", "--output", "json"];
     wait_for(
-        "four members that are agreed on",
+        "four members in the view",
         || stdout(&mut reader.ask(&all_up)),
         || {
             let members: Value = serde_json::from_str(&stdout(&mut reader.ask(&all_up))).ok()?;
@@ -77,7 +77,7 @@ fn what_a_killed_member_had_in_hand_is_taken_over() {
     assert!(done.status.success(), "{}", said(&done));
     assert_eq!(
         stdout(&mut ledger(reader, &["list"])),
-        "No ledger is left behind.\n"
+        "No ledgers were left behind.\n"
     );
     let gone = output(&mut ledger(reader, &["get", "n4", "web"]));
     assert_eq!(gone.status.code(), Some(1));

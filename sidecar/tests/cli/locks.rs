@@ -1,4 +1,4 @@
-//! `muster lock`: a command that runs while its member has a lock.
+//! Tests of `muster lock`.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixListener;
@@ -14,11 +14,11 @@ use serde_json::json;
 use crate::harness::{Agent, Place, Running, muster, output, signal, stdout};
 use crate::terminal::Terminal;
 
-/// Runs until it is told to end.
+/// A script that prints `runs`, and loops until it gets a signal or its parent exits.
 const GOES_ON: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
 impl Agent {
-    /// `muster lock web` of this agent, with these arguments.
+    /// A `muster lock web` command for this agent.
     fn lock(&self, arguments: &[&str]) -> Command {
         let mut command = muster(&["lock", "web"]);
         command.env("MUSTER_SOCKET", &self.socket).args(arguments);
@@ -38,7 +38,9 @@ fn its_status_is_that_of_the_command_and_a_lock_that_is_let_go_is_not_lost() {
 
     let traps = format!("trap 'exit 7' TERM; {GOES_ON}");
     let mut running = Running::start(&mut agent.lock(&["--", "sh", "-c", &traps]));
-    running.stdout.line("a sign of it", |line| line == "runs");
+    running
+        .stdout
+        .line("the first output", |line| line == "runs");
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(7));
     let told = running.stderr.get();
@@ -50,7 +52,9 @@ fn who_does_not_get_it_in_time_is_told_who_has_it() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
     let mut holder = Running::start(&mut agent.lock(&["--", "sh", "-c", GOES_ON]));
-    holder.stdout.line("a sign of it", |line| line == "runs");
+    holder
+        .stdout
+        .line("the first output", |line| line == "runs");
     let late = output(&mut agent.lock(&["--timeout", "0s", "--", "true"]));
     assert_eq!(late.status.code(), Some(124), "{late:?}");
     let why = String::from_utf8_lossy(&late.stderr);
@@ -80,17 +84,19 @@ fn what_cannot_be_run_takes_no_lock() {
     assert!(why.contains("no agent answers"), "{why}");
 }
 
-/// An agent that was killed is back after some seconds.
+/// An agent that was killed may be restarted within a few seconds.
 #[test]
 fn an_agent_that_is_not_there_yet_is_waited_for() {
     let place = Place::new();
     let mut early = muster(&["lock", "web", "--", "echo", "leads"]);
     let mut early = Running::start(early.env("MUSTER_SOCKET", place.join("n1.sock")));
-    early.stderr.line("that it waits", |line| {
+    early.stderr.line("the waiting message", |line| {
         line.contains("waiting a few seconds")
     });
     let _agent = Agent::start(&place, "n1");
-    early.stdout.line("that it leads", |line| line == "leads");
+    early
+        .stdout
+        .line("the command's output", |line| line == "leads");
     assert!(early.wait().success());
 }
 
@@ -104,14 +110,12 @@ fn all_that_the_command_started_ends_with_the_lock() {
         timeout 600 sh -c 'echo slow $$; exec sleep 600'";
     let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", starts]));
     let started = ["daemon ", "slow "].map(|name| {
-        let said = first
-            .stdout
-            .line("its number", |line| line.starts_with(name));
+        let said = first.stdout.line("its pid", |line| line.starts_with(name));
         said.trim_start_matches(name).to_owned()
     });
     stdout(&mut agent.ask(&["locks", "--take", "web"]));
     let [daemon, slow] = started;
-    // A dead one may stay until somebody asks how it ended, without its program.
+    // A zombie stays in /proc until it is reaped, but has no `exe`.
     let looks = format!("test -e /proc/{daemon}/exe -o -e /proc/{slow}/exe || echo alone");
     let next = output(&mut agent.lock(&["--", "sh", "-c", &looks]));
     let said = String::from_utf8_lossy(&next.stdout);
@@ -119,7 +123,7 @@ fn all_that_the_command_started_ends_with_the_lock() {
     assert!(!first.wait().success());
 }
 
-/// Its turn was over when it went on, and the lock is another one's.
+/// When the paused waiter resumes, its lease has expired and another waiter holds the lock.
 #[test]
 fn who_was_stopped_in_its_turn_waits_again() {
     let place = Place::new();
@@ -128,11 +132,11 @@ fn who_was_stopped_in_its_turn_waits_again() {
         let running = Running::start(&mut agent.lock(&["--", "sh", "-c", says]));
         running
             .stderr
-            .line("a sign of it", |line| line.contains("waiting for web"));
+            .line("the first output", |line| line.contains("waiting for web"));
         running
     };
     let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", GOES_ON]));
-    first.stdout.line("a sign of it", |line| line == "runs");
+    first.stdout.line("the first output", |line| line == "runs");
     let mut stopped = start("echo $MUSTER_TOKEN");
     let mut third = start(&format!("echo $MUSTER_TOKEN; {GOES_ON}"));
     signal(stopped.pid(), Signal::STOP);
@@ -150,8 +154,7 @@ fn who_was_stopped_in_its_turn_waits_again() {
     assert!(stopped.wait().success());
 }
 
-/// A place of its own for an agent that gives locks, but does nothing else: each command gets its
-/// lock with a token, for so long.
+/// A fake agent that only grants locks. Each request gets the next token and lease in `leases`.
 fn gives(leases: Vec<(u64, Duration)>) -> (Place, PathBuf) {
     let place = Place::new();
     let socket = place.path().join("gives.sock");
@@ -161,7 +164,7 @@ fn gives(leases: Vec<(u64, Duration)>) -> (Place, PathBuf) {
         for (token, lease) in leases {
             let mut stream = loop {
                 let (mut stream, _) = listener.accept().expect("it connects");
-                // A connection without a request only finds out whether somebody listens.
+                // A connection without a request is only a check that the agent is listening.
                 if stream.read(&mut [0; 4096]).expect("it asks") > 0 {
                     break stream;
                 }
@@ -174,13 +177,13 @@ fn gives(leases: Vec<(u64, Duration)>) -> (Place, PathBuf) {
             writeln!(stream, "{head}{line}").expect("it reads");
             given.push(stream);
         }
-        // They have it as long as this process runs.
+        // Keep the connections open until the test process exits.
         let _ = listener.accept();
     });
     (place, socket)
 }
 
-/// Two clusters that began in the same second give the same tokens.
+/// Two clusters that formed in the same second issue the same tokens.
 #[test]
 fn the_end_of_a_command_ends_none_of_another_cluster() {
     let (_place, socket) = gives(vec![(7, Duration::from_secs(60)); 2]);
@@ -189,17 +192,18 @@ fn the_end_of_a_command_ends_none_of_another_cluster() {
         Running::start(command.env("MUSTER_SOCKET", &socket))
     };
     let mut first = lock("echo runs; read -r line; echo $line");
-    first.stdout.line("a sign of it", |line| line == "runs");
+    first.stdout.line("the first output", |line| line == "runs");
     assert!(lock("exit 0").wait().success());
     first.type_line("goes on");
-    first.stdout.line("its last word", |line| line == "goes on");
+    first.stdout.line("its last line", |line| line == "goes on");
     assert!(first.wait().success());
 }
 
-/// It may be stopped at any point, and go on when another one has the lock.
+/// The wrapper can be paused at any point, and may resume after another process has the lock.
 #[test]
 fn no_command_is_started_once_its_lease_is_over() {
-    // A third of it is for the end of the command: so it is over while the guard starts.
+    // The last third of the lease is reserved for shutdown, so this one expires while the guard
+    // starts.
     let soon = Duration::from_micros(1_000_150);
     let mut leases = vec![(7, soon); 20];
     leases.push((8, Duration::from_secs(60)));
@@ -208,7 +212,7 @@ fn no_command_is_started_once_its_lease_is_over() {
     assert_eq!(stdout(command.env("MUSTER_SOCKET", &socket)), "8\n");
 }
 
-/// Started by a shell that watches its jobs, as one is that people type into.
+/// The wrapper runs under a shell with job control, as in an interactive session.
 #[test]
 fn ctrl_z_stops_it_with_its_command_and_both_go_on_together() {
     let place = Place::new();

@@ -1,5 +1,4 @@
-//! The built binary as people use it: `muster dev`, the listings, `watch`, and what they say when
-//! something is missing.
+//! End-to-end tests of the `muster` binary: its commands, their output and their errors.
 
 mod attach;
 mod calls;

@@ -1,4 +1,4 @@
-//! The data directory of a real agent.
+//! Tests of a real agent's data directory.
 
 use std::fs;
 use std::process::Output;
@@ -7,7 +7,7 @@ use rustix::process::Signal;
 
 use crate::harness::{Agent, Place, muster, output, signal, stdout};
 
-/// What an agent that cannot start says, with its data in `data`.
+/// Runs an agent that must fail to start on the directory `data`, and returns its error.
 fn refused(place: &Place, cluster: &str, name: &str, more: &[&str]) -> (Output, String) {
     let (socket, data) = (place.join("other.sock"), place.join("data"));
     let arguments = [
@@ -28,7 +28,7 @@ fn refused(place: &Place, cluster: &str, name: &str, more: &[&str]) -> (Output, 
     (output, text)
 }
 
-/// An agent `n1` with its data in `data`.
+/// Starts agent `n1` with the data directory `data`.
 fn started(place: &Place) -> Agent {
     Agent::start_with(place, "n1", &["--data-dir", &place.join("data")])
 }
@@ -43,7 +43,7 @@ fn two_processes_never_have_one_directory_and_the_first_one_goes_on() {
     assert!(text.contains(&holder), "{text}");
     assert!(text.contains("--data-dir"), "{text}");
     assert!(stdout(&mut one.ask(&["status"])).contains("n1 at "));
-    // The lock ends with the process, however that ends.
+    // The lock is released however the process exits.
     signal(one.running.pid(), Signal::KILL);
     one.running.wait();
     drop(started(&place));
@@ -110,7 +110,7 @@ fn a_member_that_never_votes_takes_no_directory() {
     let place = Place::new();
     let (output, text) = refused(&place, "muster", "n1", &["--non-voting"]);
     assert_eq!(output.status.code(), Some(2), "{text}");
-    assert!(text.contains("contradict"), "{text}");
+    assert!(text.contains("cannot be combined"), "{text}");
     assert!(!place.path().join("data").exists());
     let agent = Agent::start_with(&place, "n1", &["--non-voting"]);
     assert!(stdout(&mut agent.ask(&["status"])).contains("non-voting"));

@@ -119,7 +119,7 @@ fn an_app_is_down_when_its_process_exits() {
 fn supplementary_groups_grant_access() {
     let place = Place::new();
     let open = fs::Permissions::from_mode(0o755);
-    fs::set_permissions(place.path(), open).expect("the folder is ours");
+    fs::set_permissions(place.path(), open).expect("the test owns the directory");
     let flags = ["--socket-mode", "0666", "--allow-groups", "4242"];
     let agent = on_old_kernel(libc::ENOSYS, || Agent::start_with(&place, "n1", &flags));
     for (groups, expected) in [("4242", "tag was set"), ("4243", "tag was refused")] {

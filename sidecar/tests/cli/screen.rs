@@ -1,4 +1,4 @@
-//! `muster dev` on a terminal.
+//! Tests of `muster dev` on a terminal.
 
 use std::process::Child;
 
@@ -36,14 +36,14 @@ impl OnTerminal {
         let terminal = &self.terminal;
         let given_back = || terminal.is_as_before() && terminal.drawn().contains(LEAVE);
         wait_for(
-            "the terminal as it was",
+            "the restored terminal",
             || terminal.drawn(),
             || given_back().then_some(()),
         );
     }
 }
 
-/// Ends the alternate screen (xterm's private mode 1049).
+/// Leaves the alternate screen (xterm's private mode 1049).
 const LEAVE: &str = "\x1b[?1049l";
 
 impl Drop for OnTerminal {
@@ -61,11 +61,11 @@ fn keys_are_commands_and_the_terminal_is_given_back_at_the_end() {
     assert!(!dev.terminal.is_as_before());
     dev.terminal.type_keys("kilx\x7fl n2\r");
     dev.terminal.wait_until_drawn("killed (9)");
-    dev.terminal.wait_until_drawn("after its end: n1 ");
+    dev.terminal.wait_until_drawn("after its exit: n1 ");
     dev.terminal.type_keys("quit\r");
     assert!(dev.dev.wait().expect("it is our child").success());
     dev.wait_until_given_back();
-    dev.terminal.wait_until_drawn("Stopped 2 sidecars");
+    dev.terminal.wait_until_drawn("Stopped 2 agents");
 }
 
 #[test]

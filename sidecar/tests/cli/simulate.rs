@@ -1,4 +1,4 @@
-//! `muster simulate`, as people and scripts use it.
+//! Tests of `muster simulate`.
 
 use std::fs;
 use std::path::Path;
@@ -6,7 +6,7 @@ use std::process::{Output, Stdio};
 
 use crate::harness::{Place, muster, output, stdout};
 
-/// A partition that lasts to the end, and no time to heal: it cannot hold.
+/// A scenario that must violate `healing`: a permanent partition, and almost no time to recover.
 const HOPELESS: &str = "\
 members = 6
 duration = \"30s\"
@@ -51,7 +51,7 @@ fn alone_it_lists_every_scenario_with_a_sentence() {
         assert!((name.len() + 10..=80).contains(&width), "{name}: {text}");
     }
     let json = stdout(&mut muster(&["simulate", "--output", "json"]));
-    let json: serde_json::Value = serde_json::from_str(&json).expect("a document");
+    let json: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
     assert!(json.as_array().is_some_and(|all| all.len() >= 10));
 }
 
@@ -60,13 +60,13 @@ fn a_run_gives_a_table_or_a_document_and_the_same_each_time() {
     let words = ["crash", "-n", "8", "--seeds", "2"];
     let first = simulate(&words);
     assert_eq!(first.status.code(), Some(0), "{}", stderr(&first));
-    assert_eq!(stderr(&first), "", "no bar where there is no terminal");
+    assert_eq!(stderr(&first), "", "no progress bar without a terminal");
     assert_eq!(
         first.stdout,
         simulate(&[&words[..], &["--jobs", "1"]].concat()).stdout
     );
     let json = simulate(&[&words[..], &["--output", "json"]].concat());
-    let json: serde_json::Value = serde_json::from_slice(&json.stdout).expect("a document");
+    let json: serde_json::Value = serde_json::from_slice(&json.stdout).expect("valid JSON");
     assert_eq!(json["scenario"]["name"], "crash");
     assert_eq!(json["scenario"]["members"], 8);
 }
@@ -87,7 +87,7 @@ fn variables_of_an_agent_do_not_count() {
 fn settings_are_compared_over_the_same_seeds() {
     let place = Place::new();
     let path = place.join("fast.toml");
-    fs::write(&path, "name = \"db-1\"\nperiod = \"1s\"\n").expect("room for it");
+    fs::write(&path, "name = \"db-1\"\nperiod = \"1s\"\n").expect("the file is writable");
     let text = stdout(&mut muster(&[
         "simulate",
         "quiet",
@@ -109,33 +109,30 @@ fn settings_are_compared_over_the_same_seeds() {
 fn a_violated_property_has_its_status_and_can_be_replayed() {
     let place = Place::new();
     let path = place.join("hopeless.toml");
-    fs::write(&path, HOPELESS).expect("room for it");
+    fs::write(&path, HOPELESS).expect("the file is writable");
     let failed = simulate(&[&path, "--seeds", "2"]);
     let text = stderr(&failed);
     assert_eq!(failed.status.code(), Some(1), "{text}");
     assert!(text.contains("seed 1: healing: "), "{text}");
-    assert!(
-        !failed.stdout.is_empty(),
-        "the table is printed all the same"
-    );
+    assert!(!failed.stdout.is_empty(), "the table is still printed");
     let command = text
         .lines()
         .last()
         .and_then(|line| line.split("muster simulate ").nth(1));
-    let command = command.expect("it tells how to replay");
+    let command = command.expect("a replay command");
     let again = simulate(&command.split(' ').collect::<Vec<_>>());
     let story = String::from_utf8_lossy(&again.stdout).into_owned();
     assert_eq!(again.status.code(), Some(1), "{story}");
     assert!(story.contains("violated: healing: "), "{story}");
     assert!(story.contains("partition at n"), "{story}");
-    let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+    let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let mut unread = muster(&["simulate", &path, "--seeds", "1"]);
     let unread = output(unread.stdout(writer).stderr(Stdio::piped()));
     assert_eq!(
         unread.status.code(),
         Some(1),
-        "also when nobody reads the table"
+        "even with standard output closed"
     );
 }
 
@@ -147,7 +144,7 @@ fn mistakes_are_told_before_anything_runs() {
         &path,
         "members = 5\n[[step]]\nat = \"1s\"\nwhom = \"all\"\nwhat = \"partition\"\n",
     )
-    .expect("room for it");
+    .expect("the file is writable");
     let bad = simulate(&[&path]);
     assert_eq!(bad.status.code(), Some(2));
     let expected = format!("{path}:4:8: whom is \"all\", which leaves the other side empty");
@@ -155,14 +152,14 @@ fn mistakes_are_told_before_anything_runs() {
     assert!(bad.stdout.is_empty());
     for (words, expected) in [
         (&["crsh"][..], "did you mean \"crash\"?"),
-        (&["--members", "5"], "which scenario?"),
+        (&["--members", "5"], "no scenario given"),
         (
             &["crash", "--period", "1us"],
-            "--period: period is \"1us\", allowed is 100ms to 1m",
+            "--period: period is \"1us\", but must be 100ms to 1m",
         ),
         (&["crash", "--rigns", "2"], "--rings"),
         (&["crash", "--seeds", "none"], "1 to 100000"),
-        (&["crash", "--socket", "/x"], "asks no agent"),
+        (&["crash", "--socket", "/x"], "does not connect to an agent"),
     ] {
         let refused = simulate(words);
         let text = stderr(&refused);
@@ -179,7 +176,7 @@ fn a_reader_that_goes_away_is_not_an_error() {
         &["simulate", "quiet", "-n", "3", "--seeds", "1"],
         &["simulate", "quiet", "-n", "3", "--replay", "1"],
     ] {
-        let (reader, writer) = std::io::pipe().expect("a pipe can be made");
+        let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
         let output = output(muster(words).stdout(writer).stderr(Stdio::piped()));
         assert!(output.status.success(), "{words:?}: {}", stderr(&output));
@@ -205,7 +202,7 @@ fn every_example_of_a_scenario_runs_and_all_that_must_hold_holds() {
 
 #[test]
 fn the_example_of_the_manual_is_one_of_them() {
-    let text = |path| fs::read_to_string(path).expect("it is there");
+    let text = |path| fs::read_to_string(path).expect("it exists");
     let example = text("examples/scenarios/rack.toml");
     let (comment, example) = example.split_once('\n').expect("it has lines");
     assert!(comment.starts_with('#'));

@@ -24,7 +24,7 @@ while arrived in select.select([arrived, 0], [], [])[0]:
     print(signal.Signals(os.read(arrived, 1)[0]).name, flush=True)
 "#;
 
-/// An agent, and the words that put each wrapper in front of a command.
+/// An agent, and the command prefix of each wrapper.
 struct Host {
     agent: Agent,
     place: Place,
@@ -63,7 +63,7 @@ impl Host {
         running
     }
 
-    /// Acquires the lock, and says which of these processes are alive at that moment.
+    /// Acquires the lock, and returns which of these processes are alive at that moment.
     fn alive_for_next_holder(&self, pids: &[u32]) -> String {
         let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
         let pids = pids.join(" ");

@@ -1,4 +1,4 @@
-//! A pseudo-terminal: what was drawn on it, and its keyboard.
+//! A pseudo-terminal, with its output and its keyboard.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -13,7 +13,7 @@ use rustix::termios::{LocalModes, OutputModes, Winsize, tcgetattr, tcsetwinsize}
 
 use crate::harness::wait_for;
 
-/// One of 80 columns.
+/// A terminal of 80 columns.
 pub(crate) struct Terminal {
     keyboard: File,
     terminal: OwnedFd,
@@ -23,8 +23,8 @@ pub(crate) struct Terminal {
 impl Terminal {
     pub(crate) fn open() -> Terminal {
         let keyboard = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY).expect("a terminal");
-        grantpt(&keyboard).expect("it is ours");
-        unlockpt(&keyboard).expect("it is ours");
+        grantpt(&keyboard).expect("the test owns the file");
+        unlockpt(&keyboard).expect("the test owns the file");
         let path = ptsname(&keyboard, Vec::new()).expect("it has a name");
         let flags = OFlags::RDWR | OFlags::NOCTTY | OFlags::CLOEXEC;
         let terminal = rustix::fs::open(&path, flags, Mode::empty()).expect("it can be opened");
@@ -48,7 +48,7 @@ impl Terminal {
         }
     }
 
-    /// For a program to read from, or to write to.
+    /// The slave side, for a program's standard input or output.
     pub(crate) fn end(&self) -> Stdio {
         Stdio::from(self.terminal.try_clone().expect("descriptors are left"))
     }
@@ -56,7 +56,7 @@ impl Terminal {
     pub(crate) fn type_keys(&mut self, keys: &str) {
         self.keyboard
             .write_all(keys.as_bytes())
-            .expect("somebody reads the terminal");
+            .expect("the terminal is open");
     }
 
     pub(crate) fn drawn(&self) -> String {
@@ -71,7 +71,7 @@ impl Terminal {
         );
     }
 
-    /// Whether lines are edited, echoed and ended as on a terminal that nobody changed.
+    /// Whether the terminal is in its default mode, with line editing, echo and output processing.
     pub(crate) fn is_as_before(&self) -> bool {
         let modes = tcgetattr(&self.terminal).expect("it is a terminal");
         modes
@@ -84,7 +84,7 @@ impl Terminal {
 fn collect(mut from: File, into: Arc<Mutex<Vec<u8>>>) {
     thread::spawn(move || {
         let mut bytes = [0; 4096];
-        // Ends with an error when nobody has the terminal open any more.
+        // The read fails once no process has the terminal open.
         while let Ok(count) = from.read(&mut bytes) {
             into.lock()
                 .expect("no holder panics")

@@ -1,4 +1,4 @@
-//! `muster watch`.
+//! Tests of `muster watch`.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixListener;
@@ -25,7 +25,7 @@ fn events_are_lines_for_people_or_documents() {
     let line = json
         .stdout
         .line("an event", |line| line.contains("member-updated"));
-    let event: serde_json::Value = serde_json::from_str(&line).expect("one document a line");
+    let event: serde_json::Value = serde_json::from_str(&line).expect("one document per line");
     assert_eq!(event["member"]["tags"]["zone"], "a");
     assert_eq!(other.stdout.get(), "");
 }
@@ -36,7 +36,7 @@ fn without_a_cursor_it_starts_with_what_comes_next() {
     let agent = Agent::start(&place, "n1");
     stdout(&mut agent.ask(&["tag", "set", "before=1"]));
     let watch = Running::start(&mut agent.ask(&["watch", "--output", "json"]));
-    // Nobody can tell when it is connected: what comes next is repeated until it is seen.
+    // There is no way to know when it has connected, so repeat the change until it is seen.
     let mut number = 0;
     let state = || watch.stderr.get();
     wait_for("an event", state, || {
@@ -52,7 +52,7 @@ fn without_a_cursor_it_starts_with_what_comes_next() {
 fn it_ends_when_its_reader_does_without_another_event() {
     let place = Place::new();
     let agent = Agent::start(&place, "n1");
-    // No app ends here, so there is never anything to write.
+    // No app exits in this test, so the command never has anything to write.
     let mut watch = Running::start_unread(&mut agent.ask(&["watch", "--types", "app-down"]));
     assert!(watch.wait().success());
 }
@@ -72,9 +72,9 @@ fn it_waits_for_an_agent_and_ends_after_so_many_events() {
     let mut watch = Running::start(muster(&watch).args(["--socket", &socket]));
     watch
         .stderr
-        .line("a word about it", |line| line == "muster: waiting for one");
+        .line("the message", |line| line == "muster: waiting for an agent");
     let agent = Agent::start(&place, "n1");
-    // Nobody can tell when it is connected: tags change until it has seen enough.
+    // There is no way to know when it has connected, so change tags until it has seen two events.
     let mut number = 0;
     let state = || watch.stderr.get();
     wait_for("two events", state, || {
@@ -96,13 +96,13 @@ fn it_goes_on_after_a_restart_of_the_agent_and_says_what_was_lost() {
         .stdout
         .line("an event", |line| line.contains("member-updated"));
     signal(agent.running.pid(), Signal::KILL);
-    watch.stderr.line("a word about it", |line| {
-        line.contains("waiting for it to come back")
-    });
+    watch
+        .stderr
+        .line("the message", |line| line.contains("waiting to reconnect"));
     let agent = Agent::start(&place, "n1");
     watch
         .stderr
-        .line("a word about it", |line| line.contains("connected again"));
+        .line("the message", |line| line.contains("reconnected"));
     watch.stdout.line("the gap", |line| {
         line.contains("reset") && line.contains("other-origin")
     });
@@ -128,7 +128,7 @@ fn it_asks_again_for_what_comes_after_the_last_event() {
             let (mut stream, _) = listener.accept().expect("it connects");
             let mut request = [0; 4096];
             let count = stream.read(&mut request).expect("it asks");
-            // A connection without a request only finds out whether somebody listens.
+            // A connection without a request is only a check that the agent is listening.
             if count > 0 {
                 stream.write_all(answer.as_bytes()).expect("it reads");
                 return String::from_utf8_lossy(&request[..count]).into_owned();
@@ -188,9 +188,9 @@ fn a_cursor_that_is_none_is_refused() {
         .line("the reason", |line| line.contains("cursor"));
 }
 
-/// The cursor of now.
+/// The cursor of the agent's latest event.
 fn cursor(agent: &Agent) -> String {
     let json = stdout(&mut agent.ask(&["members", "--output", "json"]));
-    let members: serde_json::Value = serde_json::from_str(&json).expect("a document");
+    let members: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
     members["cursor"].as_str().expect("a cursor").to_owned()
 }

@@ -36,7 +36,7 @@ fn cut_off_and_healed(cut: Cut) {
     let told = cluster.host(1).muster(&["explain", "n7"]);
     let told = told.expect("it explains");
     assert!(
-        told.contains("cut off: not even the host answers"),
+        told.contains("cut off: no response from the host"),
         "{told}"
     );
     cluster.network().heal();

@@ -83,29 +83,29 @@ fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
         1,
         "udp",
         "fail",
-        "those from 10.77.0.2:7946 to here are lost",
+        "those from 10.77.0.2:7946 to this host are lost",
     );
     wait_finding(
         &cluster,
         2,
         "udp",
         "fail",
-        "those from here to 10.77.0.1:7946 do not",
+        "those from this host to 10.77.0.1:7946 are lost",
     );
     network.heal();
     wait_well(&cluster);
 
     network.impose(&[Cut::Streams(vec![2], vec![1], PORT)]);
     network.reset_streams(1, PORT);
-    wait_finding(&cluster, 1, "tcp", "warn", "n2 has no link to this member");
-    wait_finding(&cluster, 2, "tcp", "fail", "no stream can be opened to n1");
+    wait_finding(&cluster, 1, "tcp", "warn", "n2 should have opened a link");
+    wait_finding(&cluster, 2, "tcp", "fail", "cannot connect to n1");
     network.heal();
     wait_well(&cluster);
 
     network.set_mtu(2, 1000);
     // Its own side knows at once, the other one by the segments that it is offered.
-    wait_finding(&cluster, 2, "mtu", "warn", "have at most 1000 bytes");
-    wait_finding(&cluster, 1, "mtu", "warn", "have at most 1000 bytes");
+    wait_finding(&cluster, 2, "mtu", "warn", "carries at most 1000 bytes");
+    wait_finding(&cluster, 1, "mtu", "warn", "carries at most 1000 bytes");
     network.set_mtu(2, 1500);
     wait_well(&cluster);
 
@@ -121,11 +121,11 @@ fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
         done.expect("the folder is the test's");
     };
     set_mode(0o777);
-    wait_finding(&cluster, 1, "socket", "fail", "all users may write there");
+    wait_finding(&cluster, 1, "socket", "fail", "all users can write to it");
     set_mode(0o700);
     let data = cluster.host(1).data().to_owned();
     fs::set_permissions(&data, Permissions::from_mode(0o777)).expect("root may do that");
-    wait_finding(&cluster, 1, "data", "fail", "others may write there");
+    wait_finding(&cluster, 1, "data", "fail", "other users can write to it");
     fs::set_permissions(&data, Permissions::from_mode(0o700)).expect("root may do that");
     wait_well(&cluster);
 }
@@ -165,13 +165,7 @@ fn seeds_of_another_cluster_or_without_an_address_and_a_missing_agent_are_told()
         "nowhere.muster.test:7946 does not resolve",
     );
     wait_finding(&cluster, 3, "cluster", "warn", "quorum forming");
-    wait_finding(
-        &cluster,
-        1,
-        "name",
-        "warn",
-        "messages of another cluster were refused",
-    );
+    wait_finding(&cluster, 1, "name", "warn", "messages from another cluster");
     cluster.host_mut(3).kill();
     wait_finding(&cluster, 3, "agent", "fail", "no agent answers");
 }

@@ -82,7 +82,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         .muster(&["keys", "rotate", "--timeout", "1s"]);
     fs::rename(&elsewhere, &there).expect("it can be moved");
     let refused = refused.expect_err("not all have it");
-    assert!(refused.contains("not taken by n4"), "{refused}");
+    assert!(refused.contains("not applied by n4"), "{refused}");
     assert!(
         refused.contains("run `muster keys rotate` again"),
         "{refused}"
@@ -93,7 +93,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     let done = cluster.host(2).muster(&["keys", "rotate", "--grace", "1h"]);
     let done = done.unwrap_or_else(|why| cluster.fail(&why));
     assert!(
-        done.contains("is under way: it goes on") && done.contains("3/3 removed"),
+        done.contains("Resuming the rotation") && done.contains("3/3 removed"),
         "{done}"
     );
     for number in 1..=4 {
@@ -174,7 +174,7 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
         let text = listed(cluster)?;
         is(text.contains(words), text.clone())
     };
-    assert!(says(&cluster, "give every member the same file with --key-file").is_ok());
+    assert!(says(&cluster, "give every member the same --key-file").is_ok());
     let give = |cluster: &Cluster, number: usize, plaintext: &str| {
         let file = cluster.key_file(number);
         cluster.write_settings(number, &format!("key_file = \"{file}\"\n{plaintext}"));
@@ -184,20 +184,20 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
         give(&cluster, number, "plaintext = \"send\"\n");
     }
     cluster.wait(SOON, "who lacks the key is named", |cluster| {
-        says(cluster, "No answer, or no key of these: n4.")
+        says(cluster, "without any of these keys: n4.")
     });
     give(&cluster, 4, "plaintext = \"send\"\n");
     cluster.wait(SOON, "the next step is told", |cluster| {
         says(
             cluster,
-            "All have the key: next give every member plaintext = \"accept\"",
+            "All members have the key. Next, set plaintext = \"accept\"",
         )
     });
     for number in 1..=4 {
         give(&cluster, number, "plaintext = \"accept\"\n");
     }
     cluster.wait(SOON, "the last step is told", |cluster| {
-        says(cluster, "All seal: next take plaintext out")
+        says(cluster, "All members encrypt. Next, remove the plaintext")
     });
     for number in 1..=4 {
         give(&cluster, number, "");
@@ -205,7 +205,7 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     cluster.wait(SOON, "all is sealed", |cluster| {
         says(
             cluster,
-            "All traffic between those that answered is sealed.",
+            "All traffic between the responding members is encrypted.",
         )?;
         is(keys(cluster, 1)?["encrypted"] == true, "not yet")
     });

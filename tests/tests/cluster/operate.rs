@@ -14,7 +14,7 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
     assert!(refused.contains("answers"), "{refused}");
     let done = n1.muster(&["remove", "n4", "--force"]);
     let done = done.unwrap_or_else(|error| cluster.fail(&error));
-    assert!(done.starts_with("n4 is removed: view "), "{done}");
+    assert!(done.starts_with("Removed n4 in view "), "{done}");
     cluster.wait(SOON, "its status says what it waits for", |cluster| {
         let status = cluster.host(4).muster(&["status"])?;
         let waits = status.contains("to be taken into the agreed view");
@@ -39,7 +39,7 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
             host.name()
         );
         assert!(
-            story.contains("an operator asked for it"),
+            story.contains("an operator requested the removal"),
             "{}: {story}",
             host.name()
         );
@@ -64,7 +64,7 @@ fn a_removal_is_explained_by_every_member() {
         .collect();
     for story in &stories {
         println!("{story}");
-        assert!(story.contains("n4 is dead"), "{story}");
+        assert!(story.contains("n4 has been dead"), "{story}");
         assert!(story.contains("REMOVED n4 in view"), "{story}");
         assert!(story.contains("refused: host up, process gone"), "{story}");
         assert!(

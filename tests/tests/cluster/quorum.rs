@@ -116,7 +116,10 @@ fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
     let refused = recover(host, &[host.name()]).expect_err("another one lives");
     assert!(refused.contains("name every survivor"), "{refused}");
     let done = recover(host, &names).unwrap_or_else(|error| cluster.fail(&error));
-    assert!(done.contains(&format!("{} decides", host.name())), "{done}");
+    assert!(
+        done.contains(&format!("{} is the coordinator", host.name())),
+        "{done}"
+    );
 
     cluster.wait(SOON, "the survivors have removed the lost", |cluster| {
         cluster.others_agree(&lost, "dead")?;

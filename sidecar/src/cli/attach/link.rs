@@ -1,5 +1,5 @@
 //! The app's attachment. The client library carries it over restarts of the agent. If it ends for
-//! any other reason while the command runs, the app is attached anew.
+//! any other reason while the command runs, the app is attached again.
 
 use std::time::Duration;
 
@@ -10,20 +10,20 @@ use crate::cli::output::notice;
 use crate::cli::waiting::may_pass;
 use crate::cli::words;
 
-/// The pauses between two tries to attach again.
+/// The initial and maximum delay between attempts to reattach.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_LAST: Duration = Duration::from_secs(1);
 
-/// An app and what attaches it, as long as there is an agent.
+/// An app, and its attachment while the agent is running.
 pub(super) struct Link {
     client: AsyncClient,
     app: String,
     held: Option<AsyncAttached>,
     /// The last state of `held` that was reported.
     state: AttachmentState,
-    /// Grows while nobody attaches it.
+    /// The delay before the next attempt. It doubles after each failure.
     pause: Duration,
-    /// What the agent last said against it, said once.
+    /// The last error from the agent, so that a repeated error is printed only once.
     refused: Option<String>,
 }
 
@@ -47,14 +47,14 @@ impl Link {
         &self.app
     }
 
-    /// The present attachment, if there is one.
+    /// The number of the current attachment, if there is one.
     pub(super) fn attachment(&self) -> Option<u64> {
         let held = self.held.as_ref().filter(|held| is_attached(held.state()));
         held.map(AsyncAttached::attachment)
     }
 
-    /// Waits for a change of the attachment, or tries for another one. To be called for ever; it
-    /// may be dropped in between.
+    /// Waits until the attachment changes, or makes one attempt to reattach. Call it in a loop. The
+    /// future is cancel-safe.
     pub(super) async fn keep(&mut self) {
         match &mut self.held {
             Some(held) => {

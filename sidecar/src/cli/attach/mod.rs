@@ -48,15 +48,15 @@ if the app could not be attached, 126 if the command cannot be run, 127 if it wa
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct AttachArgs {
-    /// Name of the app; the file name of the command when not given
+    /// Name of the app [default: the file name of the command]
     #[arg(long, value_name = "APP")]
     name: Option<String>,
 
-    /// Have the member leave the cluster, and its agent end, when the command has ended
+    /// When the command exits, leave the cluster and stop the agent
     #[arg(long)]
     leave_on_exit: bool,
 
-    /// How long to wait for an agent before the command is started
+    /// How long to wait for the agent before starting the command
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
 

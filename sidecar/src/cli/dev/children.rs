@@ -1,4 +1,4 @@
-//! The sidecars of `muster dev`: real `muster agent` processes.
+//! The agents of `muster dev`, which are real `muster agent` processes.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -10,57 +10,53 @@ use std::process::{Child as Process, Command, ExitStatus, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process};
 
-/// Lines of a log that are shown when a sidecar ends at once.
+/// How many log lines are shown when an agent exits during startup.
 const LAST_WORDS: usize = 4;
 
-/// What all sidecars have in common.
+/// The configuration that all agents share.
 #[derive(Clone, Debug)]
 pub(super) struct Setup {
-    /// The program to run: this one.
+    /// The path of this executable.
     pub(super) program: PathBuf,
-    /// Where sockets and logs go.
+    /// The directory for sockets, logs and data directories.
     pub(super) folder: PathBuf,
-    /// Further arguments of `muster agent`.
+    /// Additional arguments for `muster agent`.
     pub(super) arguments: Vec<String>,
 }
 
-/// One sidecar through all its lives.
+/// One agent, across its restarts.
 #[derive(Debug)]
 pub(super) struct Child {
-    /// Its name, kept through restarts.
+    /// The member name.
     pub(super) name: String,
-    /// Its local socket.
     pub(super) socket: PathBuf,
-    /// Its log, of all lives.
+    /// The log file, which every instance appends to.
     pub(super) log: PathBuf,
-    /// What it remembers, through all lives.
+    /// The data directory, which is kept across restarts.
     data: PathBuf,
-    /// Where it listens, once it said so; kept through restarts.
+    /// The listen address, once the agent has reported it. A restart binds the same address.
     pub(super) addr: Option<SocketAddr>,
-    /// Number of its present life, from 1; 0 before the first.
+    /// How many times the agent has been started.
     pub(super) life: u32,
-    /// Whether its process runs.
     pub(super) state: ProcessState,
     process: Option<Process>,
 }
 
-/// What is known of a sidecar's process, whatever the cluster believes.
+/// The actual state of an agent's process, which may differ from the cluster's view of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ProcessState {
-    /// Not started yet: it waits for the address of the first.
+    /// Not started yet, because the address of the first agent is still unknown.
     Waiting,
-    /// Runs, but has not answered yet.
+    /// Started, but its API has not responded yet.
     Starting,
-    /// Runs.
     Running,
     /// Stopped by a signal.
     Paused,
-    /// Ended.
     Ended(ExitStatus),
 }
 
 impl ProcessState {
-    /// Whether there is a process.
+    /// Whether the process exists.
     pub(super) fn is_alive(self) -> bool {
         match self {
             ProcessState::Starting | ProcessState::Running | ProcessState::Paused => true,
@@ -68,7 +64,7 @@ impl ProcessState {
         }
     }
 
-    /// For people: `running`, `killed (9)`, `exited (1)`.
+    /// The text in the table: `running`, `killed (9)`, `exited (1)`.
     pub(super) fn describe(self) -> String {
         match self {
             ProcessState::Waiting => "waiting".to_owned(),
@@ -84,7 +80,7 @@ impl ProcessState {
 }
 
 impl Child {
-    /// A sidecar that was not started yet.
+    /// Creates an agent without starting it.
     pub(super) fn new(name: String, folder: &Path) -> Child {
         Child {
             socket: folder.join(format!("{name}.sock")),
@@ -98,8 +94,9 @@ impl Child {
         }
     }
 
-    /// Starts the next life, which joins through `seeds`. Must be called on the thread that lives
-    /// as long as the program: the kernel ends the sidecar with the *thread* that started it.
+    /// Starts a new instance that joins through `seeds`. Call this on a thread that lives as long
+    /// as the program: the parent-death signal is sent when the *thread* that spawned the child
+    /// exits.
     pub(super) fn start(&mut self, setup: &Setup, seeds: &[SocketAddr]) -> io::Result<()> {
         let log = File::options().create(true).append(true).open(&self.log)?;
         let bind = self
@@ -122,7 +119,8 @@ impl Child {
             .stdin(Stdio::null())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // A group of its own: Ctrl-C is for `muster dev` alone, which then stops the others.
+            // A separate process group, so that Ctrl-C reaches only `muster dev`, which then stops
+            // the agents.
             .process_group(0);
         let ours = std::env::vars_os().map(|(name, _)| name);
         for name in ours.filter(|name| name.to_string_lossy().starts_with("MUSTER_")) {
@@ -134,7 +132,7 @@ impl Child {
         Ok(())
     }
 
-    /// A directory to remember in, unless the user's arguments say otherwise.
+    /// The `--data-dir` flag, unless the user passed `--data-dir` or `--non-voting`.
     fn memory(&self, setup: &Setup) -> Option<OsString> {
         let chosen = ["--non-voting", "--data-dir"];
         let is_chosen = |given: &String| chosen.iter().any(|flag| given.starts_with(flag));
@@ -143,41 +141,41 @@ impl Child {
         (!setup.arguments.iter().any(is_chosen)).then_some(flag)
     }
 
-    /// The id of its process; of the last one when it ended.
+    /// The pid of the current process, or of the last one if it has exited.
     pub(super) fn pid(&self) -> Option<u32> {
         self.process.as_ref().map(Process::id)
     }
 
-    /// Sends a signal to its process, if it has one.
+    /// Sends a signal to the process. Fails if it is not running.
     pub(super) fn signal(&self, signal: Signal) -> io::Result<()> {
-        // The id cannot be another's meanwhile: an ended process keeps it until `reap`.
+        // The pid cannot have been reused: an exited process keeps it until `reap`.
         match self
             .pid()
             .filter(|_| self.state.is_alive())
             .and_then(as_pid)
         {
             Some(pid) => Ok(kill_process(pid, signal)?),
-            None => Err(io::Error::other("it does not run")),
+            None => Err(io::Error::other("the agent is not running")),
         }
     }
 
-    /// Notices the end of its process.
+    /// Reaps the process if it has exited, without blocking.
     pub(super) fn reap(&mut self) -> Option<ExitStatus> {
         let status = self.process.as_mut()?.try_wait().ok()??;
         self.state = ProcessState::Ended(status);
         Some(status)
     }
 
-    /// Whether the kernel says that its process is stopped (`T` in proc(5)).
+    /// Whether the process is stopped (state `T` in proc(5)).
     pub(super) fn is_stopped(&self) -> bool {
         let Some(pid) = self.pid() else { return false };
         let stat = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-        // The command in parentheses may hold anything, also parentheses.
+        // The command name in parentheses may itself contain parentheses.
         stat.rsplit_once(") ")
             .is_some_and(|(_, rest)| rest.starts_with('T'))
     }
 
-    /// The last lines of its log.
+    /// The last lines of the log.
     pub(super) fn last_words(&self) -> Vec<String> {
         let log = fs::read(&self.log).unwrap_or_default();
         let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(4096)..]).into_owned();
@@ -203,7 +201,7 @@ impl Drop for Child {
     }
 }
 
-/// The same id as the kernel's interfaces take it.
+/// Converts a process id to the type that rustix takes.
 pub(super) fn as_pid(id: u32) -> Option<Pid> {
     Pid::from_raw(i32::try_from(id).ok()?)
 }

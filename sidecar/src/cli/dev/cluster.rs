@@ -1,4 +1,4 @@
-//! The local cluster: what runs, what each sidecar sees, and what is done to them.
+//! The local cluster: its processes, each agent's view, and the commands that act on them.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -21,17 +21,17 @@ use super::watchers::{self, Report, Sight, Source};
 use super::{DevError, Input, Picture};
 use crate::shapes::{Event, Members, RESET};
 
-/// A sidecar that starts joins through at most so many others.
+/// The maximum number of seeds that a starting agent gets.
 const SEEDS: usize = 3;
 
-/// So long after it was paused or let go on, the kernel's word on it is taken.
+/// How long after a pause or resume the process state in `/proc` can be trusted.
 const SETTLED: Duration = Duration::from_millis(300);
 
-/// All sidecars and what is known of them.
+/// All agents and their states.
 pub(super) struct Cluster {
     setup: Setup,
     sidecars: Vec<Sidecar>,
-    /// What happened.
+    /// The event log that is shown to the user.
     pub(super) story: Story,
     executor: Rc<LocalExecutor<'static>>,
     inputs: Sender<Input>,
@@ -39,16 +39,16 @@ pub(super) struct Cluster {
 
 struct Sidecar {
     child: Child,
-    /// What it saw at the last look; none while it does not answer.
+    /// The result of the last poll, or `None` while the agent does not respond.
     sees: Option<Box<Sight>>,
     restart_when_ended: bool,
-    /// When it was last seen to be paused or let go on.
+    /// When it was last paused or resumed.
     signalled: SystemTime,
     watchers: Vec<Task<()>>,
 }
 
 impl Cluster {
-    /// No sidecars yet.
+    /// Creates an empty cluster.
     pub(super) fn new(
         setup: Setup,
         executor: Rc<LocalExecutor<'static>>,
@@ -64,7 +64,7 @@ impl Cluster {
         }
     }
 
-    /// Adds one more, which is started once there is somebody to join.
+    /// Adds an agent. `start_waiting` starts it once there is a seed to join.
     pub(super) fn add(&mut self) {
         let name = format!("n{}", self.sidecars.len() + 1);
         let child = Child::new(name, &self.setup.folder);
@@ -77,13 +77,13 @@ impl Cluster {
         });
     }
 
-    /// Starts those that wait, once the first one has told its address.
+    /// Starts the first agent, and the other waiting agents once a seed address is known.
     pub(super) fn start_waiting(&mut self) -> Result<(), DevError> {
         for index in 0..self.sidecars.len() {
             let waits = self.sidecars[index].child.state == ProcessState::Waiting;
             if waits && (index == 0 || !self.seeds(index).is_empty()) {
                 self.start(index).map_err(|error| {
-                    let what = format!("sidecar {}", self.sidecars[index].child.name);
+                    let what = format!("agent {}", self.sidecars[index].child.name);
                     DevError::Start { what, error }
                 })?;
             }
@@ -91,19 +91,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Kills all, waits for their ends and says how many there were.
+    /// Kills all agents, waits for them to exit, and returns their number.
     pub(super) fn stop(&mut self) -> usize {
         for sidecar in &self.sidecars {
-            // Who does not run any more needs no signal.
+            // This fails only for an agent that has already exited.
             let _ = sidecar.child.signal(Signal::KILL);
         }
         let count = self.sidecars.len();
-        // Dropping a child waits for its end.
+        // Dropping a child waits for it to exit.
         self.sidecars.clear();
         count
     }
 
-    /// Does what a typed line says; true when it says to end.
+    /// Executes a line that the user typed. Returns true for `quit`.
     pub(super) fn obey(&mut self, line: &str) -> bool {
         let now = SystemTime::now();
         match commands::parse(line) {
@@ -131,7 +131,7 @@ impl Cluster {
         false
     }
 
-    /// Takes what a watcher saw.
+    /// Applies a report from a watcher.
     pub(super) fn report(&mut self, source: Source, report: Report) -> Result<(), DevError> {
         let Some(sidecar) = self.sidecars.get_mut(source.child) else {
             return Ok(());
@@ -157,8 +157,8 @@ impl Cluster {
         self.start_waiting()
     }
 
-    /// Looks for what no watcher reports: processes stopped or let go on from elsewhere, and ends
-    /// where the kernel does not tell of them.
+    /// Polls for what no watcher reports: processes that were paused or resumed externally, and
+    /// exits on kernels without pidfd.
     pub(super) fn look_around(&mut self) -> Result<(), DevError> {
         let now = SystemTime::now();
         for index in 0..self.sidecars.len() {
@@ -166,7 +166,7 @@ impl Cluster {
             let Sidecar {
                 child, signalled, ..
             } = &self.sidecars[index];
-            // A signal of ours may need a moment to show.
+            // A signal that was just sent may not have taken effect yet.
             if now.duration_since(*signalled).unwrap_or_default() < SETTLED {
                 continue;
             }
@@ -201,7 +201,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Addresses of others to join through: the first ones that run.
+    /// The addresses of the first few other agents that are running.
     fn seeds(&self, index: usize) -> Vec<SocketAddr> {
         let others = self
             .sidecars
@@ -220,7 +220,7 @@ impl Cluster {
             .sidecars
             .iter()
             .position(|sidecar| sidecar.child.name == name)
-            .ok_or_else(|| format!("there is no {name}; the table shows all names"))?;
+            .ok_or_else(|| format!("unknown agent {name}; see the table for the names"))?;
         let now = SystemTime::now();
         let failed = |error: io::Error| format!("{name}: {error}");
         let sidecar = &mut self.sidecars[index];
@@ -230,13 +230,13 @@ impl Cluster {
             }
             (_, ProcessState::Waiting | ProcessState::Ended(_)) => {
                 return Err(format!(
-                    "{name} does not run; start it with: restart {name}"
+                    "{name} is not running; start it with: restart {name}"
                 ));
             }
             (Act::Leave, ProcessState::Paused) => {
                 return Err(format!("{name} is paused; resume it first, or kill it"));
             }
-            (Act::Pause, ProcessState::Paused) => return Err(format!("{name} is paused already")),
+            (Act::Pause, ProcessState::Paused) => return Err(format!("{name} is already paused")),
             (Act::Resume, ProcessState::Starting | ProcessState::Running) => {
                 return Err(format!("{name} is not paused"));
             }
@@ -263,14 +263,14 @@ impl Cluster {
             format!("{name} paused")
         } else {
             sidecar.child.state = ProcessState::Running;
-            format!("{name} goes on")
+            format!("{name} resumed")
         };
         self.story.deed(&name, deed, at);
         self.story.note(at, text, Tone::Warning);
     }
 
-    /// Notices the end of a process, if it ended. Fails when the very first start did: the others
-    /// would wait for ever.
+    /// Handles the exit of a process, if it has exited. Fails if the first agent could not start,
+    /// because the others would wait for its address forever.
     fn ended(&mut self, index: usize, at: SystemTime) -> Result<(), DevError> {
         let sidecar = &mut self.sidecars[index];
         let before = sidecar.child.state;
@@ -290,7 +290,7 @@ impl Cluster {
             if index == 0 && sidecar.child.life == 1 {
                 let error = io::Error::other(format!("{text}:\n{}", last_words.join("\n")));
                 return Err(DevError::Start {
-                    what: "the first sidecar".to_owned(),
+                    what: "the first agent".to_owned(),
                     error,
                 });
             }
@@ -309,10 +309,10 @@ impl Cluster {
     fn event(&mut self, index: usize, message: &Message) {
         let observer = self.sidecars[index].child.name.clone();
         if message.event == RESET {
-            let text = format!("{observer} lost events and sent all members anew (reset)");
+            let text = format!("{observer} missed events and sent the full member list (reset)");
             return self.story.note(SystemTime::now(), text, Tone::Warning);
         }
-        // Not an event of this version: nothing that could be shown about a member.
+        // Skip an event that this release cannot parse.
         let Ok(event) = serde_json::from_str::<Event>(&message.data) else {
             return;
         };
@@ -325,7 +325,7 @@ impl Cluster {
         self.story.sighting(&observer, &event, &awake);
     }
 
-    /// What is to be shown now.
+    /// The current contents of the display.
     pub(super) fn picture(&self) -> Picture<'_> {
         let observer = self.sidecars.iter().find(|sidecar| sidecar.sees.is_some());
         Picture {
@@ -341,7 +341,7 @@ impl Cluster {
         let folder = self.setup.folder.display();
         let mut title = vec![
             Cell::new("muster dev", Tone::Strong),
-            Cell::plain(format!(": {count} sidecars, ")),
+            Cell::plain(format!(": {count} agents, ")),
         ];
         let Some((observer, sight)) = observer.and_then(|o| Some((o, o.sees.as_ref()?))) else {
             title.push(Cell::plain(format!("in {folder}")));
@@ -357,7 +357,7 @@ impl Cluster {
             None => Cell::new(format!("no coordinator, view {view} is frozen"), Tone::Bad),
         });
         let name = &observer.child.name;
-        title.push(Cell::plain(format!("; as {name} sees it; in {folder}")));
+        title.push(Cell::plain(format!("; as seen by {name}; in {folder}")));
         title
     }
 
@@ -385,7 +385,7 @@ impl Cluster {
         table
     }
 
-    /// How to go on from here, with values that can be copied.
+    /// Suggested commands, with real values so that they can be copied.
     fn hints(&self) -> Vec<Vec<Cell>> {
         let hint = |label: &str, text: String| {
             vec![
@@ -412,7 +412,7 @@ impl Cluster {
             .map_or_else(|| "muster".to_owned(), |path| shell_quote(&path));
         let pid = last.pid().unwrap_or_default();
         vec![
-            hint("ask", format!("{program} members --socket {socket}")),
+            hint("list", format!("{program} members --socket {socket}")),
             hint(
                 "",
                 format!("curl --unix-socket {socket} http://muster/v1/members"),
@@ -422,7 +422,7 @@ impl Cluster {
                 format!("{program} explain {} --socket {socket}", last.name),
             ),
             hint(
-                "end",
+                "kill",
                 format!(
                     "kill -9 {pid}   # {}, or any other PID in the table",
                     last.name

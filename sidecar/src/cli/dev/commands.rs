@@ -1,46 +1,46 @@
-//! What can be typed while `muster dev` runs.
+//! The commands of the `muster dev` prompt.
 
-/// A typed command.
+/// A parsed command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Command {
-    /// Do something to these sidecars, in this order.
+    /// Act on these agents, in this order.
     Act(Act, Vec<String>),
-    /// Start one more.
+    /// Start another agent.
     Add,
-    /// Say what can be typed.
+    /// List the commands.
     Help,
-    /// Stop everything.
+    /// Stop all agents and exit.
     Quit,
 }
 
-/// What can be done to a sidecar.
+/// An action on an agent's process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Act {
-    /// SIGKILL: it ends without a word.
+    /// SIGKILL, which simulates a crash.
     Kill,
-    /// SIGTERM: it says goodbye.
+    /// SIGTERM: the agent leaves gracefully.
     Leave,
-    /// SIGSTOP: it stands still.
+    /// SIGSTOP.
     Pause,
-    /// SIGCONT: it goes on.
+    /// SIGCONT.
     Resume,
-    /// A new instance under the same name; one that lives is killed first.
+    /// Start a new instance with the same name, after killing the current one.
     Restart,
 }
 
-/// The answer to `help`.
+/// The output of `help`.
 pub(super) const HELP: [&str; 8] = [
-    "kill n3      ends it without a word, as `kill -9` or a crash does",
-    "leave n3     ends it with a goodbye, as `kill` or a normal stop does",
-    "pause n3     stops it without ending it, as `kill -STOP` or a stalled host does",
-    "resume n3    lets it go on",
-    "restart n3   starts a new instance under the same name",
-    "add          starts one more",
-    "quit         stops all and removes everything; so do Ctrl-C and TERM",
+    "kill n3      kill the agent, as `kill -9` or a crash does",
+    "leave n3     stop the agent gracefully, as `kill` does",
+    "pause n3     suspend the agent, as `kill -STOP` or a stalled host does",
+    "resume n3    resume a paused agent",
+    "restart n3   start a new instance with the same name",
+    "add          start another agent",
+    "quit         stop all agents and remove their files, as Ctrl-C and TERM do",
     "kill, leave, pause, resume and restart take several names: kill n2 n3",
 ];
 
-/// Reads a typed line; `None` for an empty one. The error says what can be typed instead.
+/// Parses a line. Returns `None` for an empty line, and advice for an invalid one.
 pub(super) fn parse(line: &str) -> Result<Option<Command>, String> {
     let mut words = line.split_whitespace();
     let Some(verb) = words.next() else {
@@ -54,17 +54,19 @@ pub(super) fn parse(line: &str) -> Result<Option<Command>, String> {
         "resume" | "continue" => Act::Resume,
         "restart" | "start" => Act::Restart,
         "add" | "help" | "?" | "quit" | "exit" | "q" => return alone(verb, &names).map(Some),
-        other => return Err(format!("`{other}` is no command; type help to see them")),
+        other => return Err(format!("unknown command `{other}`; type help for a list")),
     };
     if names.is_empty() {
-        return Err(format!("{verb} whom? For example: {verb} n3"));
+        return Err(format!(
+            "{verb} needs the name of an agent, for example: {verb} n3"
+        ));
     }
     Ok(Some(Command::Act(act, names)))
 }
 
 fn alone(verb: &str, names: &[String]) -> Result<Command, String> {
     if !names.is_empty() {
-        return Err(format!("`{verb}` stands alone, without names"));
+        return Err(format!("`{verb}` takes no arguments"));
     }
     Ok(match verb {
         "add" => Command::Add,

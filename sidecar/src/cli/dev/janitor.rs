@@ -1,8 +1,8 @@
-//! The janitor: a process of its own that tidies up after `muster dev`, also when that was killed.
+//! The janitor: a separate process that cleans up after `muster dev`, even if that is killed.
 //!
-//! It sits in its own session, so that no signal of the terminal reaches it, and reads a socket
-//! whose other end only `muster dev` holds. When that process ends, however it does, the kernel
-//! closes that end and the janitor removes the folder and gives the terminal back.
+//! It runs in its own session, so that signals from the terminal do not reach it. It reads from a
+//! socket whose other end only `muster dev` holds. However that process exits, the kernel closes
+//! the socket, and the janitor then removes the temporary directory and restores the terminal.
 
 use std::fs;
 use std::io::{self, IsTerminal, Read};
@@ -16,28 +16,29 @@ use clap::Args;
 use crossterm::{cursor, execute, terminal};
 use rustix::termios::{self, OptionalActions, OutputModes, Termios};
 
-/// The hidden command that runs it.
+/// The name of the hidden command that runs the janitor.
 pub(in crate::cli) const JANITOR: &str = "dev-janitor";
 
-/// Sidecars end a moment after `muster dev` and may still write to the folder until then.
+/// How long to retry the removal. The agents exit shortly after `muster dev`, and may create files
+/// until then.
 const TRIES_FOR: Duration = Duration::from_secs(10);
 
-/// What it says once it watches.
+/// The byte that the janitor sends when it is ready.
 const READY: &[u8] = b"r";
 
 #[derive(Debug, Args)]
 pub(in crate::cli) struct JanitorArgs {
-    /// The folder to remove
+    /// The directory to remove
     folder: PathBuf,
 }
 
-/// Runs as the janitor: waits for the end of standard input, then cleans up.
+/// Runs the janitor: waits until standard input is closed, then cleans up.
 pub(in crate::cli) fn clean_up(args: &JanitorArgs) {
-    // Fails only for the leader of a group, which a child of `muster dev` is not.
+    // This fails only for a process group leader, which a child of `muster dev` is not.
     let _ = rustix::process::setsid();
     let terminal = Terminal::remember();
     let _ = rustix::io::write(io::stdin(), READY);
-    // Whatever ends the reading means the same.
+    // A read error means the same as the end of the file.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
     if !args.folder.exists() {
         return;
@@ -51,7 +52,7 @@ pub(in crate::cli) fn clean_up(args: &JanitorArgs) {
     }
 }
 
-/// Removes the folder; fails while somebody still adds files to it.
+/// Removes the directory. This can fail while an agent is still creating files in it.
 fn remove(folder: &Path) -> io::Result<()> {
     match fs::remove_dir_all(folder) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
@@ -59,7 +60,7 @@ fn remove(folder: &Path) -> io::Result<()> {
     }
 }
 
-/// The terminal as it was before `muster dev` drew on it.
+/// The terminal settings from before `muster dev` changed them.
 struct Terminal(Termios);
 
 impl Terminal {
@@ -72,8 +73,8 @@ impl Terminal {
         }
     }
 
-    /// Only while it still is as the screen of `muster dev` left it: a shell that was quicker to
-    /// set it as it likes it is left alone.
+    /// Restores the settings if the terminal is still in raw mode. Otherwise the shell has already
+    /// reconfigured it, and it is left alone.
     fn give_back(self) {
         let mut out = io::stdout();
         let raw = termios::tcgetattr(&out)
@@ -85,7 +86,7 @@ impl Terminal {
     }
 }
 
-/// The janitor as `muster dev` holds it.
+/// The handle that `muster dev` keeps on the janitor.
 #[derive(Debug)]
 pub(super) struct Janitor {
     process: Child,
@@ -93,8 +94,8 @@ pub(super) struct Janitor {
 }
 
 impl Janitor {
-    /// Starts it for this folder and waits until it is ready: it has to see the terminal before
-    /// anything is drawn there. `program` is this program.
+    /// Starts the janitor for `folder` and waits until it is ready, because it must save the
+    /// terminal settings before they change. `program` is the path of this executable.
     pub(super) fn start(program: &Path, folder: &Path) -> io::Result<Janitor> {
         let (mut alive, its) = UnixStream::pair()?;
         let out = if io::stdout().is_terminal() {
@@ -113,7 +114,7 @@ impl Janitor {
         Ok(Janitor { process, alive })
     }
 
-    /// Lets it end; call this once the folder is gone.
+    /// Lets the janitor exit. Call this after the directory has been removed.
     pub(super) fn dismiss(mut self) {
         drop(self.alive);
         let _ = self.process.wait();

@@ -1,7 +1,7 @@
-//! `muster dev`: a local cluster of real sidecars to play with.
+//! `muster dev`: an interactive demo cluster of real agents.
 //!
-//! One loop: it waits for an input (a typed line, a report of a watcher, a signal, the tick),
-//! applies it to [`Cluster`], and shows what changed.
+//! A single loop waits for an input (a typed line, a watcher's report, a signal or a tick), applies
+//! it to the [`Cluster`], and updates the display.
 
 mod children;
 mod cluster;
@@ -36,95 +36,89 @@ use super::table::{Cell, Look, Table};
 
 pub(super) use self::janitor::{JANITOR, JanitorArgs, clean_up};
 
-/// Between two looks at what no watcher reports: stopped processes, a screen that must be redrawn.
+/// The interval for polling what no watcher reports, such as stopped processes, and for redrawing.
 const TICK: Duration = Duration::from_millis(100);
 
-/// Inputs that may wait; watchers wait for a place.
+/// The capacity of the input queue. Watchers wait while it is full.
 const INPUTS: usize = 1024;
 
-/// Longest path of a UNIX socket (unix(7)), less its final zero.
+/// The maximum length of a UNIX socket path without its terminating NUL; see unix(7).
 const SOCKET_PATH: usize = 107;
 
 const EXAMPLES: &str = "\
-Everything is on loopback and in one temporary folder, and all of it is gone when this ends,
-also when it is ended by `kill -9`.
+The agents listen on loopback and keep their files in one temporary directory. The agents and the
+directory are removed when this command exits, even after `kill -9`.
 
-While it runs, type: kill n3, leave n3, pause n3, resume n3, restart n3, add, help, quit. Or use
-another terminal: kill -9 a pid of the table, ask a socket of the table.
+Commands at the prompt: kill n3, leave n3, pause n3, resume n3, restart n3, add, help, quit. You can
+also kill a pid or query a socket in the table from another terminal.
 
 Examples:
   muster dev
   muster dev --members 9
-  muster dev --preset lan               as slow and as thrifty as on real hosts
+  muster dev --preset lan               use the slower production timings
   muster dev -- --period 500ms --suspicion 200ms";
 
 /// Arguments of `muster dev`.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub(super) struct DevArgs {
-    /// How many sidecars to start
+    /// Number of agents to start
     #[arg(
         long, short = 'n', default_value_t = 5, value_name = "N",
         value_parser = clap::value_parser!(u16).range(1..=200)
     )]
     members: u16,
 
-    /// What the settings of the protocol start from
+    /// Preset for the protocol settings
     #[arg(long, default_value = "local", value_parser = ["lan", "wan", "local"])]
     preset: String,
 
-    /// The cluster's name
+    /// Name of the cluster
     #[arg(long, default_value = "dev", value_name = "NAME")]
     cluster: String,
 
-    /// Further arguments for every `muster agent`
+    /// Additional arguments for every `muster agent`
     #[arg(last = true, value_name = "AGENT-ARGUMENTS")]
     agent_arguments: Vec<String>,
 }
 
-/// Why the local cluster could not be started or shown. Nothing of it is left.
+/// An error in starting or displaying the local cluster. Everything has been cleaned up.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum DevError {
-    /// No place for sockets and logs.
-    #[error("cannot make a folder for the sockets in {}: {error}", .folder.display())]
-    Folder {
-        /// Where it should be made.
-        folder: PathBuf,
-        /// Why not.
-        error: io::Error,
-    },
+    /// The temporary directory could not be created or removed.
+    #[error("cannot create or remove a temporary directory at {}: {error}", .folder.display())]
+    Folder { folder: PathBuf, error: io::Error },
     /// A process did not start.
     #[error("cannot start {what}: {error}")]
     Start {
-        /// Which.
+        /// A description of the process.
         what: String,
-        /// Why not.
         error: io::Error,
     },
-    /// Signals cannot be received.
-    #[error("cannot receive signals: {0}")]
+    /// The signal handlers could not be installed.
+    #[error("cannot install signal handlers: {0}")]
     Signals(io::Error),
     /// Standard output cannot be written.
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
 }
 
-/// What the loop waits for.
+/// An input of the main loop.
 #[derive(Debug)]
 enum Input {
-    /// A whole line was typed.
+    /// A line from standard input, when it is not a terminal.
     Line(String),
-    /// A key was pressed, or the terminal has another size.
+    /// A key was pressed, or the terminal was resized.
     Terminal(Event),
-    /// A watcher reports.
+    /// A report from a watcher.
     Report(Source, Report),
-    /// Time for a look at what nobody reports.
+    /// The [`TICK`] timer fired.
     Tick,
-    /// It shall end.
+    /// Stop the cluster and exit.
     Quit,
 }
 
-/// What is shown, whichever way.
+/// The contents of the display, for both the terminal and plain output.
 #[derive(Debug)]
 struct Picture<'a> {
     title: Vec<Cell>,
@@ -133,23 +127,23 @@ struct Picture<'a> {
     story: &'a Story,
 }
 
-/// Runs a local cluster until it is told to stop.
+/// Runs a local cluster until the user quits.
 pub(super) fn run(args: &DevArgs) -> Result<(), DevError> {
     let executor = Rc::new(LocalExecutor::new());
-    // The sidecars are started on this thread, which lives until the end: see `Child::start`.
+    // The agents must be spawned from this thread, which lives until the end: see `Child::start`.
     smol::block_on(executor.run(play(&executor, args)))
 }
 
 async fn play(executor: &Rc<LocalExecutor<'static>>, args: &DevArgs) -> Result<(), DevError> {
     let program = std::env::current_exe().map_err(|error| DevError::Start {
-        what: "a sidecar".to_owned(),
+        what: "an agent".to_owned(),
         error,
     })?;
     let (inputs, incoming) = bounded(INPUTS);
     signals::forward(executor, inputs.clone()).map_err(DevError::Signals)?;
     let folder = make_folder()?;
     let janitor = Janitor::start(&program, folder.path()).map_err(|error| DevError::Start {
-        what: "the janitor".to_owned(),
+        what: "the cleanup process".to_owned(),
         error,
     })?;
     let setup = Setup {
@@ -167,8 +161,8 @@ async fn play(executor: &Rc<LocalExecutor<'static>>, args: &DevArgs) -> Result<(
     });
     janitor.dismiss();
     result.and(removed)?;
-    let last_word = format!("Stopped {count} sidecars and removed their folder.");
-    // It is all done by now, whether there is anybody left to read it or not.
+    let last_word = format!("Stopped {count} agents and removed their directory.");
+    // The cleanup has succeeded, even if this line cannot be written.
     super::output::say(last_word).or(Ok(()))
 }
 
@@ -186,11 +180,11 @@ async fn show_until_end(
     let mut ticks = Timer::interval(TICK);
     loop {
         shown.refresh(cluster).map_err(DevError::Output)?;
-        // The tick first: however much is reported, it comes.
+        // Poll the tick first, so that a flood of reports cannot starve it.
         let tick = async { Ok(ticks.next().await.map_or(Input::Quit, |_| Input::Tick)) };
         let first = smol::future::or(tick, incoming.recv()).await;
         let mut next = first.ok();
-        // All that waits is applied before anything is drawn.
+        // Apply all queued inputs before drawing.
         while let Some(input) = next {
             if shown.apply(input, cluster)? {
                 return shown.refresh(cluster).map_err(DevError::Output);
@@ -200,7 +194,7 @@ async fn show_until_end(
     }
 }
 
-/// How the cluster is shown: on a terminal or as plain lines.
+/// The display: full screen on a terminal, otherwise plain lines.
 enum Shown {
     Screen(Screen),
     Plain(Plain),
@@ -230,7 +224,7 @@ impl Shown {
         }
     }
 
-    /// Whether it shall end.
+    /// Applies an input. Returns true if the program should exit.
     fn apply(&mut self, input: Input, cluster: &mut Cluster) -> Result<bool, DevError> {
         match input {
             Input::Quit => return Ok(true),
@@ -258,11 +252,12 @@ fn read_terminal(inputs: &Sender<Input>) {
             return;
         }
     }
-    // No terminal any more.
+    // The terminal is gone.
     let _ = inputs.send_blocking(Input::Quit);
 }
 
-/// The end of standard input does not end the cluster: it may run in the background of a script.
+/// Forwards lines from standard input. End of file does not stop the cluster, which may be running
+/// in the background of a script.
 fn read_lines(inputs: &Sender<Input>) {
     for line in io::stdin().lock().lines().map_while(Result::ok) {
         if inputs.send_blocking(Input::Line(line)).is_err() {
@@ -280,7 +275,7 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
     arguments
 }
 
-/// A folder of our own whose sockets have paths that the kernel accepts.
+/// Creates a private directory whose path is short enough for the sockets in it.
 fn make_folder() -> Result<TempDir, DevError> {
     let wanted = std::env::temp_dir();
     let longest = "/muster-dev-123456/n9999.sock".len();

@@ -1,4 +1,4 @@
-//! `muster dev` without a terminal: plain lines, the table again whenever it changed.
+//! The output of `muster dev` without a terminal: plain lines, and the table after each change.
 
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
@@ -6,10 +6,11 @@ use std::time::{Duration, Instant};
 use super::super::table::Look;
 use super::Picture;
 
-/// A table is shown once it stood still for so long: what changes together is shown together.
+/// A table is printed once it has been unchanged for this long, so that related changes appear
+/// together.
 const SETTLED: Duration = Duration::from_millis(300);
 
-/// What was shown last.
+/// Tracks what has been printed.
 #[derive(Debug)]
 pub(super) struct Plain {
     shown: Vec<String>,
@@ -19,7 +20,6 @@ pub(super) struct Plain {
 }
 
 impl Plain {
-    /// Nothing was shown yet.
     pub(super) fn new() -> Plain {
         Plain {
             shown: Vec::new(),
@@ -29,7 +29,7 @@ impl Plain {
         }
     }
 
-    /// Shows what came since the last call.
+    /// Prints the new lines, and the table if it has changed.
     pub(super) fn show(&mut self, picture: &Picture<'_>, news: &[String]) -> io::Result<()> {
         let mut lines: Vec<String> = news.to_vec();
         let mut table = vec![Look::PLAIN.line(&picture.title)];

@@ -1,5 +1,4 @@
-//! `muster dev` on a terminal: a table and the events, drawn anew when something changed, and a
-//! prompt line at the bottom.
+//! The full-screen display of `muster dev`: a table, the events and a prompt, redrawn on change.
 
 use std::io::{self, Write};
 
@@ -11,13 +10,13 @@ use unicode_width::UnicodeWidthChar;
 use super::super::table::{Cell, Look, Tone, shorten};
 use super::Picture;
 
-/// At least so many lines of events are shown, however long the table is.
+/// The minimum number of event lines, however long the table is.
 const EVENTS_LEAST: usize = 5;
 
-/// Longest line that can be typed.
+/// The maximum length of an input line.
 const TYPED: usize = 200;
 
-/// Lines that the up key brings back.
+/// The number of lines that the up key can recall.
 const HISTORY: usize = 50;
 
 const PROMPT: &str = "> ";
@@ -25,26 +24,26 @@ const PROMPT: &str = "> ";
 /// Clears the rest of a line.
 const CLEAR: terminal::Clear = terminal::Clear(ClearType::UntilNewLine);
 
-/// The terminal while it is drawn on; it is given back when this is dropped.
+/// The terminal in raw mode, on its alternate screen. Dropping this restores it.
 #[derive(Debug)]
 pub(super) struct Screen {
     prompt: Prompt,
     drawn: Vec<String>,
 }
 
-/// What a key asked for.
+/// The result of a key press.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Typed {
-    /// Nothing yet.
+    /// The line is not complete yet.
     Nothing,
-    /// A whole line.
+    /// A complete line.
     Line(String),
-    /// The end.
+    /// Ctrl-C, or Ctrl-D on an empty line.
     Quit,
 }
 
 impl Screen {
-    /// Takes the terminal.
+    /// Switches the terminal to raw mode and to the alternate screen.
     pub(super) fn take() -> io::Result<Screen> {
         terminal::enable_raw_mode()?;
         let screen = Screen {
@@ -55,12 +54,12 @@ impl Screen {
         Ok(screen)
     }
 
-    /// What a key or a change of the terminal's size means.
+    /// Handles a key press or a resize.
     pub(super) fn handle(&mut self, event: &Event) -> Typed {
         match event {
             Event::Key(key) if key.kind != KeyEventKind::Release => self.prompt.key(*key),
             Event::Resize(..) => {
-                // What was drawn may be anywhere now.
+                // The terminal may have reflowed its contents, so redraw everything.
                 self.drawn.clear();
                 Typed::Nothing
             }
@@ -70,7 +69,7 @@ impl Screen {
         }
     }
 
-    /// Draws everything, unless it is all there already.
+    /// Redraws the screen if its contents have changed.
     pub(super) fn draw(&mut self, picture: &Picture<'_>) -> io::Result<()> {
         let (columns, rows) = terminal::size()?;
         let (columns, rows) = (usize::from(columns).max(1), usize::from(rows).max(1));
@@ -91,7 +90,7 @@ impl Screen {
         let mut order: Vec<(u16, &String)> = (0..).zip(&lines).collect();
         order[..rows - 1].reverse();
         for (row, line) in order {
-            // Cleared first: clearing after the last column would erase the last character.
+            // Clear first: clearing after the last column would erase the last character.
             write!(out, "{}{CLEAR}{line}", cursor::MoveTo(0, row))?;
         }
         queue!(out, cursor::Show, terminal::EndSynchronizedUpdate)?;
@@ -107,7 +106,7 @@ impl Drop for Screen {
     }
 }
 
-/// Exactly `rows` lines: table and hints as far as they fit, then the newest events.
+/// Returns exactly `rows` lines: as much of the table and hints as fits, then the newest events.
 ///
 /// Hints are commands to copy, so they are not truncated. The terminal wraps a long one, and copies
 /// it as a single line. An empty line stands for each row that it wraps into.
@@ -143,7 +142,7 @@ fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
     }
     lines.push(String::new());
     let heading = shorten(
-        "EVENTS, each once, with who saw it when",
+        "EVENTS (merged, with the time at which each agent saw them)",
         look.width.unwrap_or(80),
     );
     lines.push(look.paint(&heading, Tone::Strong));
@@ -170,7 +169,7 @@ fn wrapped_rows(text: &str, columns: usize) -> usize {
 struct Prompt {
     line: String,
     history: Vec<String>,
-    /// How many lines back in the history; 0 is the line being typed.
+    /// The position in the history, counted from the end. 0 is the line being typed.
     back: usize,
 }
 

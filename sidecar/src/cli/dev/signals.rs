@@ -1,4 +1,4 @@
-//! The signals that end `muster dev`.
+//! The signals that stop `muster dev`.
 
 use std::io;
 

@@ -1,4 +1,5 @@
-//! The merged stream: what all sidecars saw, each event once, with who saw it and when.
+//! The merged event log of all agents. Each event appears once, with the time at which each agent
+//! saw it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, SystemTime};
@@ -8,25 +9,22 @@ use super::super::table::{Cell, Tone};
 use super::super::watch::details;
 use crate::shapes::Event;
 
-/// Entries kept.
+/// The maximum number of entries that are kept.
 const ENTRIES: usize = 1000;
 
-/// The same event seen by others within this time is one entry.
+/// Equal events from different agents within this time are merged into one entry.
 const SAME: Duration = Duration::from_secs(30);
 
-/// An event this long after what was done to the member is not a consequence of it any more.
+/// An event is attributed to a change of the member's process only within this time.
 const CONSEQUENCE: Duration = Duration::from_secs(60);
 
-/// What was done to a sidecar's process, by whomever.
+/// A change of an agent's process, whether `muster dev` or another program caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Deed {
-    /// It was started.
     Started,
-    /// It ended.
     Ended,
-    /// It was stopped by a signal.
+    /// It was suspended by a signal.
     Paused,
-    /// It was let go on.
     Resumed,
 }
 
@@ -34,13 +32,13 @@ impl Deed {
     fn words(self) -> &'static str {
         match self {
             Deed::Started => "after its start",
-            Deed::Ended => "after its end",
+            Deed::Ended => "after its exit",
             Deed::Paused => "after the pause",
-            Deed::Resumed => "after it went on",
+            Deed::Resumed => "after it resumed",
         }
     }
 
-    /// Whether events of this type follow from it.
+    /// Whether this change can cause events of type `kind`.
     fn explains(self, kind: &str) -> bool {
         match self {
             Deed::Started | Deed::Resumed => {
@@ -58,7 +56,7 @@ impl Deed {
     }
 }
 
-/// All that happened, oldest first.
+/// The log of events and notes, oldest first.
 #[derive(Debug)]
 pub(super) struct Story {
     start: SystemTime,
@@ -77,13 +75,13 @@ enum Entry {
     Happening(Happening),
 }
 
-/// One event as seen by one or more sidecars.
+/// One event, as seen by one or more agents.
 #[derive(Debug)]
 struct Happening {
     kind: String,
     member: String,
     instance: u64,
-    /// ` view 7` or the like, where it was agreed.
+    /// A suffix such as ` view 7` for an agreed event, and empty for a hint.
     agreed: String,
     details: String,
     cause: Option<(Deed, SystemTime)>,
@@ -92,7 +90,7 @@ struct Happening {
 }
 
 impl Story {
-    /// An empty story that begins now.
+    /// Creates an empty log whose times are relative to `start`.
     pub(super) fn new(start: SystemTime) -> Story {
         Story {
             start,
@@ -102,7 +100,7 @@ impl Story {
         }
     }
 
-    /// Adds a line of our own.
+    /// Adds a message from `muster dev` itself.
     pub(super) fn note(&mut self, at: SystemTime, text: impl Into<String>, tone: Tone) {
         self.push(Entry::Note {
             at,
@@ -111,12 +109,13 @@ impl Story {
         });
     }
 
-    /// Remembers what was done to a sidecar: events that follow from it are timed from there.
+    /// Records a change of an agent's process. The events that it causes are timed from it.
     pub(super) fn deed(&mut self, member: &str, deed: Deed, at: SystemTime) {
         self.deeds.insert(member.to_owned(), (deed, at));
     }
 
-    /// Adds what `observer` saw. `awake` are the sidecars that could see it too.
+    /// Adds an event that `observer` saw. `awake` names the running agents, which should all see
+    /// it.
     pub(super) fn sighting(&mut self, observer: &str, event: &Event, awake: &BTreeSet<String>) {
         let at = humantime::parse_rfc3339(&event.time).unwrap_or_else(|_| SystemTime::now());
         let sighting = (observer.to_owned(), at);
@@ -148,7 +147,7 @@ impl Story {
         }
     }
 
-    /// The last `count` entries as lines, each as it stands now.
+    /// The last `count` entries, with all observations so far.
     pub(super) fn last(&self, count: usize) -> impl Iterator<Item = Vec<Cell>> + '_ {
         let skipped = self.entries.len().saturating_sub(count);
         self.entries
@@ -157,13 +156,13 @@ impl Story {
             .map(|entry| self.line(entry))
     }
 
-    /// What came since the last call, as lines that stand for good.
+    /// Takes the lines added since the last call, for output that cannot be redrawn.
     pub(super) fn news(&mut self) -> Vec<Vec<Cell>> {
         std::mem::take(&mut self.news)
     }
 
-    /// What was done to the member that explains the event. An observer that itself started or went
-    /// on since then saw it late for that reason alone.
+    /// The process change that caused the event, if any. There is none if the observer itself
+    /// started or resumed after that change, because its delay would then be meaningless.
     fn cause(&self, observer: &str, event: &Event, at: SystemTime) -> Option<(Deed, SystemTime)> {
         let (deed, since) = self.deeds.get(&event.member.name).copied()?;
         let observed = self
@@ -210,7 +209,7 @@ impl Story {
 }
 
 impl Entry {
-    /// Whether it is the same event, not seen by this observer yet.
+    /// Whether this entry is the same event, and `observer` has not reported it yet.
     fn is(&self, observer: &str, event: &Event, at: SystemTime) -> bool {
         let Entry::Happening(happening) = self else {
             return false;
@@ -245,7 +244,7 @@ impl Happening {
         }
     }
 
-    /// `member-unreachable n3  after its end: n1 52 ms, n2 53 ms  cause=timeout`.
+    /// For example `member-unreachable n3  after its exit: n1 52, n2 53 ms  cause=timeout`.
     fn line(&self) -> Vec<Cell> {
         let mut line = self.what();
         line.push(Cell::plain(format!("  {}", self.seen())));
@@ -262,7 +261,7 @@ impl Happening {
         ]
     }
 
-    /// Who saw it, and when: after what caused it, or else after the one who saw it first.
+    /// Lists the observers with their delays, relative to the cause or else to the first observer.
     fn seen(&self) -> String {
         let mut sightings: Vec<&(String, SystemTime)> = self.sightings.iter().collect();
         sightings.sort_by_key(|(_, at)| *at);
@@ -290,7 +289,7 @@ impl Happening {
         )
     }
 
-    /// A line for the moment at which the last of those who can see it saw it.
+    /// Returns a summary line, once, when the last running agent has seen the event.
     fn completed(&mut self, awake: &BTreeSet<String>) -> Option<Vec<Cell>> {
         let seen = |name: &&String| self.sightings.iter().any(|(observer, _)| observer == *name);
         let missing = awake
@@ -311,7 +310,8 @@ impl Happening {
     }
 }
 
-/// Whom it is about. What is told of the quorum, each tells of itself: that is one happening.
+/// The member and instance that the event is about. Each agent reports quorum events about itself,
+/// so these get an empty subject in order to be merged.
 fn subject(event: &Event) -> (&str, u64) {
     match event.kind.starts_with("quorum-") {
         true => ("", 0),
@@ -319,7 +319,7 @@ fn subject(event: &Event) -> (&str, u64) {
     }
 }
 
-/// The numbers under which it was agreed; nothing for hints.
+/// The view or epoch of an agreed event, and an empty string for a hint.
 fn agreed(event: &Event) -> String {
     match &*event.kind {
         "member-up" | "member-dead" | "member-left" | "member-degraded" if event.view > 0 => {

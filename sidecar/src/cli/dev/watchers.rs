@@ -1,4 +1,4 @@
-//! What tells `muster dev` of its sidecars: tasks that wait and report, and decide nothing.
+//! Tasks that watch the agents of `muster dev`. They only report to the main loop.
 
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
@@ -15,48 +15,48 @@ use super::Input;
 use super::children::{Child, as_pid};
 use crate::shapes::{Cursor, Members};
 
-/// Between two looks at the members that one sidecar sees, in a small cluster.
+/// The interval at which each agent's member list is polled, in a small cluster.
 const LOOK_EVERY: Duration = Duration::from_millis(250);
 
-/// The same for each sidecar in a large one: together they are asked 40 times a second at most.
+/// The interval per agent in a large cluster, which limits the total to 40 polls a second.
 const LOOK_SHARE: Duration = Duration::from_millis(25);
 
-/// A sidecar on the same host that does not answer for so long is not well.
+/// The request timeout. A local agent that takes longer is not healthy.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Between two tries to reach a sidecar that is just starting.
+/// The interval between attempts to reach an agent that is starting.
 const RETRY: Duration = Duration::from_millis(20);
 
-/// Where a report comes from: which sidecar, and which of its lives.
+/// The agent and the instance that a report is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Source {
-    /// Its place in the table.
+    /// The index of the agent in the cluster.
     pub(super) child: usize,
-    /// Its life; reports of earlier lives are stale.
+    /// The agent's start count. Reports about earlier instances are stale.
     pub(super) life: u32,
 }
 
-/// What a watcher saw.
+/// An observation by a watcher.
 #[derive(Debug)]
 pub(super) enum Report {
-    /// The process ended.
+    /// The process exited.
     Ended(SystemTime),
-    /// What it sees now; none when it did not answer.
+    /// The result of a poll, or `None` if the agent did not respond.
     Sees(Option<Box<Sight>>),
-    /// A message of its event stream.
+    /// A message from the agent's event stream.
     Event(Box<Message>),
 }
 
-/// What a sidecar sees.
+/// One agent's view of the cluster.
 #[derive(Debug)]
 pub(super) struct Sight {
     /// The members, with the view and the epoch.
     pub(super) members: Members,
-    /// Who decides, if anybody does.
+    /// The coordinator, if there is one.
     pub(super) coordinator: Option<String>,
 }
 
-/// Watches one life of a sidecar for as long as the tasks are kept.
+/// Watches one instance of an agent until the returned tasks are dropped.
 pub(super) fn watch(
     executor: &Rc<LocalExecutor<'static>>,
     source: Source,
@@ -77,7 +77,7 @@ async fn await_end(source: Source, pid: Option<u32>, inputs: Sender<Input>) {
     let pidfd = pid
         .and_then(as_pid)
         .and_then(|pid| pidfd_open(pid, PidfdFlags::NONBLOCK).ok());
-    // Where the kernel has no such descriptors, the regular look at all processes finds its end.
+    // On a kernel without pidfd, the periodic poll of all processes detects the exit.
     let Some(ended) = pidfd.and_then(|pidfd: OwnedFd| Async::new_nonblocking(pidfd).ok()) else {
         return;
     };
@@ -92,7 +92,7 @@ async fn look(source: Source, client: AsyncClient, every: Duration, inputs: Send
     let mut answered = false;
     loop {
         let sight = see(&client).await.map(Box::new);
-        // Until its first answer it is starting, which is no news.
+        // Failures before the first response only mean that the agent is still starting.
         answered |= sight.is_some();
         if answered
             && inputs
@@ -133,7 +133,7 @@ async fn follow(source: Source, socket: PathBuf, inputs: Sender<Input>) {
     }
 }
 
-/// All events of this life of an agent, once it runs.
+/// Opens the agent's event stream from its first event. Returns `None` if it does not respond yet.
 async fn from_the_first(client: &AsyncClient) -> Option<AsyncEvents> {
     let now: Cursor = cursor_of(client).await.ok()?.parse().ok()?;
     let first = Cursor { seq: 0, ..now };

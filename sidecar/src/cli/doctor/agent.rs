@@ -1,4 +1,4 @@
-//! What the agent says of itself: whether it takes part, runs in time, and what it had to drop.
+//! Checks based on the agent's status: membership, quorum, timers and dropped messages.
 
 use std::time::SystemTime;
 
@@ -11,16 +11,16 @@ use crate::cli::status::FaultTolerance;
 use crate::cli::words;
 use crate::shapes::{Dropped, Member, Status};
 
-/// From this score on it hardly trusts itself.
+/// The local health score from which the `timers` check fails.
 const STARVED: u8 = 4;
 
-/// The states of members that are missing, as the API is asked for them. Who left is not.
+/// The `state` filter for missing members. A member that left is not missing.
 pub(super) const GONE: &str = "unreachable,dead";
 
-/// Missing members that are named.
+/// The maximum number of missing members that are listed.
 const SHOWN: usize = 4;
 
-/// The agent that was asked.
+/// Reports the agent that responded, and warns if its version differs from this program's.
 pub(super) fn answers(status: &Status, socket: &str) -> Finding {
     let found = format!(
         "{} at {} in cluster {} answers at {socket} (muster {}, pid {})",
@@ -31,30 +31,34 @@ pub(super) fn answers(status: &Status, socket: &str) -> Finding {
     }
     Finding::warn(
         "agent",
-        format!("{found}, and this is muster {}", env!("CARGO_PKG_VERSION")),
-        "use the `muster` of the agent's version, or restart the agent with this one",
+        format!(
+            "{found}, but this command is muster {}",
+            env!("CARGO_PKG_VERSION")
+        ),
+        "use the same version of `muster` as the agent, or restart the agent with this version",
     )
 }
 
-/// Nobody answers.
+/// Reports that no agent responded.
 pub(super) fn silent(error: &Error) -> Finding {
     let text = words::of_error(error);
-    // Where it looked, without what it advises.
+    // Keep the list of sockets, but drop the advice on the last line.
     let lines: Vec<&str> = text.lines().collect();
     let (Error::NoAgent(_), [what, places @ .., _]) = (error, &lines[..]) else {
-        let advice = "see its log; end it with TERM and start it again when it stays so";
+        let advice =
+            "check the agent's log; if it stays unresponsive, stop it with TERM and restart it";
         return Finding::fail("agent", text.replace('\n', " "), advice);
     };
     let places: Vec<&str> = places.iter().map(|place| place.trim()).collect();
     Finding::fail(
         "agent",
         format!("{what} {}", places.join("; ")),
-        "start one with `muster agent`, or name its socket with --socket; what needs an agent is \
-         not checked",
+        "start an agent with `muster agent`, or specify its socket with --socket; the checks that \
+         need an agent were skipped",
     )
 }
 
-/// Whether it takes part in decisions.
+/// Checks that the agent is a member of a cluster that has quorum.
 pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
     let known: u64 = status.members.values().sum();
     let alive = status.members.get("alive").copied().unwrap_or_default();
@@ -69,35 +73,37 @@ pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
     if let Some(conflict) = &status.conflict {
         return Finding::fail(
             "cluster",
-            format!("{found}; a cluster of the same name and another history ({conflict}) was met"),
-            "one of the two must go: stop its members, move their data directories away, and have \
-             them join the other",
+            format!("{found}; found a separate cluster with the same name and history {conflict}"),
+            "dissolve one of the two clusters: stop its members, move their data directories \
+             away, and restart them with seeds of the other",
         );
     }
     if status.lifecycle == "removed" {
-        let advice = "stop that one, or start this one under another name with --name";
+        let advice =
+            "stop the other member with this name, or restart this agent with another --name";
         return Finding::fail("cluster", found, advice);
     }
     match (&*status.quorum, unready) {
         ("held", None) => Finding::ok("cluster", found),
         ("held", Some(reason)) => Finding::fail(
             "cluster",
-            format!("{found}; this member is not one of those agreed on: {reason}"),
-            "the others must reach it for 5 s, after several removals for up to 5 minutes: look at \
-             its address and the buddies below, and run `muster doctor` on another host, too",
+            format!("{found}; this member is not ready: {reason}"),
+            "to be admitted, it must be reachable for 5 s, or for up to 5 minutes after repeated \
+             removals; check its address and the buddies below, and run `muster doctor` on \
+             another host too",
         ),
         ("lost", _) => Finding::fail(
             "cluster",
             found,
-            "run `muster status` on another host: where the quorum is held there, this host is cut \
-             off, so mend its network; else start the missing voters again, and when a majority of \
-             them is gone for good see `muster recover --help`",
+            "run `muster status` on another host. If that host has quorum, this one is cut off: \
+             repair its network. Otherwise restart the missing voters; if a majority is \
+             permanently lost, see `muster recover --help`",
         ),
         _ => Finding::warn(
             "cluster",
             found,
-            "nothing is agreed yet: `muster status` says who is waited for, and the seeds below who \
-             answers",
+            "the cluster has not formed yet: `muster status` shows what the agent is waiting for, \
+             and the seeds below show which hosts respond",
         ),
     }
 }
@@ -110,15 +116,18 @@ pub(super) fn voters(status: &Status) -> Option<Finding> {
                   seconds; `muster members` shows their states";
     Some(match (tolerance.is_reduced(), tolerance.full) {
         (true, _) => Finding::warn("voters", found, advice),
-        (false, 0) => Finding::ok("voters", found + "; to tolerate a failure, three must vote"),
+        (false, 0) => Finding::ok(
+            "voters",
+            found + "; tolerating a failure needs three voters",
+        ),
         (false, _) => Finding::ok("voters", found),
     })
 }
 
-/// Who is missing.
+/// Lists the members that are unreachable or dead.
 pub(super) fn members(gone: &[Member], now: SystemTime) -> Finding {
     let Some(first) = gone.first() else {
-        return Finding::ok("members", "nobody who was here is missing");
+        return Finding::ok("members", "no member is unreachable or dead");
     };
     let shown = gone.iter().take(SHOWN).map(|member| {
         let span = ago(&member.since, now);
@@ -133,28 +142,28 @@ pub(super) fn members(gone: &[Member], now: SystemTime) -> Finding {
     };
     let found = shown.collect::<Vec<_>>().join(", ") + &more;
     let advice = format!(
-        "`muster explain {}` says why; see whether the host and its agent run, and run `muster \
-         doctor` there",
+        "`muster explain {}` shows why; check that its host and its agent are running, and run \
+         `muster doctor` there",
         first.name
     );
     Finding::warn("members", found, advice)
 }
 
-/// Whether its own timers run in time. `is_unheard`: it does not hear some of its buddies, which
-/// makes it doubt itself as well.
+/// Checks the local health score. `is_unheard` means that some buddies do not respond, which also
+/// worsens the score.
 pub(super) fn timers(status: &Status, is_unheard: bool) -> Finding {
     let found = format!(
-        "health {} of {}, ran late {} times since its start",
+        "health {} of {}, timers fired late {} times since startup",
         status.health,
         limits::HEALTH,
         status.stats.late
     );
     let advice = if is_unheard || status.stats.late == 0 {
-        "the others do not answer it in time, or hold it for dead: look at its network, and at the \
-         buddies below. It trusts its own findings less until then"
+        "other members respond late or suspect this one: check its network, and the buddies \
+         below. Until then, it detects failures more slowly"
     } else {
-        "give the agent more processor time (nice, cgroup limits, fewer neighbours on the host) and \
-         look for a lossy network: it trusts its own findings less until then"
+        "give the agent more CPU time (nice, cgroup limits, less load on the host), and check the \
+         network for packet loss. Until then, it detects failures more slowly"
     };
     match status.health {
         0 => Finding::ok("timers", found),
@@ -163,7 +172,7 @@ pub(super) fn timers(status: &Status, is_unheard: bool) -> Finding {
     }
 }
 
-/// What was dropped because it came from somebody who does not belong here.
+/// Reports messages that were dropped because of their cluster name, version, format or key.
 pub(super) fn drops(status: &Status) -> Vec<Finding> {
     let Dropped {
         malformed,
@@ -181,11 +190,12 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
         .map(|seed| seed.seed.as_str())
         .collect();
     let name = format!("cluster {:?}", status.cluster);
-    let names = "give all members the same --cluster, or the other cluster another port or seeds";
+    let names = "give all members the same --cluster, or move the other cluster to another port \
+        and out of the seed lists";
     let names = match (&strangers[..], cluster) {
-        ([], 0) => Finding::ok("name", format!("{name}: nothing came from another cluster")),
+        ([], 0) => Finding::ok("name", format!("{name}: no traffic from another cluster")),
         ([], count) => {
-            let found = format!("{name}: {count} messages of another cluster were refused");
+            let found = format!("{name}: rejected {count} messages from another cluster");
             Finding::warn("name", found, names)
         }
         (seeds, _) => {
@@ -200,25 +210,26 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
     let sealed = counted(
         "key",
         key + unsealed + forged,
-        "messages that do not open with the keys of this member",
-        "compare the keys of all members (`muster keys list FILE`), and whether all have a \
-         --key-file; what has their key and does not open is damaged, forged, for another member or \
-         of another cluster",
+        "messages that could not be decrypted",
+        "check that all members have a --key-file, and compare their keys with `muster keys list \
+         FILE`; if the keys match, the messages were corrupted, forged, or meant for another \
+         member or cluster",
     );
     vec![
         names,
         counted(
             "version",
             version,
-            "messages of another protocol version",
-            "bring all members to versions that are next to each other; `muster status` on each \
-             tells its version",
+            "messages with an unsupported protocol version",
+            "upgrade the members until they are at most one release apart; `muster status` shows \
+             each member's version",
         ),
         counted(
             "strangers",
             malformed,
-            "messages that are none of Muster's",
-            "something else sends to this port: give one of the two another port (--bind)",
+            "malformed or non-Muster messages",
+            "another program is sending to this port; move that program or the agent (--bind) to \
+             another port",
         ),
         sealed,
     ]

@@ -1,4 +1,4 @@
-//! The data directory: whether it is there, whose it is, and how fast its disk is.
+//! Checks the data directory: its permissions, its lock, its free space and its write latency.
 
 use std::env;
 use std::fs::{self, File, OpenOptions};
@@ -14,55 +14,56 @@ use rustix::process::{getegid, getgroups};
 use super::files::rights;
 use super::finding::Finding;
 
-/// Its lock is held by the agent that uses the directory (`agent/memory/store.rs`).
+/// The file that an agent locks while it uses the directory. It must match the agent's store.
 const LOCK: &str = "lock";
 
-/// A store and its copies take less than this.
+/// Free space below which the check warns. A store and its copies need less.
 const LITTLE: u64 = 256 * 1024 * 1024;
 const TOO_LITTLE: u64 = 16 * 1024 * 1024;
 
-/// A vote waits for the disk; a coordinator's lease lasts 3 s.
+/// The fsync latency from which the check warns. Every vote waits for an fsync, within the
+/// coordinator's lease.
 const SLOW: Duration = Duration::from_millis(100);
 const TOO_SLOW: Duration = Duration::from_secs(1);
 
-/// How long a disk may take to answer at all.
+/// The time after which the disk counts as hung.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Writes that are timed; the median counts.
+/// The number of timed writes. The median is reported.
 const WRITES: usize = 5;
 
-/// What the checks need to know of the agent.
+/// The facts about a running agent that the checks need.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Agent {
     pub(super) votes: bool,
     pub(super) failed: bool,
 }
 
-/// The data directory of an agent that runs, or of one that would.
+/// Checks the data directory. `agent` is `None` if no agent is running.
 pub(super) fn look(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
     let Some(dir) = dir else {
         return vec![match agent {
             Some(Agent { votes: true, .. }) => Finding::warn(
                 "data",
-                "no data directory: when this voter restarts it has forgotten its votes and is \
-                 replaced",
-                "start it with --data-dir DIR, or with --non-voting",
+                "no data directory: after a restart, this voter loses its votes and is replaced",
+                "start the agent with --data-dir DIR, or with --non-voting",
             ),
             Some(Agent { votes: false, .. }) | None => Finding::ok("data", "no data directory"),
         }];
     };
     if agent.is_some_and(|agent| agent.failed) {
         let found = format!(
-            "{}: saving failed, this member votes no more",
+            "{}: a write failed, so this member no longer votes",
             dir.display()
         );
-        let advice = "make room on the disk or repair it (see the agent's log), then restart it";
+        let advice =
+            "free disk space or repair the disk (see the agent's log), then restart the agent";
         return vec![Finding::fail("data", found, advice)];
     }
     if !answers(dir) {
-        let found = format!("{}: nothing can be written there within 5 s", dir.display());
-        let advice = "the disk hangs, its file system is frozen, or the network storage is away: \
-                      repair that, then restart the agent";
+        let found = format!("{}: a test write did not finish within 5 s", dir.display());
+        let advice = "the disk is hung, the file system is frozen, or the network storage is \
+            unreachable; fix that, then restart the agent";
         return vec![Finding::fail("data", found, advice)];
     }
     let directory = directory(dir, agent.is_some());
@@ -74,8 +75,8 @@ pub(super) fn look(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
     findings
 }
 
-/// Whether a directory answers, if it is there. Another process tries it: one that waits for a disk
-/// cannot end, and who waits for its end waits, too.
+/// Whether a test write to the directory finishes in time. A child process does the write, because
+/// a process that is blocked on a hung disk cannot exit, and would hang its caller too.
 fn answers(dir: &Path) -> bool {
     let Ok(program) = env::current_exe() else {
         return true;
@@ -97,12 +98,13 @@ fn ends_within(patience: Duration, trial: &mut Command) -> bool {
         }
         thread::sleep(Duration::from_millis(2));
     }
-    // Should it ever go on.
+    // The signal takes effect if the process ever unblocks.
     let _ = trial.kill();
     false
 }
 
-/// Does what hangs where a disk does. What it finds, others tell.
+/// The test write in the child process. It only has to finish: the result is reported by a later
+/// check.
 pub(super) fn attempt(dir: &Path) {
     if dir.is_dir() {
         speed(dir);
@@ -114,44 +116,50 @@ fn directory(dir: &Path, is_used: bool) -> Finding {
     let found = match fs::metadata(dir) {
         Ok(found) => found,
         Err(error) if error.kind() == io::ErrorKind::NotFound && !is_used => {
-            return Finding::ok("data", format!("{shown} is not there; the agent makes it"));
+            return Finding::ok(
+                "data",
+                format!("{shown} does not exist; the agent will create it"),
+            );
         }
         Err(error) => {
-            let found = format!("{shown} cannot be looked at: {error}");
-            let advice = "run this as root or as the agent's user, where the agent's disks are";
+            let found = format!("cannot access {shown}: {error}");
+            let advice = "run this as root or as the agent's user, and in the agent's container \
+                if it has one";
             return Finding::warn("data", found, advice);
         }
     };
     if !found.is_dir() {
-        let advice = "name a directory with --data-dir";
+        let advice = "set --data-dir to a directory";
         return Finding::fail("data", format!("{shown} is not a directory"), advice);
     }
     let text = format!("{shown}: {}", rights(&found));
     let forbidden = if is_fs_group(&found) { 0o002 } else { 0o022 };
     if found.mode() & forbidden != 0 {
-        let found = format!("{text}: others may write there, and with that forge votes");
+        let found = format!("{text}: other users can write to it, and could forge votes");
         return Finding::fail("data", found, format!("chmod 0700 {shown}"));
     }
     let lock = dir.join(LOCK);
     let hidden = |error: io::Error| error.kind() == io::ErrorKind::PermissionDenied;
     if fs::metadata(&lock).is_err_and(hidden) {
-        let found = format!("{text}; this user may not look into it");
+        let found = format!("{text}; this user cannot read it");
         return Finding::warn("data", found, "run this as root or as the agent's user");
     }
     match (holder(&lock), is_used) {
         (Some(holder), false) => Finding::fail(
             "data",
-            format!("{text}; {holder} uses it, and answers at no socket that was looked at"),
-            "name the socket of that agent with --socket, or stop it before another one starts",
+            format!(
+                "{text}; in use by {holder}, which does not answer at any socket that was tried"
+            ),
+            "specify that agent's socket with --socket, or stop it before you start another agent",
         ),
         (None, true) => Finding::warn(
             "data",
-            format!("{text}; nobody holds its lock"),
-            "if the agent runs in a container, run this there; else somebody has removed or \
-             replaced the directory: restart the agent",
+            format!("{text}; no process holds its lock"),
+            "if the agent runs in a container, run this there; otherwise the directory was \
+             removed or replaced, so restart the agent",
         ),
         (Some(holder), true) => Finding::ok("data", format!("{text}; used by {holder}")),
-        (None, false) => Finding::ok("data", format!("{text}; free")),
+        (None, false) => Finding::ok("data", format!("{text}; not in use")),
     }
 }
 
@@ -166,7 +174,7 @@ fn is_fs_group(directory: &fs::Metadata) -> bool {
         && groups.iter().any(|group| group.as_raw() == directory.gid())
 }
 
-/// Who has a lock on a file, as proc_locks(5) tells it, without taking it.
+/// Finds the process that has locked `file` in proc_locks(5), without taking the lock.
 fn holder(file: &Path) -> Option<String> {
     let found = fs::metadata(file).ok()?;
     let inode = found.ino().to_string();
@@ -176,8 +184,8 @@ fn holder(file: &Path) -> Option<String> {
     Some(format!("process {pid}"))
 }
 
-/// Files of several file systems can have one number, and what proc_locks(5) calls their device is
-/// not always what a file says. So whoever may look is told by what the process has open.
+/// Inode numbers are unique only within a file system, and the device in proc_locks(5) does not
+/// always match that of stat(2). So check the open files of the process, if they are readable.
 fn may_have_open(pid: &str, file: &fs::Metadata) -> bool {
     let is_it = |open: &fs::Metadata| (open.dev(), open.ino()) == (file.dev(), file.ino());
     fs::read_dir(format!("/proc/{pid}/fd")).map_or(true, |open| {
@@ -186,7 +194,8 @@ fn may_have_open(pid: &str, file: &fs::Metadata) -> bool {
     })
 }
 
-/// `1: FLOCK  ADVISORY  WRITE 4711 fd:01:5243 0 EOF`: the process, when it is of this inode.
+/// Returns the pid in a line such as `1: FLOCK  ADVISORY  WRITE 4711 fd:01:5243 0 EOF`, if the line
+/// is about `inode`.
 fn pid_of<'a>(line: &'a str, inode: &str) -> Option<&'a str> {
     let mut words = line.split_whitespace().skip_while(|word| *word != "FLOCK");
     let (pid, of) = (words.nth(3)?, words.next()?);
@@ -196,8 +205,8 @@ fn pid_of<'a>(line: &'a str, inode: &str) -> Option<&'a str> {
 fn room(dir: &Path) -> Option<Finding> {
     let found = rustix::fs::statvfs(dir).ok()?;
     let free = found.f_bavail.saturating_mul(found.f_frsize);
-    let text = format!("{} MiB are free at {}", free / 1024 / 1024, dir.display());
-    let advice = "make room: a voter that cannot save votes no more";
+    let text = format!("{} MiB free at {}", free / 1024 / 1024, dir.display());
+    let advice = "free disk space: a voter that cannot write stops voting";
     Some(match free {
         TOO_LITTLE.. if free >= LITTLE => Finding::ok("disk", text),
         TOO_LITTLE.. => Finding::warn("disk", text, advice),
@@ -205,30 +214,31 @@ fn room(dir: &Path) -> Option<Finding> {
     })
 }
 
-/// How long it takes until something is on the disk; nothing when this process may not write.
+/// Measures the fsync latency, or warns if this process cannot write to the directory.
 fn speed(dir: &Path) -> Option<Finding> {
     let path = dir.join(format!("doctor.{}", std::process::id()));
     let mut options = OpenOptions::new();
     let opened = options.write(true).create_new(true).mode(0o600).open(&path);
     let timed = opened.and_then(|file| time(&file));
-    // What was not made need not be removed.
+    // The file may not have been created.
     let _ = fs::remove_file(&path);
     let took = match timed {
         Ok(took) => took,
         Err(error) => {
-            let found = format!(
-                "{} cannot be written to by this user: {error}",
-                dir.display()
-            );
-            let advice = "run this as the agent's user: if it fails then too, correct the rights or \
-                          the disk";
+            let found = format!("this user cannot write to {}: {error}", dir.display());
+            let advice =
+                "run this as the agent's user; if it still fails, fix the permissions or the disk";
             return Some(Finding::warn("fsync", found, advice));
         }
     };
     let micros = took.as_micros();
-    let text = format!("a save takes {}.{:03} ms", micros / 1000, micros % 1000);
-    let advice = "use a faster disk for --data-dir, or one that others use less: every decision \
-                  waits for the disks of a majority of the voters";
+    let text = format!(
+        "a write with fsync takes {}.{:03} ms",
+        micros / 1000,
+        micros % 1000
+    );
+    let advice = "put --data-dir on a faster or less busy disk: every decision waits for the \
+        disks of a majority of the voters";
     Some(match took {
         took if took >= TOO_SLOW => Finding::fail("fsync", text, advice),
         took if took >= SLOW => Finding::warn("fsync", text, advice),

@@ -1,4 +1,4 @@
-//! The local socket and the file of settings: who may use and change them.
+//! Checks the permissions of the local socket, and the settings file.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -12,7 +12,7 @@ const WRITE_OF_OTHERS: u32 = 0o002;
 const WRITE_OF_GROUP: u32 = 0o020;
 const STICKY: u32 = 0o1000;
 
-/// The local socket, which an agent serves or would make.
+/// Checks the socket that an agent serves or would create.
 pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
     let shown = path.display();
     let folder = match path.parent() {
@@ -22,9 +22,9 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
     let of_folder = match fs::metadata(folder) {
         Ok(found) => found,
         Err(error) => {
-            let found = format!("{shown}: its folder cannot be looked at: {error}");
+            let found = format!("{shown}: cannot access its directory: {error}");
             let advice = format!(
-                "make {} for the agent's user, or see --socket",
+                "create {} for the agent's user, or choose another path with --socket",
                 folder.display()
             );
             return Finding::warn("socket", found, advice);
@@ -34,7 +34,7 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
         Ok(file) => Some(file),
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         Err(error) => {
-            let found = format!("{shown} cannot be looked at: {error}");
+            let found = format!("cannot access {shown}: {error}");
             return Finding::warn("socket", found, "run this as root or as the agent's user");
         }
     };
@@ -43,35 +43,35 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
     }
     let Some(file) = file else {
         let found = format!(
-            "{shown} is not there; its folder is: {}",
+            "{shown} does not exist yet; its directory has {}",
             rights(&of_folder)
         );
         return Finding::ok("socket", found);
     };
     if !file.file_type().is_socket() {
-        let found = format!("{shown} is no socket");
+        let found = format!("{shown} is not a socket");
         return Finding::fail(
             "socket",
             found,
-            "move it away, or choose another path (--socket)",
+            "move it away, or choose another path with --socket",
         );
     }
     let found = format!("{shown}: {}", rights(&file));
     if !is_served {
-        let found = format!("{found}; the agent that made it no longer runs");
+        let found = format!("{found}; the agent that created it is no longer running");
         return Finding::ok("socket", found);
     }
     match file.mode() & 0o006 {
         0 => Finding::ok("socket", found),
         _ => Finding::warn(
             "socket",
-            format!("{found}: every user of this host may read"),
-            "if that is not meant: --socket-mode 0660, with --socket-group for those who may",
+            format!("{found}: every user on this host has read access to the API"),
+            "if that is not intended, use --socket-mode 0660, and grant access with --socket-group",
         ),
     }
 }
 
-/// Whoever may write to the folder may put another socket in the place of the agent's.
+/// A user who can write to the directory can replace the agent's socket.
 fn folder_open_to_others(
     folder: &Path,
     found: &Metadata,
@@ -79,34 +79,31 @@ fn folder_open_to_others(
 ) -> Option<Finding> {
     let (shown, mode) = (folder.display(), found.mode());
     let is_sticky = mode & STICKY != 0;
-    let text = format!("its folder {shown} is open: {}", rights(found));
-    let takes = "and may put a socket of their own in the place of the agent's";
+    let text = format!("its directory {shown} is not protected: {}", rights(found));
+    let takes = "and could replace the agent's socket";
     if mode & WRITE_OF_OTHERS != 0 && !is_sticky {
-        let found = format!("{text}; all users may write there {takes}");
+        let found = format!("{text}; all users can write to it {takes}");
         let advice = format!("chmod o-w {shown}");
         return Some(Finding::fail("socket", found, advice));
     }
     if mode & WRITE_OF_GROUP != 0 && !is_sticky && found.gid() != 0 {
         let found = format!(
-            "{text}; the members of group {} may write there {takes}",
+            "{text}; the members of group {} can write to it {takes}",
             found.gid()
         );
-        let advice = format!("chmod g-w {shown}, unless all of that group are to be trusted");
+        let advice = format!("chmod g-w {shown}, unless you trust everyone in that group");
         return Some(Finding::warn("socket", found, advice));
     }
     let owners = [Some(0), socket.map(MetadataExt::uid)];
     if socket.is_some() && !owners.contains(&Some(found.uid())) {
-        let found = format!(
-            "{text}; it belongs to user {}, who may {takes}",
-            found.uid()
-        );
-        let advice = format!("give {shown} to the agent's user or to root (chown)");
+        let found = format!("{text}; user {} owns it {takes}", found.uid());
+        let advice = format!("chown {shown} to the agent's user or to root");
         return Some(Finding::warn("socket", found, advice));
     }
     None
 }
 
-/// `mode 0660, user 0, group 0`.
+/// Formats permissions as `mode 0660, user 0, group 0`.
 pub(super) fn rights(found: &Metadata) -> String {
     format!(
         "mode {:04o}, user {}, group {}",
@@ -116,36 +113,37 @@ pub(super) fn rights(found: &Metadata) -> String {
     )
 }
 
-/// All that is wrong with settings, in one line.
+/// Joins all problems with the settings into one line.
 pub(super) fn problems(error: &SettingsError) -> String {
     let each: Vec<String> = error.0.iter().map(ToString::to_string).collect();
     each.join("; ").replace('\n', " ")
 }
 
-/// The file of settings, if there is one.
+/// Checks the settings file, if there is one.
 pub(super) fn config(path: Option<&Path>) -> Finding {
     let Some(path) = path else {
-        return Finding::ok("config", "no file of settings (--config, MUSTER_CONFIG)");
+        return Finding::ok("config", "no settings file (--config, MUSTER_CONFIG)");
     };
     let shown = path.display();
     let opened = fs::File::open(path);
     if opened.is_err_and(|error| error.kind() == io::ErrorKind::PermissionDenied) {
-        let found = format!("{shown} cannot be read by this user");
-        let advice = "run this as the agent's user: if it fails then too, let that user read it";
+        let found = format!("this user cannot read {shown}");
+        let advice =
+            "run this as the agent's user; if it still fails, make the file readable for that user";
         return Finding::warn("config", found, advice);
     }
     let read = Settings::load_with(Flags::of_file(path.to_owned()), |_| None);
     if let Err(error) = read {
-        let advice = "correct the file: with it no agent starts";
+        let advice = "correct the file; an agent cannot start with it";
         return Finding::fail("config", problems(&error), advice);
     }
     match fs::metadata(path) {
         Ok(found) if found.mode() & WRITE_OF_OTHERS != 0 => Finding::warn(
             "config",
-            format!("{shown}: all users may change it ({})", rights(&found)),
+            format!("{shown} is writable by all users ({})", rights(&found)),
             format!("chmod o-w {shown}"),
         ),
-        Ok(_) | Err(_) => Finding::ok("config", format!("{shown} can be read and is right")),
+        Ok(_) | Err(_) => Finding::ok("config", format!("{shown} is readable and valid")),
     }
 }
 

@@ -1,10 +1,10 @@
-//! What a check found, and how all of it is printed.
+//! The results of checks, and how the report is printed.
 
 use serde::Serialize;
 
 use crate::cli::table::{Look, Tone, printable};
 
-/// How bad it is; the worse the larger.
+/// The severity of a finding, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Grade {
@@ -16,20 +16,19 @@ pub(super) enum Grade {
 /// One line of the report.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(super) struct Finding {
-    /// What was looked at.
+    /// The name of the check.
     pub(super) check: &'static str,
-    /// How it is.
     pub(super) grade: Grade,
-    /// What there is.
+    /// What the check observed.
     pub(super) found: String,
-    /// What to do about it; none when it is well.
+    /// The recommended action, unless the grade is `Ok`.
     pub(super) advice: Option<String>,
 }
 
-/// All that was found.
+/// All findings.
 #[derive(Debug, Serialize)]
 pub(super) struct Report {
-    /// The worst of all.
+    /// The worst grade among the findings.
     pub(super) grade: Grade,
     pub(super) findings: Vec<Finding>,
 }
@@ -87,7 +86,7 @@ impl Report {
         }
     }
 
-    /// `fail  udp       n2: ...`, below it what to do, and at the end how many there are of each.
+    /// Formats each finding as `fail  udp        n2: ...` with its advice below, then the totals.
     pub(super) fn lines(&self, look: Look) -> Vec<String> {
         let mut lines = Vec::new();
         for finding in &self.findings {

@@ -1,4 +1,4 @@
-//! The host: whether its clock runs at the right rate, and how many files the agent may open.
+//! Checks the host: its addresses, its clock rate and the agent's open file limit.
 
 use std::fs;
 use std::net::IpAddr;
@@ -11,30 +11,32 @@ use rustix::time::{ClockId, clock_gettime};
 use super::finding::Finding;
 use crate::shapes::Status;
 
-/// The clock must be watched for so long.
+/// How long the clock rate is measured.
 pub(super) const SPAN: Duration = Duration::from_secs(1);
 
-/// What a lease allows for between two voters (design: One decider), in parts per million.
+/// The difference in clock rate that leases tolerate between two voters, in parts per million
+/// (design: One decider).
 const ALLOWED: i64 = 10_000;
 
-/// Twice what NTP corrects a clock by at most.
+/// The rate from which the check warns: twice the maximum correction of NTP.
 const DOUBTFUL: i64 = 1_000;
 
-/// Streams to members at their maximum, and 128 local clients.
+/// The recommended file limit: the maximum number of streams to members, and 128 local clients.
 const WANTED: u64 = limits::STREAMS as u64 + 128 + OTHERS;
 
-/// Sockets, timers, the store, the log, closing streams.
+/// Other descriptors: sockets, timers, the store, the log and streams that are closing.
 const OTHERS: u64 = 64;
 
-/// A member among many: six buddies, links both ways, a pull now and then, a few clients.
+/// The minimum file limit in a large cluster: links to and from six buddies, an occasional sync,
+/// and a few clients.
 const LEAST: u64 = 64 + limits::LINKS as u64 + OTHERS;
 
-/// Two clocks at one moment.
+/// Simultaneous readings of two clocks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
-    /// The one that Muster uses, steered by NTP.
+    /// `CLOCK_MONOTONIC`, whose rate NTP adjusts, as it does for the agent's clock.
     steered: Duration,
-    /// The one of the hardware.
+    /// `CLOCK_MONOTONIC_RAW`, the unadjusted hardware clock.
     raw: Duration,
 }
 
@@ -52,23 +54,22 @@ impl Moment {
         }
     }
 
-    /// What is missing until the clock was watched long enough.
+    /// The time that remains of the measurement that started with this reading.
     pub(super) fn left(&self) -> Duration {
         SPAN.saturating_sub(Moment::now().raw.saturating_sub(self.raw))
     }
 }
 
-/// Whether this member listens only where no other host reaches it, though there are some.
+/// Fails if this member advertises a loopback address although it has members on other hosts.
 pub(super) fn reach(told: IpAddr, mut others: impl Iterator<Item = IpAddr>) -> Option<Finding> {
     let is_hidden = told.is_loopback() && others.any(|other| !other.is_loopback());
-    let found =
-        format!("the others are told that this member is at {told}, which only this host reaches");
+    let found = format!("this member advertises {told}, which only this host can reach");
     is_hidden.then(|| Finding::fail("address", found, "restart the agent with --bind 0.0.0.0"))
 }
 
-/// Whether this host still has the address that the others are told. It may not, and be reached all
-/// the same: behind a NAT, or from within a container. So it counts only when buddies are
-/// `unheard`, or this member is not ready.
+/// Checks that the host still has the advertised address. Behind NAT or in a container it may not,
+/// and still be reachable. So this fails only if `unheard` is set: buddies do not respond, or this
+/// member is not ready.
 pub(super) fn address(told: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Finding> {
     if !unheard || own.contains(&told) {
         return None;
@@ -81,22 +82,22 @@ pub(super) fn address(told: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Fin
     Some(Finding::fail(
         "address",
         format!(
-            "the others are told that this member is at {told}, and this host has no such address \
-             (it has {})",
+            "this member advertises {told}, but this host does not have that address (it has {})",
             own.join(", ")
         ),
-        "restart the agent, with --bind or --advertise set to an address that the others reach",
+        "restart the agent with --bind or --advertise set to an address that other members can \
+         reach",
     ))
 }
 
-/// The rate of the clock since an earlier moment.
+/// Checks the clock rate between two readings.
 pub(super) fn clock(since: Moment, now: Moment) -> Finding {
     let steered = now.steered.saturating_sub(since.steered);
     let raw = now.raw.saturating_sub(since.raw);
     judge_clock(parts_per_million(steered, raw))
 }
 
-/// How much faster the first ran than the second.
+/// How much faster `steered` ran than `raw`.
 fn parts_per_million(steered: Duration, raw: Duration) -> i64 {
     let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
     let (steered, raw) = (nanos(steered), nanos(raw).max(1));
@@ -104,9 +105,9 @@ fn parts_per_million(steered: Duration, raw: Duration) -> i64 {
 }
 
 fn judge_clock(rate: i64) -> Finding {
-    let found = format!("the clock is steered by {rate} millionths of its rate");
-    let advice = "see the time service (chronyc tracking, timedatectl): two voters whose clocks \
-                  differ by more than 1 % in rate may both believe to decide";
+    let found = format!("the clock rate is adjusted by {rate} ppm");
+    let advice = "check the time service (chronyc tracking, timedatectl): if the clock rates of \
+        two voters differ by more than 1%, both may act as coordinator";
     match rate.abs() {
         0..=DOUBTFUL => Finding::ok("clock", found),
         rate if rate <= ALLOWED => Finding::warn("clock", found, advice),
@@ -114,20 +115,20 @@ fn judge_clock(rate: i64) -> Finding {
     }
 }
 
-/// How many files the agent may open, or one that this user would start.
+/// Checks the open file limit of the agent, or of an agent that this user would start.
 pub(super) fn descriptors(agent: Option<&Status>) -> Finding {
     let of_agent = agent.and_then(|agent| limit_of(agent.pid));
     let Some(limit) = of_agent else {
-        // The agent raises its limit as far as it may.
+        // The agent raises its soft limit to the hard limit.
         let own = getrlimit(Resource::Nofile).maximum;
-        return judge_limit(own, None, "this user's limit is");
+        return judge_limit(own, None, "this user may open");
     };
     let open = agent.and_then(|agent| fs::read_dir(format!("/proc/{}/fd", agent.pid)).ok());
     let open = open.map(|files| files.count() as u64);
     judge_limit(limit, open, "the agent may open")
 }
 
-/// The limit of an agent, if it is a process that this one sees; `None` in one: no limit.
+/// The agent's limit, if its process is visible from here. `Some(None)` means unlimited.
 fn limit_of(pid: u32) -> Option<Option<u64>> {
     let name = fs::read_to_string(format!("/proc/{pid}/comm")).ok()?;
     if name.trim_end() != "muster" {
@@ -136,7 +137,7 @@ fn limit_of(pid: u32) -> Option<Option<u64>> {
     limit_in(&fs::read_to_string(format!("/proc/{pid}/limits")).ok()?)
 }
 
-/// The soft limit in proc_pid_limits(5): `Max open files  1024  4096  files`.
+/// Parses the soft limit in proc_pid_limits(5): `Max open files  1024  4096  files`.
 fn limit_in(text: &str) -> Option<Option<u64>> {
     let mut lines = text.lines();
     let values = lines.find_map(|line| line.strip_prefix("Max open files"))?;
@@ -152,9 +153,11 @@ fn judge_limit(limit: Option<u64>, open: Option<u64>, whose: &str) -> Finding {
     };
     let used = open.map_or(String::new(), |open| format!(", {open} are open"));
     let found = format!(
-        "{whose} {limit} files{used}; streams at their most and 128 local clients take {WANTED}"
+        "{whose} {limit} files{used}; the maximum number of streams and 128 local clients need \
+         {WANTED}"
     );
-    let advice = format!("start it with a limit of {WANTED} or more (ulimit -Hn, LimitNOFILE=)");
+    let advice =
+        format!("start the agent with a limit of {WANTED} or more (ulimit -Hn, LimitNOFILE=)");
     let is_nearly_used =
         open.is_some_and(|open| open.saturating_mul(10) >= limit.saturating_mul(9));
     match limit {

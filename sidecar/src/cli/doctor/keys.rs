@@ -1,4 +1,4 @@
-//! The key file: whether it is one, and whether the agent can put another one in its place.
+//! Checks that the key file is valid, and that the agent can replace it.
 
 use std::fs::{self, Metadata};
 use std::io;
@@ -16,14 +16,14 @@ use crate::proc_status::ProcStatus;
 
 const CHECK: &str = "key-file";
 
-/// Links that are followed from one file to the next.
+/// The maximum number of symbolic links that are followed.
 const LINKS: usize = 8;
 
-/// What a change of keys meets where the file cannot be replaced.
-const CONSEQUENCE: &str = "`muster keys rotate` and every change of keys fails here";
+/// The consequence of a key file that cannot be replaced.
+const CONSEQUENCE: &str = "`muster keys rotate` and other key changes will fail on this member";
 
-/// Where the file is, and who is to replace it: as the agent sees its disks, which a unit or a
-/// container may show it otherwise than others.
+/// The agent's root directory and credentials. A systemd unit or a container may give it a
+/// different view of the file system than this process has.
 #[derive(Clone, Debug)]
 pub(super) struct Agent {
     root: PathBuf,
@@ -32,11 +32,11 @@ pub(super) struct Agent {
 }
 
 impl Agent {
-    /// The agent that runs, if this process may look at it; else this process.
+    /// Describes the running agent if this process may inspect it, and otherwise this process.
     pub(super) fn of(pid: Option<u32>) -> Agent {
         let found = pid.and_then(|pid| {
             let root = PathBuf::from(format!("/proc/{pid}/root"));
-            // Only whoever may look at that process gets beyond.
+            // This succeeds only with permission to inspect that process.
             fs::metadata(root.join("proc")).ok()?;
             Agent::read(
                 root,
@@ -53,7 +53,7 @@ impl Agent {
         })
     }
 
-    /// From the text of `/proc/PID/status`.
+    /// Parses the credentials in `/proc/PID/status`.
     fn read(root: PathBuf, status: &str) -> Option<Agent> {
         let status = ProcStatus::parse(status)?;
         let (user, mut groups) = (status.uid, status.groups);
@@ -65,7 +65,7 @@ impl Agent {
         self.root.join(path.strip_prefix("/").unwrap_or(path))
     }
 
-    /// The file behind the links, not beyond the agent's own root.
+    /// Follows symbolic links within the agent's root directory.
     fn followed(&self, path: &Path) -> PathBuf {
         let mut path = path.to_owned();
         for _ in 0..LINKS {
@@ -90,29 +90,31 @@ impl Agent {
     }
 }
 
-/// The key file of an agent that runs, or of one that would; nothing without one.
+/// Checks the key file, if one is configured.
 pub(super) fn look(path: Option<&Path>, agent: &Agent) -> Option<Finding> {
     let path = path?;
     let shown = path.display();
     Some(match read_keys(&agent.path(path), &Clock::start()) {
         Ok(ring) => {
-            let found = format!("{shown} is right, its first key is {}", ring.primary());
+            let found = format!("{shown} is valid, and its first key is {}", ring.primary());
             replaceable(path, agent, &found)
         }
         Err(KeyFileError::Unreadable { error, .. })
             if error.kind() == io::ErrorKind::PermissionDenied =>
         {
-            let found = format!("{shown} cannot be read by this user");
+            let found = format!("this user cannot read {shown}");
             Finding::warn(CHECK, found, "run this as root or as the agent's user")
         }
         Err(error) => {
-            let advice = "correct it: with it no agent starts, and one that runs keeps what it has";
+            let advice = "correct the file; an agent cannot start with it, and a running agent \
+                keeps its current keys";
             Finding::fail(CHECK, error.to_string(), advice)
         }
     })
 }
 
-/// A change of keys writes a new file beside the old one and gives it its name.
+/// Checks that the agent can write a new file next to the old one and rename it, as a key change
+/// does.
 fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
     let file = agent.followed(path);
     let folder = match file.parent() {
@@ -123,18 +125,18 @@ fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
     let cannot = |why: String, advice: &str| {
         Finding::warn(
             CHECK,
-            format!("{found}; but {why}: {CONSEQUENCE}"),
+            format!("{found}, but {why}: {CONSEQUENCE}"),
             advice.to_owned(),
         )
     };
     let seen = agent.path(folder);
     let Ok(of_folder) = fs::metadata(&seen) else {
-        let why = format!("its folder {shown} cannot be looked at");
+        let why = format!("its directory {shown} is not accessible");
         return cannot(why, "run this as root or as the agent's user");
     };
     if is_read_only(&seen) {
         return cannot(
-            format!("its folder {shown} is read-only for the agent"),
+            format!("its directory {shown} is read-only for the agent"),
             "name a file in a folder that the agent may write (with the unit of systemd below \
              /var/lib/muster); to rotate the key in a Kubernetes Secret, update the Secret three \
              times, and wait for `muster keys list` to show each step on all members: add the new \
@@ -143,18 +145,19 @@ fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
     }
     if is_mounted(&agent.path(&file)) {
         return cannot(
-            "it is mounted by itself, and what is mounted cannot be replaced".to_owned(),
-            "mount its folder in the place of the file",
+            "the file is a mount point, which cannot be replaced".to_owned(),
+            "mount its directory instead of the file",
         );
     }
     if !agent.may_write(&of_folder) {
         return cannot(
             format!(
-                "the agent, user {}, may not write its folder {shown} ({})",
+                "the agent, user {}, cannot write to its directory {shown} ({})",
                 agent.user,
                 rights(&of_folder)
             ),
-            "give the folder to the agent's user (chown), or name a file in one that is its own",
+            "chown the directory to the agent's user, or move the file to a directory that this \
+             user owns",
         );
     }
     Finding::ok(CHECK, format!("{found}; it can be replaced"))

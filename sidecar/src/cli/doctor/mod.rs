@@ -1,4 +1,4 @@
-//! `muster doctor`.
+//! `muster doctor`: checks for common problems, and suggests a fix for each.
 
 mod agent;
 mod disk;
@@ -31,25 +31,26 @@ use crate::settings::{self, Flags, Settings};
 use crate::shapes::{Member, Rings, Status};
 
 const EXPLANATION: &str = "\
-Looks from here: run it on the host of the agent (in its container), as root or as its user. What
-comes from a buddy is told by what its datagrams and links have done; where that is not enough, run
-it on the buddy too. It sends each buddy one packet and opens one stream, and changes nothing.
+Run this on the agent's host, or in its container, as root or as the agent's user. Traffic from a
+buddy is checked only through the datagrams and links that the agent has seen, so run it on the
+buddy too if the result is unclear. It sends a few packets and opens one TCP connection to each
+buddy, and changes nothing.
 
-Exit status: 0 nothing failed (there may be warnings), 1 something failed, 2 wrong usage.
+Exit status: 0 if no check failed (there may be warnings), 1 if a check failed, 2 for a usage error.
 
 Examples:
   muster doctor
-  muster doctor --config /etc/muster/muster.toml          before the first start
+  muster doctor --config /etc/muster/muster.toml          check before the first start
   muster doctor --output json | jq -r '.findings[] | select(.grade != \"ok\") | .advice'";
 
 #[derive(Debug, Args)]
 #[command(after_help = EXPLANATION)]
 pub(super) struct DoctorArgs {
-    /// The agent's file of settings, which may name its socket [env: MUSTER_CONFIG]
+    /// The agent's settings file, which may also specify its socket [env: MUSTER_CONFIG]
     #[arg(long, value_name = "PATH", value_hint = ValueHint::FilePath)]
     config: Option<PathBuf>,
 
-    /// Only writes into a data directory, which may hang.
+    /// Runs only the test write to a data directory, which may hang. For the child process.
     #[arg(long, value_name = "DIR", hide = true)]
     try_disk: Option<PathBuf>,
 
@@ -57,16 +58,16 @@ pub(super) struct DoctorArgs {
     output: OutputArgs,
 }
 
-/// An agent that answered.
+/// The responses of a running agent.
 struct Agent {
     socket: PathBuf,
     status: Status,
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
-    /// The members that it does not reach.
+    /// The members that are unreachable or dead.
     gone: Vec<Member>,
-    /// Why it is not ready, as `GET /readyz` says.
+    /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
 }
 
@@ -115,7 +116,8 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     })
 }
 
-/// `config` is the file that was named here: the agent may run with another one, or with none.
+/// Runs the checks for a running agent. `config` is the file given to this command; the agent may
+/// use another one, or none.
 fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     let status = &agent.status;
     let buddies = buddies(&agent.rings);
@@ -125,7 +127,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         agent::cluster(status, agent.unready.as_deref()),
     ];
     findings.extend(agent::voters(status));
-    // Who waits for others does not know yet who is missing.
+    // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));
     }
@@ -189,7 +191,7 @@ fn misplaced_settings<'a>(
     found.into_values().map(warn).collect()
 }
 
-/// What can be said of an agent that does not run.
+/// Runs the checks that need no agent.
 fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding> {
     let mut findings = vec![files::config(config.as_deref())];
     let is_right = findings.iter().all(|finding| finding.grade != Grade::Fail);
@@ -197,7 +199,7 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
     match Settings::load(flags) {
         Ok(settings) => {
             findings.extend(settings.doubts().into_iter().map(|doubt| {
-                let advice = "an agent starts with that all the same: correct what was not meant";
+                let advice = "an agent would still start; correct this if it is not intended";
                 Finding::warn("settings", doubt, advice)
             }));
             let place = settings
@@ -226,10 +228,10 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
             let path = settings.key_file.as_deref();
             findings.extend(keys::look(path, &keys::Agent::of(None)));
         }
-        // What is wrong with the file was told.
+        // The `config` finding has already reported the error.
         Err(_) if !is_right => {}
         Err(error) => {
-            let advice = "correct them: an agent would not start with these";
+            let advice = "correct the settings; an agent cannot start with them";
             findings.push(Finding::fail("settings", files::problems(&error), advice));
         }
     }
@@ -237,12 +239,12 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
     findings
 }
 
-/// Datagrams, streams and packet sizes: what is wrong with each buddy, and one line for all with
-/// which nothing is.
+/// Checks UDP, TCP and the MTU for each buddy. Each problem gets its own finding, and the buddies
+/// without problems share one.
 fn buddies(rings: &Rings) -> Vec<Finding> {
     let buddies = reach::buddies(rings);
     if buddies.is_empty() {
-        let found = "this member is alone, or knows no other yet: no buddies to reach";
+        let found = "this member knows no other member, so there are no buddies to check";
         return vec![Finding::ok("buddies", found)];
     }
     let paths: Vec<path::Path> = thread::scope(|scope| {
@@ -277,19 +279,19 @@ fn buddies(rings: &Rings) -> Vec<Finding> {
     findings.extend(together(
         "udp",
         datagrams,
-        "datagrams come and are answered",
+        "datagrams pass in both directions",
     ));
     findings.extend(together(
         "tcp",
         streams,
-        "streams can be opened, and links stand",
+        "connections can be opened, and links are up",
     ));
-    let fit = format!("the largest datagrams fit into a packet (seen to arrive: {proved})");
+    let fit = format!("the largest datagrams fit into one packet (confirmed for {proved})");
     findings.extend(together("mtu", sizes, &fit));
     findings
 }
 
-/// The findings, and one for all that have none.
+/// Collects the findings, preceded by one `ok` finding for all buddies that have none.
 fn together<'a>(
     check: &'static str,
     each: impl Iterator<Item = (&'a Buddy<'a>, Option<Finding>)>,

@@ -1,4 +1,4 @@
-//! The way to a buddy: whether a stream can be opened, and how large packets may be.
+//! Probes the network path to a buddy: TCP connectivity and the path MTU.
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
@@ -14,67 +14,67 @@ use rustix::net::sockopt::{
 
 use super::finding::Finding;
 
-/// A buddy on another continent answers in less.
+/// The connect timeout, long enough for another continent.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// For what routers and hosts say about one large packet.
+/// How long to wait for an ICMP response to a datagram.
 const WORD: Duration = Duration::from_millis(300);
 
-/// Where nobody listens (RFC 863, discard): a host says so, which proves that the packet came.
+/// The discard port (RFC 863), which is normally closed. The ICMP port unreachable response proves
+/// that the datagram arrived.
 const NOBODY: u16 = 9;
 
-/// What a UDP datagram takes beside its body.
 const UDP_HEADER: u32 = 8;
 
-/// What a segment takes beside its body: TCP's header with a timestamp.
+/// The TCP header with the timestamp option.
 const TCP_HEADER: u32 = 20 + 12;
 
-/// What came of opening a stream.
+/// The result of opening a TCP connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Connected {
-    /// It is open; segments on it have at most so many bytes.
+    /// Connected, with this maximum segment size.
     Yes { segment: Option<u32> },
-    /// The host said that nobody listens.
+    /// The host refused the connection.
     Refused,
-    /// This host has no address of its kind, or no route to it.
+    /// This host has no address of that family, or no route.
     NoWay,
-    /// It was not, and why.
+    /// Any other error.
     Failed(String),
 }
 
-/// What is known of the way to a buddy.
+/// What is known about the path to a buddy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Path {
     pub(super) connected: Connected,
-    /// Largest packet in bytes, headers included, as far as this host knows.
+    /// The path MTU in bytes, including headers, as far as this host knows it.
     pub(super) mtu: Option<u32>,
-    /// What became of datagrams as large as Muster's get.
+    /// Whether datagrams of Muster's maximum size arrive.
     pub(super) large: Large,
 }
 
-/// What became of datagrams that must not be cut into pieces.
+/// The result of sending large datagrams with the don't-fragment flag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Large {
     /// One arrived.
     Arrives,
-    /// None did, though small ones do.
+    /// None arrived, although small ones do.
     Lost,
-    /// The other host answers for neither, or they were too large to be sent.
+    /// The host responds to neither size, or the large ones exceeded the known MTU.
     Unknown,
 }
 
 impl Path {
-    /// Nothing is known.
+    /// A path that could not be probed.
     pub(super) fn unknown() -> Path {
         Path {
-            connected: Connected::Failed("it was not tried".to_owned()),
+            connected: Connected::Failed("the check did not finish".to_owned()),
             mtu: None,
             large: Large::Unknown,
         }
     }
 }
 
-/// Looks at the way to an address; takes at most [`PATIENCE`] and three times [`WORD`].
+/// Probes the path to an address. Takes at most [`PATIENCE`] plus three times [`WORD`].
 pub(super) fn look(to: SocketAddr) -> Path {
     let connected = connect(to);
     let (known, large) = discover(to.ip()).unwrap_or((None, Large::Unknown));
@@ -102,7 +102,7 @@ fn connect(to: SocketAddr) -> Connected {
     }
 }
 
-/// Whether the kernel would know where to send a datagram; it sends none.
+/// Whether the kernel has a route to `to`. No packet is sent.
 fn has_way(to: IpAddr) -> bool {
     let lacks = [Errno::NETUNREACH, Errno::AFNOSUPPORT, Errno::ADDRNOTAVAIL];
     let tried = UdpSocket::bind((any(to), 0)).and_then(|socket| socket.connect((to, NOBODY)));
@@ -110,7 +110,7 @@ fn has_way(to: IpAddr) -> bool {
     !error.is_some_and(|error| lacks.contains(&error))
 }
 
-/// Any address of its kind.
+/// The wildcard address of the same family.
 fn any(to: IpAddr) -> IpAddr {
     match to {
         IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
@@ -118,9 +118,9 @@ fn any(to: IpAddr) -> IpAddr {
     }
 }
 
-/// Has the kernel find out how large packets may be: sends one that must not be cut into pieces, as
-/// large as those of Muster get, beside a small one. Gives the size known then, and what became of
-/// the large one.
+/// Runs path MTU discovery: sends a datagram of Muster's maximum size with the don't-fragment flag,
+/// and a small one for comparison. Returns the MTU that the kernel knows afterwards, and whether
+/// the large datagram arrived.
 fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
     let socket = UdpSocket::bind((any(to), 0))?;
     match to {
@@ -134,7 +134,7 @@ fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
         let heard = socket.recv(&mut [0]);
         sent && heard.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     };
-    // What does not fit is told by the size below. One packet may be lost anywhere.
+    // An oversized datagram shows in the MTU below. Try twice, because any packet can be lost.
     let large = [0; limits::DATAGRAM_BYTES];
     let large = if answered(&large) {
         Large::Arrives
@@ -150,7 +150,7 @@ fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
     Ok((known.ok(), large))
 }
 
-/// What a packet to `to` takes that carries the largest datagram.
+/// The size of an IP packet to `to` that carries the largest datagram.
 fn needed(to: IpAddr) -> u32 {
     let body = u32::try_from(limits::DATAGRAM_BYTES).unwrap_or(u32::MAX);
     body + UDP_HEADER + ip_header(to)
@@ -163,7 +163,7 @@ fn ip_header(of: IpAddr) -> u32 {
     }
 }
 
-/// Whether the largest datagrams fit.
+/// Checks that the largest datagrams fit into one packet.
 pub(super) fn size(name: &str, to: IpAddr, path: &Path) -> Option<Finding> {
     let needed = needed(to);
     let fits = path.mtu.is_none_or(|mtu| mtu >= needed);
@@ -171,22 +171,22 @@ pub(super) fn size(name: &str, to: IpAddr, path: &Path) -> Option<Finding> {
         return Some(Finding::fail(
             "mtu",
             format!(
-                "{name}: packets of {needed} bytes, the largest of Muster's, do not arrive at {to}, \
-                 though small ones do: something on the way drops them without a word"
+                "{name}: packets of {needed} bytes, the largest that Muster sends, do not arrive \
+                 at {to}, although small ones do: a device on the path drops them silently"
             ),
-            "raise the MTU of the tunnel on the way, or lower that of this host's interface to it; \
-             and let ICMP through (\"fragmentation needed\", \"packet too big\")",
+            "raise the MTU of the tunnel on the path, or lower this host's interface MTU to \
+             match; also allow ICMP \"fragmentation needed\" and \"packet too big\"",
         ));
     }
     let too_small = path.mtu.filter(|_| !fits)?;
     Some(Finding::warn(
         "mtu",
         format!(
-            "{name}: packets on the way to {to} have at most {too_small} bytes, the largest of \
-             Muster's {needed}: they are cut into pieces, which many firewalls drop"
+            "{name}: the path to {to} carries at most {too_small} bytes per packet, but Muster \
+             sends up to {needed}: such packets are fragmented, and many firewalls drop fragments"
         ),
-        "raise the MTU of the interface or tunnel on the way (ip link show; ip route get) to at \
-         least what is needed",
+        "raise the MTU of the interface or tunnel on the path to at least that size (ip link \
+         show; ip route get)",
     ))
 }
 

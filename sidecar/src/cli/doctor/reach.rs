@@ -1,8 +1,8 @@
-//! Whether each buddy is reached, and reaches this member, by datagram and by stream.
+//! Checks UDP and TCP between this member and each buddy, in both directions.
 //!
-//! The agent knows what came and what was not answered; a predecessor opens a link to this member
-//! and a successor is opened one to. So most ways are told without asking anybody; the rest is
-//! seen from the other end.
+//! The agent records which datagrams arrived and which pings went unanswered. A predecessor opens a
+//! link to this member, and this member opens one to a successor. Most directions can therefore be
+//! checked locally. The rest needs `muster doctor` on the buddy.
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -12,18 +12,18 @@ use super::path::{Connected, Path};
 use crate::cli::output::ago;
 use crate::shapes::{Contact, Link, Rings};
 
-/// A buddy, as far as the rings show it.
+/// A buddy and its roles on the rings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Buddy<'a> {
     pub(super) contact: &'a Contact,
     pub(super) addr: SocketAddr,
-    /// Whether this member pings it, and opens a link to it.
+    /// It is a successor: this member pings it, and opens a link to it.
     pub(super) watched: bool,
-    /// Whether it pings this member, and opens a link.
+    /// It is a predecessor: it pings this member, and opens a link to it.
     pub(super) watches: bool,
 }
 
-/// The buddies with their places.
+/// Returns the buddies whose addresses are known.
 pub(super) fn buddies(rings: &Rings) -> Vec<Buddy<'_>> {
     let stands = |contact: &Contact, successor: bool| {
         let places = rings.rings.iter().map(|ring| match successor {
@@ -44,24 +44,24 @@ pub(super) fn buddies(rings: &Rings) -> Vec<Buddy<'_>> {
     rings.contacts.iter().filter_map(buddy).collect()
 }
 
-/// How long a datagram that is sent each period may not have come: two may be lost.
+/// How long a buddy may be silent. It sends one datagram per period, and two may be lost.
 fn patience(rings: &Rings) -> Duration {
     3 * Duration::from_millis(rings.period_ms) + Duration::from_secs(2)
 }
 
-/// A buddy to which this host has no way: nothing else need be said of it.
+/// Fails if this host has no route to the buddy. The other checks are then skipped.
 pub(super) fn way(buddy: &Buddy<'_>, path: &Path) -> Option<Finding> {
     let (name, addr) = (&buddy.contact.name, buddy.addr);
-    let found = format!("{name} listens at {addr}, to which this host has no way");
+    let found = format!("{name} listens at {addr}, but this host has no route to it");
     let kind = if addr.is_ipv4() { "IPv4" } else { "IPv6" };
     let advice = format!(
-        "give this host an {kind} address and a route, or have {name} --advertise an address that \
-         this host can reach"
+        "give this host an {kind} address and a route, or set --advertise on {name} to an address \
+         that this host can reach"
     );
     (path.connected == Connected::NoWay).then(|| Finding::fail("way", found, advice))
 }
 
-/// Datagrams.
+/// Checks UDP in both directions.
 pub(super) fn datagrams(buddy: &Buddy<'_>, rings: &Rings, now: SystemTime) -> Option<Finding> {
     let Contact {
         name,
@@ -86,51 +86,51 @@ pub(super) fn datagrams(buddy: &Buddy<'_>, rings: &Rings, now: SystemTime) -> Op
         Some(asked) if hears => Some(Finding::fail(
             "udp",
             format!(
-                "{name} has answered no ping since {} ago, and its own datagrams arrive (the last \
-                 {}): those from here to {addr} do not",
+                "{name} has not answered pings for {}, but its own datagrams arrive (last: \
+                 {}): those from this host to {addr} are lost",
                 ago(asked, now),
                 last(heard)
             ),
             format!(
-                "let UDP pass from this host to {addr}: see the firewalls of both hosts. If the host of \
-                 {name} has another address now, `muster doctor` there says so"
+                "allow UDP from this host to {addr} in the firewalls of both hosts. If the \
+                 address of {name} has changed, `muster doctor` on that host reports it"
             ),
         )),
         Some(asked) => Some(Finding::fail(
             "udp",
             format!(
-                "{name} has answered no ping since {} ago, and no datagram of it arrives (the last \
-                 {}): those from {addr} to here are lost, and perhaps those to it",
+                "{name} has not answered pings for {}, and none of its datagrams arrive (last: \
+                 {}): those from {addr} to this host are lost, and possibly those to it",
                 ago(asked, now),
                 last(heard)
             ),
             format!(
-                "let UDP pass from {addr} to this host, and back; `muster doctor` on {name} tells \
-                 of the other way"
+                "allow UDP between {addr} and this host in both directions; `muster doctor` on \
+                 {name} checks the other direction"
             ),
         )),
         None if buddy.watches && !hears => {
             let found = format!(
-                "{name} pings this member, and no datagram of it arrives (the last {})",
+                "{name} should ping this member, but none of its datagrams arrive (last: {})",
                 last(heard)
             );
-            let advice = format!("let UDP pass from {addr} to this host");
+            let advice = format!("allow UDP from {addr} to this host");
             Some(match heard {
                 Some(_) => Finding::fail("udp", found, advice),
-                // It may have become a buddy just now.
+                // It may only just have become a buddy.
                 None => Finding::warn("udp", found, advice),
             })
         }
         None if answered.is_none() && heard.is_none() => Some(Finding::warn(
             "udp",
-            format!("{name} is a buddy since a moment ago: nothing is known yet"),
-            "ask again in a few seconds",
+            format!("{name} has only just become a buddy, so there is no data yet"),
+            "run this again in a few seconds",
         )),
         None => None,
     }
 }
 
-/// Streams.
+/// Checks TCP in both directions.
 pub(super) fn streams(buddy: &Buddy<'_>, rings: &Rings, path: &Path) -> Option<Finding> {
     let name = &buddy.contact.name;
     let addr = buddy.addr;
@@ -139,34 +139,34 @@ pub(super) fn streams(buddy: &Buddy<'_>, rings: &Rings, path: &Path) -> Option<F
         links.find(|link| link.name == *name && link.ours == ours)
     };
     let to = format!(
-        "let TCP pass from this host to {addr}: see the firewalls of both hosts. If the host of {name} \
-         has another address now, `muster doctor` there says so"
+        "allow TCP from this host to {addr} in the firewalls of both hosts. If the address of \
+         {name} has changed, `muster doctor` on that host reports it"
     );
     match &path.connected {
         Connected::Refused => {
-            let found = format!("{name} refuses a stream to {addr}");
-            let advice = format!("see whether the agent of {name} runs there; {to}");
+            let found = format!("{name} refuses TCP connections at {addr}");
+            let advice = format!("check that the agent of {name} is running; {to}");
             return Some(Finding::fail("tcp", found, advice));
         }
         Connected::Failed(error) => {
-            let found = format!("no stream can be opened to {name} at {addr}: {error}");
+            let found = format!("cannot connect to {name} at {addr}: {error}");
             return Some(Finding::fail("tcp", found, to));
         }
         Connected::Yes { .. } | Connected::NoWay => {}
     }
     if let Some(down) = link(true).filter(|link| link.state == "down") {
         let found = format!(
-            "the link to {name} is down since {}; a stream to {addr} can be opened now",
+            "the link to {name} has been down since {}, but a new connection to {addr} works",
             down.since
         );
-        let advice = "it is tried again by itself; when it breaks again and again, something on the \
-                      way ends idle connections";
+        let advice = "the agent reconnects automatically; if the link keeps breaking, a firewall \
+            or NAT on the path is closing idle connections";
         return Some(Finding::warn("tcp", found, advice));
     }
     if buddy.watches && link(false).is_none() {
-        let found = format!("{name} has no link to this member, which it should open");
+        let found = format!("{name} should have opened a link to this member, but has not");
         let advice = format!(
-            "let TCP pass from {} to this host; a link that broke is opened again within 5 minutes",
+            "allow TCP from {} to this host; a broken link is reopened within 5 minutes",
             addr.ip()
         );
         return Some(Finding::warn("tcp", found, advice));

@@ -1,4 +1,4 @@
-//! The seeds: whether each name resolves, to what, how soon, and how the agent fared with it.
+//! Checks the seeds: whether and how fast each name resolves, and whether the agent could join it.
 
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::mpsc;
@@ -11,16 +11,16 @@ use super::finding::Finding;
 use crate::cli::own_address::OwnAddress;
 use crate::settings::ZONED;
 
-/// Resolvers give up after ten seconds or more.
+/// The time allowed for name resolution. Resolvers themselves give up after ten seconds or more.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 /// A resolver that takes longer delays every join.
 const SLOW: Duration = Duration::from_secs(1);
 
-/// Addresses that are shown.
+/// The maximum number of addresses listed for a seed.
 const SHOWN: usize = 4;
 
-/// A seed, and what the agent says of it.
+/// A seed, and the agent's result with it.
 #[derive(Clone, Debug)]
 pub(super) struct Seed {
     pub(super) name: String,
@@ -28,18 +28,18 @@ pub(super) struct Seed {
     pub(super) last_error: Option<String>,
 }
 
-/// What became of a name.
+/// The result of resolving a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Resolved {
-    /// The addresses, or why there are none.
+    /// The addresses, or the resolver's error.
     pub(super) outcome: Result<Vec<SocketAddr>, String>,
     pub(super) took: Duration,
 }
 
-/// Looks up all seeds at once; `own` is where this member listens.
+/// Resolves all seeds in parallel, and checks each. `own` recognizes this member's addresses.
 pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
     if seeds.is_empty() {
-        let found = "none given: this member waits for others to join it";
+        let found = "none configured: this member waits for others to join it";
         return vec![Finding::ok("seeds", found)];
     }
     let (sender, receiver) = mpsc::channel();
@@ -52,7 +52,7 @@ pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
                 outcome: found.map_err(|error| error.to_string()),
                 took: began.elapsed(),
             };
-            // Nobody waits any more when this took too long.
+            // The receiver is gone if the lookup timed out.
             let _ = sender.send((number, resolved));
         });
     }
@@ -68,7 +68,8 @@ pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
     judge_all(seeds, &answers, |addr| own.matches(*addr))
 }
 
-/// That one seed is this member itself is usual: all have the same list. That all are is not.
+/// Grades each seed. It is normal for one seed to be this member, because all members share the
+/// list, but not for all of them.
 fn judge_all(
     seeds: &[Seed],
     answers: &[Option<Resolved>],
@@ -89,8 +90,8 @@ fn judge_all(
     if all().all(is_alone) {
         findings.push(Finding::warn(
             "seeds",
-            "all of them are this member itself",
-            "name other members too (--join), or a DNS name that stands for several",
+            "every seed is this member itself",
+            "add other members to --join, or use a DNS name that resolves to several",
         ));
     }
     findings
@@ -98,13 +99,13 @@ fn judge_all(
 
 fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
     let name = &seed.name;
-    let resolver = "see /etc/resolv.conf, /etc/hosts and the name server; correct the seed (--join) \
-                    when it is mistyped";
+    let resolver =
+        "check the seed for a typo (--join), then /etc/resolv.conf, /etc/hosts and the name server";
     if name.contains('%') {
-        return Finding::fail("seeds", format!("{name} has a zone"), ZONED);
+        return Finding::fail("seeds", format!("{name} has an IPv6 zone"), ZONED);
     }
     let Some(Resolved { outcome, took }) = resolved else {
-        let found = format!("{name}: no answer of the resolver within {PATIENCE:?}");
+        let found = format!("{name}: no response from the resolver within {PATIENCE:?}");
         return Finding::fail("seeds", found, resolver);
     };
     let addresses = match outcome {
@@ -128,7 +129,7 @@ fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
         more => format!(" and {more} more"),
     };
     let found = format!(
-        "{name} is {}{more}, found in {} ms",
+        "{name} is {}{more}, resolved in {} ms",
         shown.join(", "),
         took.as_millis()
     );
@@ -136,19 +137,20 @@ fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
         return Finding::ok("seeds", format!("{found}: this member itself"));
     }
     if let (false, Some(error)) = (seed.joined, &seed.last_error) {
-        // The others say themselves what to do.
+        // The other errors include their own advice.
         let advice = match *error == SeedError::Unanswered.to_string() {
             true => {
-                "see whether an agent of this cluster runs there and both UDP and TCP pass to it; it \
-                 is tried again for ever"
+                "check that an agent of this cluster is running there, and that UDP and TCP can \
+                 reach it; the agent keeps retrying"
             }
-            false => "it is tried again for ever",
+            false => "the agent keeps retrying",
         };
-        let found = format!("{found}; at the last try: {error}");
+        let found = format!("{found}; the last attempt failed: {error}");
         return Finding::warn("seeds", found, advice);
     }
     if *took > SLOW {
-        let advice = "a slow resolver delays every join: see the name servers in /etc/resolv.conf";
+        let advice =
+            "a slow resolver delays every join; check the name servers in /etc/resolv.conf";
         return Finding::warn("seeds", found, advice);
     }
     Finding::ok("seeds", found)

@@ -13,7 +13,7 @@ fn one_that_is_alone_has_nobody_to_reach() {
 
 #[test]
 fn buddies_with_which_nothing_is_wrong_share_a_line() {
-    // Nobody listens there.
+    // Nothing listens on port 9.
     let text = r#"{"rings": [{"ring": 0, "predecessor": null, "successor": null}],
         "buddies": ["a", "b"], "links": [], "period_ms": 4000, "contacts": [
         {"name": "a", "addr": "127.0.0.1:9", "heard": "2026-01-01T00:00:00.000Z", "answered": null,
@@ -41,23 +41,23 @@ fn buddies_with_which_nothing_is_wrong_share_a_line() {
 
 #[test]
 fn without_an_agent_its_settings_are_looked_at() {
-    let folder = tempfile::TempDir::new().expect("a folder");
+    let folder = tempfile::TempDir::new().expect("a temporary directory");
     let file = folder.path().join("muster.toml");
     let text = "bind = \"127.0.0.1:7946\"\njoin = [\"nowhere.invalid:1\", \"127.0.0.1:7946\"]\n";
-    std::fs::write(&file, text).expect("it is ours");
+    std::fs::write(&file, text).expect("the test owns the file");
     let socket = folder.path().join("s.sock");
     let found = without_agent(Some(&socket), Some(file.clone()));
     let mut lines: Vec<(&str, Grade)> = found
         .iter()
         .map(|found| (found.check, found.grade))
         .collect();
-    // Whoever runs this may have variables that no agent reads.
+    // The environment of the test may have unknown `MUSTER_*` variables, which add warnings.
     lines.dedup();
     assert_eq!(
         lines[..6],
         [
             ("config", Grade::Ok),
-            // Nobody elsewhere reaches it.
+            // Other hosts cannot reach a loopback address.
             ("settings", Grade::Warn),
             ("socket", Grade::Ok),
             ("seeds", Grade::Fail),
@@ -67,8 +67,8 @@ fn without_an_agent_its_settings_are_looked_at() {
         "{found:?}"
     );
     assert_eq!(lines[6].0, "files");
-    std::fs::write(&file, "bind = 7\n").expect("it is ours");
+    std::fs::write(&file, "bind = 7\n").expect("the test owns the file");
     let found = without_agent(Some(&socket), Some(file.clone()));
     let lines: Vec<&str> = found.iter().map(|found| found.check).collect();
-    assert_eq!(lines, ["config", "files"], "what is wrong is told once");
+    assert_eq!(lines, ["config", "files"], "the error is reported once");
 }

@@ -14,7 +14,7 @@ fn member(state: &str, verdict: &str) -> Member {
         "state":"{state}","verdict":{verdict},"view":17,"since":"2026-01-02T03:04:05.678Z",
         "zone":null,"tags":{{}},"voter":true,"self":false,"rtt_us":null}}"#
     );
-    serde_json::from_str(&json).expect("a member as the API gives it")
+    serde_json::from_str(&json).expect("valid member JSON")
 }
 
 fn testimony(by: &str, asked: bool, finding: &str, silence: &str, after_ms: u32) -> String {
@@ -25,7 +25,7 @@ fn testimony(by: &str, asked: bool, finding: &str, silence: &str, after_ms: u32)
     )
 }
 
-/// A case with these testimonies.
+/// The JSON of a decided case with these testimonies.
 fn case(reason: &str, removed: bool, testimonies: &[String]) -> String {
     format!(
         r#"{{"instance":5,"view":17,"at":"2026-01-02T03:04:05.678Z","removed":{removed},
@@ -39,7 +39,7 @@ fn evidence(suspicion: &str, cases: &[String]) -> Evidence {
         r#"{{"name":"n3","suspicion":{suspicion},"cases":[{}]}}"#,
         cases.join(",")
     );
-    serde_json::from_str(&json).expect("evidence as the API gives it")
+    serde_json::from_str(&json).expect("valid evidence JSON")
 }
 
 fn status() -> Status {
@@ -47,7 +47,7 @@ fn status() -> Status {
         "cluster":"dev","version":"0.1.0","view":17,"epoch":3,"coordinator":"n2","quorum":"held",
         "role":"voter","members":{},"health":0,"lifecycle":"member","pid":99,"uptime_ms":192000,
         "digest":"00000000000000ab","seeds":[],"stats":{}}"#;
-    serde_json::from_str(json).expect("a status as the API gives it")
+    serde_json::from_str(json).expect("valid status JSON")
 }
 
 #[test]
@@ -63,35 +63,35 @@ fn a_removal_is_told_as_a_timeline() {
     assert_eq!(
         story(&known, Some(&member), now(), Look::PLAIN),
         [
-            "n3 is dead since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict dead in view 17.",
+            "n3 has been dead since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict dead in view 17.",
             "",
-            "REMOVED n3 in view 17, heard here at 2026-01-02T03:04:05.678Z, 3m 12s ago",
-            "  why: all or nearly all who looked did not reach it",
-            "  against it 2 (weight 1.50), for it 1 (weight 0.75), silent 1",
+            "REMOVED n3 in view 17, received at 2026-01-02T03:04:05.678Z, 3m 12s ago",
+            "  why: all or nearly all observers failed to reach it",
+            "  could not reach it: 2 (weight 1.50), reached it: 1 (weight 0.75), no report: 1",
             "  678 ms from the first report to the verdict; instance 5",
             "  TIME           AFTER  WHO           FOUND                               WEIGHT",
             "  03:04:05.000    0 ms  n2 (accuser)  refused: host up, process gone        0.75",
             "  03:04:05.130  130 ms  n4 (asked)    reached it                            0.75",
-            "  03:04:05.500  500 ms  n5 (asked)    did not tell                             -",
-            "  03:04:05.512  512 ms  n1 (asked)    cut off: not even the host answers    0.75",
+            "  03:04:05.500  500 ms  n5 (asked)    no report                                -",
+            "  03:04:05.512  512 ms  n1 (asked)    cut off: no response from the host    0.75",
             "  03:04:05.678  678 ms  coordinator   verdict: dead, view 17",
         ]
     );
 }
 
-/// What is known in a case that is open, with these testimonies.
+/// Evidence with an open case that has these testimonies.
 fn heard(testimonies: &[String]) -> Evidence {
     let json = format!(
         r#"{{"instance":5,"since":"2026-01-02T03:07:13.178Z","testimonies":[{}]}}"#,
         testimonies.join(",")
     );
     Evidence {
-        hearing: Some(serde_json::from_str(&json).expect("a hearing as the API gives it")),
+        hearing: Some(serde_json::from_str(&json).expect("valid hearing JSON")),
         ..evidence("null", &[])
     }
 }
 
-/// Who began a case is there with its first word and with its last one, and counts once.
+/// The observer that opened the case appears with its first and its last report, but counts once.
 #[test]
 fn a_process_that_stalls_is_told_as_such_while_it_may_come_back() {
     let testimonies = [
@@ -105,14 +105,14 @@ fn a_process_that_stalls_is_told_as_such_while_it_may_come_back() {
         story(&known, Some(&member), now(), Look::PLAIN)[1..],
         [
             "",
-            "HEARING ABOUT n3 since 2026-01-02T03:07:13.178Z, 4s ago: nothing is decided yet",
-            "  against it 2 (weight 1.50), for it nobody, silent 0",
+            "INVESTIGATING n3 since 2026-01-02T03:07:13.178Z, 4s ago: no verdict yet",
+            "  could not reach it: 2 (weight 1.50), reached it: none, no report: 0",
             "  TIME           AFTER  WHO           FOUND                             WEIGHT",
             "  03:04:05.000    0 ms  n2 (accuser)  stalled: host up, process silent    0.00",
             "  03:04:05.130  130 ms  n4 (asked)    stalled: host up, process silent    0.75",
             "  03:04:05.950  950 ms  n2 (accuser)  stalled: host up, process silent    0.75",
-            "  Its host answers and its process does not. It may only pause: it has `stall_timeout` \
-             (usually 6 s) before it is removed.",
+            "  Its host responds, but its process does not and may only be paused. It has \
+             `stall_timeout` (usually 6 s) to recover before it is removed.",
         ]
     );
 }
@@ -123,18 +123,21 @@ fn a_case_with_too_few_observers_says_so_and_what_to_do() {
     let last = |state| {
         let member = member(state, "\"up\"");
         let lines = story(&heard(&alone), Some(&member), now(), Look::PLAIN);
-        lines.last().expect("a story").clone()
+        lines.last().expect("at least one line").clone()
     };
     assert_eq!(last("unreachable"), format!("  {TOO_FEW}"));
-    assert!(last("suspect").contains("refused: host up"), "it is early");
+    assert!(
+        last("suspect").contains("refused: host up"),
+        "too early for the advice"
+    );
     let degraded = story(
         &heard(&alone),
         Some(&member("degraded", "\"degraded\"")),
         now(),
         Look::PLAIN,
     );
-    assert!(degraded[2].ends_with("it is looked at again and again"));
-    // Nobody has told anything yet: then there is nothing to show.
+    assert!(degraded[2].ends_with("it is probed repeatedly"));
+    // An open case without reports is not shown.
     let nothing = story(
         &heard(&[]),
         Some(&member("alive", "\"up\"")),
@@ -163,15 +166,16 @@ fn what_is_undecided_comes_first() {
     assert_eq!(
         lines[..5],
         [
-            "n3 is suspect since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict up in view 17.",
-            "Accused now by n1, n2.",
+            "n3 has been suspect since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict up in view \
+             17.",
+            "Currently suspected by n1, n2.",
             "",
-            "DEGRADED n3 in view 17, heard here at 2026-01-02T03:04:05.678Z, 3m 12s ago",
-            "  why: some reach it and some do not",
+            "DEGRADED n3 in view 17, received at 2026-01-02T03:04:05.678Z, 3m 12s ago",
+            "  why: only some observers can reach it",
         ]
     );
     assert!(
-        lines[5].starts_with("  against it nobody, for it 1 (weight 0.75)"),
+        lines[5].starts_with("  could not reach it: none, reached it: 1 (weight 0.75)"),
         "{lines:?}"
     );
 }
@@ -182,8 +186,8 @@ fn of_whom_nothing_is_known_that_is_said() {
     assert_eq!(
         story(&known, Some(&member("alive", "null")), now(), Look::PLAIN),
         [
-            "n3 is alive since 2026-01-02T03:04:05.678Z, 3m 12s ago; no verdict on this life of it \
-             yet.",
+            "n3 has been alive since 2026-01-02T03:04:05.678Z, 3m 12s ago; no verdict on this \
+             instance yet.",
         ]
     );
 }
@@ -196,15 +200,15 @@ fn without_a_case_it_is_said_whom_to_ask_or_why_there_is_none() {
         status.coordinator = coordinator.map(str::to_owned);
         undecided(Some(&member(state, "\"up\"")), &status)
     };
-    let known = "No case about it was decided, as far as this agent remembers";
+    let known = "This agent has no record of a decided case about it";
     assert_eq!(
         told("unreachable", "lost", None),
-        "No verdict: the quorum is lost, see `muster status`, `muster recover`."
+        "No verdict: quorum is lost; see `muster status` and `muster recover`."
     );
-    let asked = format!("{known}; ask the coordinator n2.");
+    let asked = format!("{known}; run this command on the coordinator, n2.");
     assert_eq!(told("unreachable", "held", Some("n2")), asked);
     let subject = told("suspect", "held", Some("n3"));
-    assert!(subject.starts_with(&format!("{known}: it is the coordinator. Once")));
+    assert!(subject.starts_with(&format!("{known}: it is the coordinator. If")));
     let itself = format!("{known}.");
     assert_eq!(told("alive", "held", Some("n1")), itself);
     assert_eq!(told("alive", "lost", None), itself);
@@ -218,8 +222,8 @@ fn who_was_removed_by_an_operator_was_not_judged() {
     assert_eq!(
         lines[2..],
         [
-            "REMOVED n3 in view 17, heard here at 2026-01-02T03:04:05.678Z, 3m 12s ago",
-            "  why: an operator asked for it, at n1",
+            "REMOVED n3 in view 17, received at 2026-01-02T03:04:05.678Z, 3m 12s ago",
+            "  why: an operator requested the removal on n1",
             "  instance 5",
         ]
     );
@@ -229,7 +233,7 @@ fn who_was_removed_by_an_operator_was_not_judged() {
 fn a_forgotten_member_is_explained_too() {
     let known = evidence("null", &[case("degraded-too-long", true, &[])]);
     let lines = story(&known, None, now() + Duration::from_secs(60), Look::PLAIN);
-    assert_eq!(lines[0], "n3 is no longer known here.");
+    assert_eq!(lines[0], "n3 is no longer in this agent's member list.");
     assert!(lines[3].contains("for too long"), "{lines:?}");
 }
 

@@ -1,4 +1,4 @@
-//! `muster keys`: make a key, see who has which, and change those of a cluster that runs.
+//! `muster keys`: generates keys, lists them, and changes those of a running cluster.
 
 mod rotate;
 mod show;
@@ -26,21 +26,21 @@ use crate::shapes::Keys;
 
 const EXAMPLES: &str = "\
 Examples:
-  muster keys generate /etc/muster/keys      a new key, in a new file that nobody else can read
-  muster keys list                           the keys of the cluster: who has which, who seals
-  muster keys list /etc/muster/keys          those of a file; the first one seals
-  muster keys rotate                         another key for the whole cluster, without a pause
+  muster keys generate /etc/muster/keys      write a new key to a new file with mode 0600
+  muster keys list                           list the cluster's keys, and which members have them
+  muster keys list /etc/muster/keys          list the keys in a file; the first one encrypts
+  muster keys rotate                         replace the cluster's key without downtime
 
-`rotate` does three steps at all members, each once the one before is done everywhere: add the new
-key, use it, remove the old one, which still opens for --key-grace, so that members that are away
-now get in when they come back. Interrupted or refused, it goes on where it was when run again.
-`add`, `use` and `remove` are the same steps by hand.
+`rotate` has three steps, and all members finish each step before the next begins: add the new key,
+encrypt with it, and remove the old key. The old key still decrypts for --key-grace, so that members
+that are offline can rejoin. If a rotation is interrupted or fails, run it again to resume it.
+`add`, `use` and `remove` perform the same steps one at a time.
 
-A key is never an argument: `add` and `rotate` read it from a file, or from standard input with `-`.
-Keys are shown by their ids, which tell nothing of them. Each agent writes the new keys into its own
-key file, which it must be able to replace.";
+Never pass a key as an argument: `add` and `rotate` read it from a file, or from standard input with
+`-`. Keys are shown by their ids, which reveal nothing about them. Each agent saves the new keys to
+its own key file, so it needs permission to replace that file.";
 
-/// Longest key file that is read.
+/// The maximum number of bytes read from standard input.
 const FILE_BYTES: u64 = 16 * 1024;
 
 #[derive(Debug, Args)]
@@ -52,47 +52,47 @@ pub(super) struct KeysArgs {
 
 #[derive(Debug, Subcommand)]
 enum KeysCommand {
-    /// Make a key for a cluster
+    /// Generate a cluster key
     Generate {
-        /// A new file for it; printed when there is none
+        /// File to create [default: print the key]
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: Option<PathBuf>,
     },
-    /// List the keys of the cluster, or of a file, by their ids
+    /// List the ids of the keys in the cluster or in a file
     List {
-        /// A key file; without one the agent is asked
+        /// Key file to list [default: query the agent]
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: Option<PathBuf>,
         #[command(flatten)]
         output: OutputArgs,
     },
-    /// Have all members open with one more key, with which nobody seals yet
+    /// Install a key on all members, for decryption only
     Add {
-        /// A file with one key; `-` reads it from standard input
+        /// File that contains exactly one key; `-` reads it from standard input
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: PathBuf,
     },
-    /// Have all members seal with a key that all have
+    /// Make all members encrypt with a key that is already installed on all of them
     Use {
-        /// The key's id, as `muster keys list` shows it
+        /// Id of the key, as shown by `muster keys list`
         #[arg(value_name = "ID")]
         id: String,
     },
-    /// Have all members forget a key with which nobody seals
+    /// Remove a key that is no longer used for encryption from all members
     Remove {
-        /// The key's id, as `muster keys list` shows it
+        /// Id of the key, as shown by `muster keys list`
         #[arg(value_name = "ID")]
         id: String,
         #[command(flatten)]
         grace: Grace,
-        /// Also when a member may need it, or does not answer
+        /// Remove it even if a member may still need it or does not respond
         #[arg(long)]
         force: bool,
     },
-    /// Give the whole cluster another key: add, use, and remove the old one; goes on where it was
+    /// Replace the key on all members, or resume an interrupted rotation
     Rotate {
-        /// A file with the new key, `-` for standard input; without one the agent draws it, and
-        /// nobody ever sees it
+        /// File that contains the new key; `-` reads it from standard input [default: the agent
+        /// generates a key, and never prints it]
         #[arg(value_name = "FILE", value_hint = ValueHint::FilePath)]
         file: Option<PathBuf>,
         #[command(flatten)]
@@ -108,7 +108,7 @@ enum KeysCommand {
 
 #[derive(Debug, Args)]
 struct Grace {
-    /// How long a removed key still opens, up to 30d; the agent's --key-grace when nothing is said
+    /// How long a removed key still decrypts, at most 30d [default: the agent's --key-grace]
     #[arg(long, value_name = "DURATION", value_parser = how_long)]
     grace: Option<Duration>,
 }
@@ -167,24 +167,24 @@ pub(super) fn run(socket: Option<&Path>, args: &KeysArgs) -> Result<(), Failure>
     }
 }
 
-/// Refuses a key where something else belongs: it stands in the list of processes now. That is not
-/// left to the parser of arguments, which would say it once more.
+/// Rejects a secret key that was passed as an argument, where it is visible in the process list.
+/// This is not a clap value parser, because clap would repeat the key in its error message.
 fn check_no_secret(text: &str, what: &str) -> Result<(), Failure> {
     if !settings::is_secret(text) {
         return Ok(());
     }
     Err(Failure::Message(format!(
-        "this is a key and not {what}, and others may have seen it in the list of processes: do not \
-         use it (any more), and make another one with `muster keys generate FILE`"
+        "expected {what}, but got a secret key, which other users may have seen in the process \
+         list; do not use this key, and generate a new one with `muster keys generate FILE`"
     )))
 }
 
 fn check_file(path: &Path) -> Result<(), Failure> {
-    check_no_secret(&path.to_string_lossy(), "the name of a file")
+    check_no_secret(&path.to_string_lossy(), "a file name")
 }
 
 fn id(text: &str) -> Result<String, Failure> {
-    check_no_secret(text, "the id of one")?;
+    check_no_secret(text, "a key id")?;
     let id: Result<KeyId, _> = text.parse();
     id.map(|id| id.to_string())
         .map_err(|error| Failure::Message(error.to_string()))
@@ -192,13 +192,13 @@ fn id(text: &str) -> Result<String, Failure> {
 
 fn how_long(text: &str) -> Result<Duration, String> {
     let grace = settings::key_grace(text);
-    grace.ok_or_else(|| "allowed is 0s to 30d, written like 12h or 1d".to_owned())
+    grace.ok_or_else(|| "expected a duration from 0s to 30d, such as 12h or 1d".to_owned())
 }
 
 fn generate(file: Option<&PathBuf>) -> Result<(), Failure> {
     file.map_or(Ok(()), |path| check_file(path))?;
     let key = agent::draw_key()
-        .map_err(|error| Failure::Message(format!("cannot draw a key: {error}")))?;
+        .map_err(|error| Failure::Message(format!("cannot generate a key: {error}")))?;
     let Some(path) = file else {
         return say(key.reveal().as_str());
     };
@@ -212,13 +212,13 @@ fn generate(file: Option<&PathBuf>) -> Result<(), Failure> {
     written.map_err(|error| {
         let path = path.display();
         Failure::Message(format!(
-            "cannot make {path}: {error}; a file that is there stays as it is"
+            "cannot create {path}: {error}; an existing file is never overwritten"
         ))
     })?;
-    say(format!("key {} is in {}", key.id(), path.display()))
+    say(format!("wrote key {} to {}", key.id(), path.display()))
 }
 
-/// The one key of a file, or of standard input.
+/// Reads exactly one key from a file, or from standard input if `path` is `-`.
 fn read_one(path: &Path) -> Result<Key, Failure> {
     check_file(path)?;
     let clock = Clock::start();
@@ -235,7 +235,7 @@ fn read_one(path: &Path) -> Result<Key, Failure> {
     match (keys.next(), keys.count()) {
         (Some(key), 0) => Ok(key.clone()),
         (_, more) => Err(Failure::Message(format!(
-            "{} has {} keys: name a file with the one that is meant",
+            "{} contains {} keys; use a file that contains only the new key",
             path.display(),
             more + 1
         ))),
@@ -251,7 +251,7 @@ async fn add(client: &AsyncClient, key: &Key) -> Result<(), Failure> {
     show(&keys, Format::Table)
 }
 
-/// Without a key the agent draws one. Its text is gone from memory with the request.
+/// Without a key, the agent generates one. The key's text is zeroized after the request.
 async fn add_key(client: &AsyncClient, key: Option<&Key>) -> Result<Keys, Error> {
     let text = key.map(Key::reveal);
     let text = text.as_ref().map(|text| text.as_str());
@@ -284,12 +284,12 @@ fn list_file(path: &Path, format: Format) -> Result<(), Failure> {
     }
     let lines = listed.iter().map(|key| {
         let word = if key.primary {
-            "seals and opens"
+            "encrypts and decrypts"
         } else {
-            "opens"
+            "decrypts"
         };
         match key.forgotten_in_s {
-            Some(left) => format!("{}  {word}, for {left} s more", key.id),
+            Some(left) => format!("{}  {word}, expires in {left} s", key.id),
             None => format!("{}  {word}", key.id),
         }
     });

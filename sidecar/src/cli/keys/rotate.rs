@@ -1,12 +1,13 @@
-//! `muster keys rotate`: three steps at all members, each once the one before is done everywhere.
+//! `muster keys rotate`: adds a key, makes it primary, and removes the old one. All members finish
+//! each step before the next begins.
 //!
-//! Nothing is remembered between two runs: the ring tells how far it is. A key that was added and
-//! never used is the new one; without such a key, one that is neither primary nor retired is what
-//! an earlier rotation left to be removed.
+//! The command keeps no state: it resumes from what the keyring shows. A key that was added but
+//! never used is the new key. If there is none, a key that is neither primary nor retired is left
+//! over from an interrupted rotation, and still has to be removed.
 //!
-//! Of rotations that several members begin at once one is gone through with, the others join it:
-//! where a ring has several new keys the first one counts, and where two members have rings that
-//! were changed as often the one insists, and the other finds its key gone.
+//! If several members start a rotation at the same time, one rotation wins and the others join it.
+//! In a keyring with several new keys, the first one wins. If two members have different keyrings
+//! of the same generation, one of them repeats its step, and the other finds that its key is gone.
 
 use std::io::{self, IsTerminal, Write};
 use std::time::{Duration, Instant};
@@ -20,33 +21,33 @@ use crate::cli::output::say;
 use crate::cli::{Failure, words::of_error};
 use crate::shapes::{Key, KeyMember, Keys};
 
-/// Between two looks at all members.
+/// The interval at which the members are polled.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// How long a rotation leaves it to another one, to a key with a smaller id, to be the one that all
-/// have; then that one was given up.
+/// How long a rotation yields to a concurrent one whose key has a smaller id. After that, the other
+/// rotation is assumed to be abandoned.
 const YIELD: Duration = Duration::from_secs(5);
 
-const AGAIN: &str = "run `muster keys rotate` again: it goes on from here";
+const AGAIN: &str = "run `muster keys rotate` again to resume the rotation";
 
-/// What is asked for.
+/// The options of a rotation.
 pub(super) struct Rotation {
-    /// The new key; `None`: the agent draws one.
+    /// The new key, or `None` to let the agent generate one.
     pub(super) key: Option<Secret>,
     pub(super) grace: Option<Duration>,
     pub(super) timeout: Duration,
 }
 
-/// Where a rotation begins.
+/// Where a rotation starts.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Start {
-    /// With a key that is still to be added.
+    /// The new key has not been added yet.
     Fresh,
-    /// With this key, which is in the ring.
+    /// The new key has this id, and is already in the keyring.
     With(String),
 }
 
-/// How far a ring is.
+/// Determines from the keyring where to start or resume. `given` is the id of the operator's key.
 pub(super) fn start(keys: &Keys, given: Option<&str>) -> Result<Start, String> {
     let of_state = |state: &str| {
         let found = keys.keys.iter().filter(|key| key.state == state);
@@ -57,17 +58,18 @@ pub(super) fn start(keys: &Keys, given: Option<&str>) -> Result<Start, String> {
         let is = |state: &str| of_state(state).contains(&given);
         return match new.iter().find(|id| **id != given) {
             Some(other) => Err(format!(
-                "a rotation to key {other} is under way: finish it with `muster keys rotate` \
-                 without a file, or give it up with `muster keys remove {other}`"
+                "a rotation to key {other} is in progress; finish it with `muster keys rotate` \
+                 without a file, or abort it with `muster keys remove {other}`"
             )),
             None if is("new") || is("primary") => Ok(Start::With(given.to_owned())),
             None => Ok(Start::Fresh),
         };
     }
     match new[..] {
-        // The others go with the old ones.
+        // Any other new keys are removed together with the old ones.
         [first, ..] => Ok(Start::With(first.to_owned())),
-        // A ring that no command has changed was made by hand: then its order tells nothing.
+        // A keyring of generation 0 was written by hand, so its old keys do not indicate a
+        // rotation.
         [] if !old.is_empty() && keys.generation > 0 => {
             let primary = of_state("primary").into_iter().next().unwrap_or_default();
             Ok(Start::With(primary.to_owned()))
@@ -76,28 +78,28 @@ pub(super) fn start(keys: &Keys, given: Option<&str>) -> Result<Start, String> {
     }
 }
 
-/// A step that all members take before the next one begins.
+/// A step that all members finish before the next one begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// All have the key.
+    /// All members have the key.
     Add,
-    /// All seal with it.
+    /// All members encrypt with it.
     Use,
-    /// All know that the old ones go.
+    /// All members have retired the old keys.
     Remove,
 }
 
-/// What came of waiting for a step.
+/// The result of waiting for a step.
 enum Waited {
-    /// It is done everywhere.
+    /// All members have finished it.
     Done(Keys),
-    /// These are not so far, and the time is up.
+    /// These members had not finished it at the timeout.
     Late(Vec<Laggard>),
-    /// Another rotation went past this one.
+    /// A concurrent rotation has superseded this one.
     Overtaken(Keys),
 }
 
-/// Whether another rotation has gone past the one to this key.
+/// Whether a concurrent rotation has superseded the rotation to key `id`.
 pub(super) fn is_overtaken(keys: &Keys, id: &str, step: Step) -> bool {
     let key = keys.keys.iter().find(|key| key.id == id);
     let is_kept = key.is_some_and(|key| matches!(&*key.state, "primary" | "new" | "old"));
@@ -108,30 +110,30 @@ pub(super) fn is_overtaken(keys: &Keys, id: &str, step: Step) -> bool {
     }
 }
 
-/// Whether somebody changed the keys elsewhere at the same time, so that this member and others go
-/// on with different rings until one of them says its own again.
+/// Whether the keys were changed concurrently on another member. The keyrings then stay different
+/// until one side repeats its step.
 pub(super) fn is_split(keys: &Keys, is_done: impl Fn(&KeyMember) -> bool) -> bool {
     let mut members = keys.members.iter();
     members.any(|member| !is_done(member) && member.generation >= keys.generation)
 }
 
-/// Whether another rotation has the better right to be the one that all join.
+/// Whether a concurrent rotation has priority, because its key has a smaller id.
 pub(super) fn is_second(keys: &Keys, id: &str) -> bool {
     let is_used = |key: &Key| key.state != "primary" && !key.used_by.is_empty();
     let mut rivals = keys.keys.iter().filter(|key| key.id.as_str() < id);
     rivals.any(|key| key.state == "elsewhere" || is_used(key))
 }
 
-/// A member that is not as far as it should be, and what it said.
+/// A member that has not finished a step.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Laggard {
-    /// It did not answer.
+    /// It did not respond.
     Silent(String),
-    /// It answered without the change.
+    /// It responded, but has not applied the change.
     Without(String),
 }
 
-/// The members of which `is_done` does not hold.
+/// Returns the members that did not respond, or for which `is_done` is false.
 pub(super) fn laggards(keys: &Keys, is_done: impl Fn(&KeyMember) -> bool) -> Vec<Laggard> {
     let silent = keys.unanswered.iter().cloned().map(Laggard::Silent);
     let without = keys.members.iter().filter(|member| !is_done(member));
@@ -155,7 +157,8 @@ fn words(laggards: &[Laggard]) -> String {
     }
     if !without.is_empty() {
         words.push(format!(
-            "not taken by {without} (the log there says why; can the key file be written?)"
+            "not applied by {without} (see the agent's log there, and check that it can write its \
+             key file)"
         ));
     }
     words.join("; ")
@@ -166,7 +169,8 @@ fn holds(keys: &Keys, id: &str, name: &str) -> bool {
     key.is_some_and(|key| key.held_by.iter().any(|holder| holder == name))
 }
 
-/// One that does not seal yet, as encryption is being turned on, uses what its ring says.
+/// A member that still sends plaintext, while encryption is being enabled, counts as using the key
+/// once its keyring is up to date.
 fn uses(keys: &Keys, id: &str, member: &KeyMember) -> bool {
     let key = keys.keys.iter().find(|key| key.id == id);
     let seals = key.is_some_and(|key| key.used_by.contains(&member.name));
@@ -185,7 +189,7 @@ impl Rotation {
         let given = given.as_deref();
         let mut id = match start(&keys, given).map_err(Failure::Message)? {
             Start::With(id) => {
-                say(format!("A rotation to key {id} is under way: it goes on."))?;
+                say(format!("Resuming the rotation to key {id}."))?;
                 id
             }
             Start::Fresh => self.add(client, &keys, given).await?,
@@ -194,7 +198,7 @@ impl Rotation {
             let overtaken = match self.roll_out(client, &id).await {
                 Err(Failure::Client(error)) => {
                     return Err(Failure::Message(format!(
-                        "{}. What was done stays; {AGAIN}",
+                        "{}. The finished steps remain in effect; {AGAIN}",
                         of_error(&error)
                     )));
                 }
@@ -209,7 +213,8 @@ impl Rotation {
         }
     }
 
-    /// Adds a key; gives the id of the one that all go on with.
+    /// Adds a key. Returns the id of the key to continue with, which a concurrent rotation may have
+    /// added.
     async fn add(
         &self,
         client: &AsyncClient,
@@ -224,41 +229,41 @@ impl Rotation {
                 let mut new = keys.keys.iter().filter(|key| key.state == "new");
                 if given.is_none() && new.any(|key| key.id != id && is_added(&key.id)) {
                     say(format!(
-                        "A rotation to key {id} was begun elsewhere at the same time: this one \
-                         joins it."
+                        "Another member started a rotation to key {id} at the same time. Joining \
+                         that rotation."
                     ))?;
                 }
                 Ok(id)
             }
             Start::Fresh => Err(Failure::Message(format!(
-                "the new key was not kept, for somebody else changed the keys meanwhile; look with \
+                "the new key was discarded because the keys were changed concurrently; check \
                  `muster keys list`, then {AGAIN}"
             ))),
         }
     }
 
-    /// The three steps; gives the keys when another rotation went past this one.
+    /// Runs the three steps. Returns the keyring if a concurrent rotation superseded this one.
     async fn roll_out(&self, client: &AsyncClient, id: &str) -> Result<Option<Keys>, Failure> {
         let keys = match self.wait(client, id, Step::Add, 0).await? {
             Waited::Overtaken(keys) => return Ok(Some(keys)),
             Waited::Done(keys) => keys,
             Waited::Late(who) => {
                 return Err(Failure::Message(format!(
-                    "not all members have the new key {id}: {}. Nobody seals with it yet, and all \
-                     go on with the one before. When they answer, or are removed with `muster \
-                     remove NAME`, {AGAIN}",
+                    "not all members have the new key {id}: {}. All members still encrypt with \
+                     the previous key. Once these members respond, or you have removed them with \
+                     `muster remove NAME`, {AGAIN}",
                     words(&who)
                 )));
             }
         };
         let count = keys.members.len();
         say(format!(
-            "1/3 added: all {count} members can open with key {id}."
+            "1/3 added: all {count} members can decrypt with key {id}."
         ))?;
         if keys.keys.first().is_none_or(|key| key.id != id) {
             let used = self.patiently(async || client.use_key(id).await).await;
             if let Err(error) = used {
-                // Somebody may have been faster.
+                // A concurrent rotation may have replaced the key.
                 let keys = client.keys().await?;
                 let is_over = is_overtaken(&keys, id, Step::Add);
                 return is_over.then_some(Some(keys)).ok_or(error.into());
@@ -269,15 +274,15 @@ impl Rotation {
             Waited::Done(keys) => keys,
             Waited::Late(who) => {
                 return Err(Failure::Message(format!(
-                    "not all members seal with the new key {id}: {}. All can open it, and what \
-                     they seal with is not removed. When they answer, or are removed with `muster \
-                     remove NAME`, {AGAIN}",
+                    "not all members encrypt with the new key {id}: {}. All members can decrypt \
+                     with it, and the previous key has not been removed. Once these members \
+                     respond, or you have removed them with `muster remove NAME`, {AGAIN}",
                     words(&who)
                 )));
             }
         };
         let count = keys.members.len();
-        say(format!("2/3 used: all {count} members seal with it."))?;
+        say(format!("2/3 used: all {count} members encrypt with it."))?;
         self.retire(client, id, keys).await
     }
 
@@ -291,7 +296,7 @@ impl Rotation {
         let left = keys.keys.iter().filter(is_left);
         let left: Vec<String> = left.map(|key| key.id.clone()).collect();
         for old in &left {
-            // Who joined this rotation elsewhere may have done so meanwhile.
+            // A command that joined this rotation on another member may have removed it already.
             if !keys.keys.iter().any(|key| key.id == *old && is_left(&key)) {
                 continue;
             }
@@ -307,8 +312,9 @@ impl Rotation {
             Waited::Done(keys) => keys,
             Waited::Late(who) => {
                 return Err(Failure::Message(format!(
-                    "all seal with the new key {id}, but not all have heard that the old one goes: \
-                     {}. They hear of it when they answer; `muster keys list` shows who has which",
+                    "all members encrypt with the new key {id}, but not all have removed the old \
+                     key: {}. They remove it when they respond again; `muster keys list` shows \
+                     the progress",
                     words(&who)
                 )));
             }
@@ -321,14 +327,14 @@ impl Rotation {
             (true, _) => "3/3 removed: there was nothing left to remove.".to_owned(),
             (false, true) => format!("3/3 removed: {}.", left.join(", ")),
             (false, false) => format!(
-                "3/3 removed: members that are away now still get in with key {}.",
+                "3/3 removed: members that are offline can still rejoin with key {}.",
                 ends.join(", ")
             ),
         })?;
         Ok(None)
     }
 
-    /// Looks until all have taken a step, another rotation goes past this one, or the time is up.
+    /// Polls until all members have finished `step`, the rotation is superseded, or it times out.
     async fn wait(
         &self,
         client: &AsyncClient,
@@ -368,7 +374,7 @@ impl Rotation {
         }
     }
 
-    /// Makes a change, once no other one is under way at this agent.
+    /// Makes a change, and retries while the agent is busy with another one.
     async fn patiently(
         &self,
         change: impl AsyncFn() -> Result<Keys, Error>,
@@ -385,8 +391,8 @@ impl Rotation {
     }
 }
 
-/// Says a step again to those whose rings were changed as often in another way. What is refused the
-/// next look explains.
+/// Repeats a step for members whose keyrings have the same generation but different contents. A
+/// rejection is ignored, because the next poll shows its cause.
 async fn insist(client: &AsyncClient, id: &str, step: Step) -> Result<(), Error> {
     let said = match step {
         Step::Add => client.spread_key(id).await,
@@ -399,7 +405,8 @@ async fn insist(client: &AsyncClient, id: &str, step: Step) -> Result<(), Error>
     }
 }
 
-/// The key of the rotation that went past the one to `id`; `None` when that one is through.
+/// Returns the key of the rotation that superseded the rotation to `id`, or `None` if that rotation
+/// has already finished.
 fn join(keys: &Keys, id: &str, given: Option<&str>) -> Result<Option<String>, Failure> {
     let other = match start(keys, None).map_err(Failure::Message)? {
         Start::With(other) => Some(other),
@@ -409,24 +416,24 @@ fn join(keys: &Keys, id: &str, given: Option<&str>) -> Result<Option<String>, Fa
     let to = other.as_deref().unwrap_or(primary);
     if given.is_some() {
         return Err(Failure::Message(format!(
-            "a rotation to key {to} was begun elsewhere at the same time, and went past this one \
-             to key {id}: finish it with `muster keys rotate` without a file, then run this again"
+            "a concurrent rotation to key {to} has superseded the rotation to key {id}; finish it \
+             with `muster keys rotate` without a file, then run this command again"
         )));
     }
     say(match &other {
         Some(_) => format!(
-            "A rotation to key {to}, begun elsewhere at the same time, went past this one to key \
-             {id}: this one joins it."
+            "A concurrent rotation to key {to} has superseded the rotation to key {id}. Joining \
+             it."
         ),
         None => format!(
-            "A rotation to key {to}, begun elsewhere at the same time, is through: nothing is left \
-             to be done for this one to key {id}."
+            "A concurrent rotation to key {to} has finished, so the rotation to key {id} is no \
+             longer needed."
         ),
     })?;
     Ok(other)
 }
 
-/// Another change is under way at this agent: an earlier run that was interrupted, as a rule.
+/// Whether the agent is busy with another change, usually from an interrupted run of this command.
 fn is_busy(error: &Error) -> bool {
     is_refused(error, "keys-busy")
 }
@@ -435,7 +442,7 @@ fn is_refused(error: &Error, why: &str) -> bool {
     matches!(error, Error::Refused(problem) if problem.word() == why)
 }
 
-/// What is waited for, on a line of the terminal that goes when it is over.
+/// A progress line on the terminal, which is erased on drop.
 #[derive(Default)]
 struct Line {
     is_shown: bool,

@@ -1,4 +1,4 @@
-//! The keys of a cluster as a table, with what is still to be done.
+//! Formats the keys of a cluster as a table, followed by the next step.
 
 use std::time::SystemTime;
 
@@ -6,15 +6,15 @@ use crate::cli::output::rough;
 use crate::cli::table::{Cell, Look, Table, Tone, printable};
 use crate::shapes::{Key, Keys};
 
-/// Names that are shown of many.
+/// The maximum number of names shown in a list.
 const NAMES: usize = 8;
 
-const OFF: &str = "Nothing is sealed here: this member has no key, and neither has the cluster, as a \
-                   rule. To seal it while it runs, give every member the same file with --key-file \
-                   and plaintext = \"send\" and run `muster reload` on each; \
-                   then `muster keys list` shows how far all are, and what comes next.";
+const OFF: &str = "Encryption is off: this member has no key, so the cluster probably has none. \
+    To enable it without downtime, give every member the same --key-file, set plaintext = \
+    \"send\", and run `muster reload` on each. `muster keys list` then shows the progress and the \
+    next step.";
 
-/// Names, of very many only the first.
+/// Joins names with commas, and abbreviates a long list.
 pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     let names: Vec<String> = names.into_iter().map(printable).collect();
     let shown = names[..names.len().min(NAMES)].join(", ");
@@ -24,12 +24,12 @@ pub(super) fn names<'a>(names: impl IntoIterator<Item = &'a str>) -> String {
     }
 }
 
-/// The table, and what follows from it.
+/// The table, followed by the members that are behind and the next step.
 pub(super) fn lines(keys: &Keys, look: Look) -> Vec<String> {
     if keys.keys.is_empty() {
         return vec![OFF.to_owned()];
     }
-    let mut table = Table::new(&["KEY", "STATE", "HELD BY", "SEALS AT", "FORGOTTEN"]);
+    let mut table = Table::new(&["KEY", "STATE", "HELD BY", "USED BY", "EXPIRES"]);
     for key in &keys.keys {
         table.row([
             Cell::new(&key.id, Tone::Strong),
@@ -72,12 +72,14 @@ fn forgotten(key: &Key) -> String {
     format!("in {}", rough(left.unwrap_or_default()))
 }
 
-/// Who did not answer, and who lacks a key that is not about to go.
+/// Lists the members that did not respond, and those that lack a key that is not retired.
 fn lacking(keys: &Keys) -> Vec<String> {
     let mut lines = Vec::new();
     if !keys.unanswered.is_empty() {
         let who = names(keys.unanswered.iter().map(String::as_str));
-        lines.push(format!("No answer, or no key of these: {who}."));
+        lines.push(format!(
+            "Not responding, or without any of these keys: {who}."
+        ));
     }
     for key in keys.keys.iter().filter(|key| key.state != "retired") {
         let who = keys.members.iter().map(|member| member.name.as_str());
@@ -85,13 +87,13 @@ fn lacking(keys: &Keys) -> Vec<String> {
             .filter(|name| !key.held_by.iter().any(|holder| holder == name))
             .collect();
         if !who.is_empty() {
-            lines.push(format!("Without key {}: {}.", key.id, names(who)));
+            lines.push(format!("Missing key {}: {}.", key.id, names(who)));
         }
     }
     lines
 }
 
-/// How it stands with encryption, and what comes next.
+/// Describes the state of encryption, and the next step in enabling it.
 fn next(keys: &Keys) -> String {
     let with = |word: &str| {
         let with = keys.members.iter();
@@ -107,22 +109,22 @@ fn next(keys: &Keys) -> String {
     if !sending.is_empty() {
         let who = names(sending);
         let next = if has_all {
-            "All have the key: next give every member plaintext = \"accept\" and have it read its \
-             settings again."
+            "All members have the key. Next, set plaintext = \"accept\" on every member and \
+             reload it."
         } else {
-            "Next give the others the key, too, with plaintext = \"send\"."
+            "Next, give the key to the other members too, with plaintext = \"send\"."
         };
-        return format!("Not sealed yet (plaintext = \"send\"): {who}. {next}");
+        return format!("Still sending plaintext (plaintext = \"send\"): {who}. {next}");
     }
     if !accepting.is_empty() {
         let who = names(accepting);
         let next = if has_all {
-            "All seal: next take plaintext out of the settings of every member and have it read \
-             them again."
+            "All members encrypt. Next, remove the plaintext setting from every member and reload \
+             it."
         } else {
-            "Wait for those that do not answer before you go on."
+            "Wait until all members respond before you continue."
         };
-        return format!("Sealed, and plain traffic is still taken at: {who}. {next}");
+        return format!("Encrypting, but still accepting plaintext: {who}. {next}");
     }
-    "All traffic between those that answered is sealed.".to_owned()
+    "All traffic between the responding members is encrypted.".to_owned()
 }

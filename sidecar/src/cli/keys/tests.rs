@@ -1,10 +1,10 @@
-//! How far a rotation is, who is behind, and how the keys are shown.
+//! Tests of resuming a rotation, finding members that are behind, and formatting keys.
 
 use super::rotate::{Laggard, Start, Step, is_overtaken, is_second, is_split, laggards, start};
 use super::*;
 use crate::shapes;
 
-/// Keys as `STATE id`, and members as `name plaintext`.
+/// Builds a keyring. Keys are written as `STATE ID`, and members as `NAME [PLAINTEXT]`.
 fn keys(generation: u64, keys: &[&str], members: &[&str], unanswered: &[&str]) -> Keys {
     let names: Vec<String> = members
         .iter()
@@ -55,9 +55,9 @@ fn a_rotation_goes_on_where_the_ring_says_it_is() {
         (5, &["primary a", "retired c", "new b"], None, with("b")),
         // Used, then interrupted.
         (2, &["primary b", "old a"], None, with("b")),
-        // A file with two keys, made by hand: both go.
+        // A handwritten file with two keys: both are replaced.
         (0, &["primary b", "old a"], None, Ok(Start::Fresh)),
-        // With a key of one's own.
+        // With a key that the operator supplies.
         (1, &["primary a"], Some("b"), Ok(Start::Fresh)),
         (1, &["primary a", "new b"], Some("b"), with("b")),
         (2, &["primary b", "old a"], Some("b"), with("b")),
@@ -67,12 +67,12 @@ fn a_rotation_goes_on_where_the_ring_says_it_is() {
         assert_eq!(start(&ring, given), expected, "{ring:?} {given:?}");
     }
     let other = start(&keys(1, &["primary a", "new c"], &["n1"], &[]), Some("b"));
-    let text = other.expect_err("another one is under way");
+    let text = other.expect_err("another rotation is in progress");
     assert!(
         text.contains("rotation to key c") && text.contains("keys remove c"),
         "{text}"
     );
-    // Begun at two members at once: all go on with the one that came first.
+    // Started on two members concurrently: both continue with the first new key.
     let several = keys(1, &["primary a", "new c", "new b"], &["n1"], &[]);
     assert_eq!(start(&several, None), with("c"));
     assert!(start(&several, Some("b")).is_err());
@@ -102,7 +102,7 @@ fn of_two_rotations_at_once_one_insists_first() {
     let is_done = |member: &shapes::KeyMember| member.name == "n1";
     let mut split = ring("elsewhere b");
     assert!(is_split(&split, is_done));
-    // Who is behind, as it could not write its file, gets nothing from being told again.
+    // Repeating the step does not help a member that is behind because it cannot write its file.
     split.members[1].generation = 1;
     assert!(!is_split(&split, is_done));
 }
@@ -132,14 +132,14 @@ fn keys_are_a_table_with_what_comes_next() {
     assert_eq!(
         show::lines(&ring, Look::PLAIN),
         [
-            "KEY  STATE    HELD BY  SEALS AT  FORGOTTEN",
-            "aa   primary  2 of 3   2 of 3    -",
-            "bb   retired  2 of 3   -         in 0s",
-            "cc   new      1 of 3   -         -",
+            "KEY  STATE    HELD BY  USED BY  EXPIRES",
+            "aa   primary  2 of 3   2 of 3   -",
+            "bb   retired  2 of 3   -        in 0s",
+            "cc   new      1 of 3   -        -",
             "",
-            "No answer, or no key of these: n3.",
-            "Without key cc: n2.",
-            "All traffic between those that answered is sealed.",
+            "Not responding, or without any of these keys: n3.",
+            "Missing key cc: n2.",
+            "All traffic between the responding members is encrypted.",
         ]
     );
 }
@@ -152,20 +152,20 @@ fn while_encryption_is_turned_on_the_next_step_is_told() {
     };
     let said = next(&["n1 send", "n2 send"], &["n3"]);
     assert!(
-        said.contains("n1, n2. Next give the others the key"),
+        said.contains("n1, n2. Next, give the key to the other members"),
         "{said}"
     );
     let said = next(&["n1 send", "n2 accept"], &[]);
     assert!(
-        said.contains("n1. All have the key: next") && said.contains("\"accept\""),
+        said.contains("n1. All members have the key. Next") && said.contains("\"accept\""),
         "{said}"
     );
     let said = next(&["n1 refuse", "n2 accept"], &[]);
     assert!(
-        said.contains("n2. All seal: next take plaintext out"),
+        said.contains("n2. All members encrypt. Next, remove the plaintext setting"),
         "{said}"
     );
-    assert!(next(&["n1 accept"], &["n2"]).contains("Wait for those that do not answer"));
+    assert!(next(&["n1 accept"], &["n2"]).contains("Wait until all members respond"));
     assert!(next(&["n1", "n2"], &[]).starts_with("All traffic"));
     let none = show::lines(&keys(0, &[], &[], &[]), Look::PLAIN);
     assert!(
@@ -196,7 +196,7 @@ fn a_key_is_no_argument_and_is_not_said_again() {
     errors.push(id(secret).expect_err("a key").to_string());
     for error in errors {
         assert!(
-            !error.contains("q83v") && error.contains("others may have seen it"),
+            !error.contains("q83v") && error.contains("other users may have seen it"),
             "{error}"
         );
     }

@@ -21,7 +21,7 @@ fn members() -> Vec<Member> {
          "verdict":"up","view":17,"since":"1970-01-01T00:01:00.000Z","zone":null,
          "tags":{},"voter":false,"self":false,"rtt_us":214}
     ]"#;
-    serde_json::from_str(json).expect("members as the API gives them")
+    serde_json::from_str(json).expect("valid member JSON")
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn apps_have_a_column_where_there_are_some() {
     let mut members = members();
     let app = |fields: &str| {
         let json = format!(r#"{{"attachment":1,{fields}}}"#);
-        serde_json::from_str(&json).expect("an app as the API gives it")
+        serde_json::from_str(&json).expect("valid app JSON")
     };
     let of_first = [
         ("web", r#""state":"up","health":"passing""#),
@@ -107,7 +107,7 @@ fn filters_become_the_query_of_the_api() {
         "--timeout",
         "1m",
     ]);
-    let pairs = filter(&line.expect("all are flags").members);
+    let pairs = filter(&line.expect("the flags are valid").members);
     let shown: Vec<String> = pairs
         .iter()
         .map(|(name, value)| format!("{name}={value}"))

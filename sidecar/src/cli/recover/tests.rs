@@ -8,7 +8,7 @@ fn member(name: &str, state: &str) -> Member {
         "state":"{state}","verdict":"up","view":4,"since":"1970-01-01T00:00:00.000Z","zone":null,
         "tags":{{}},"voter":true,"self":false,"rtt_us":null}}"#
     );
-    serde_json::from_str(&json).expect("a member as the API gives it")
+    serde_json::from_str(&json).expect("valid member JSON")
 }
 
 #[test]
@@ -20,7 +20,7 @@ fn the_plan_says_who_decides_who_is_given_up_and_what_would_be_refused() {
             "lifecycle":"member","pid":99,"uptime_ms":1,"digest":"00000000000000ab","seeds":[],
             "stats":{}}"#,
     )
-    .expect("a status as the API gives it");
+    .expect("valid status JSON");
     let members = [
         member("n1", "alive"),
         member("n2", "alive"),
@@ -31,16 +31,16 @@ fn the_plan_says_who_decides_who_is_given_up_and_what_would_be_refused() {
     assert_eq!(
         plan(&status, &members, &survivors, Look::PLAIN),
         [
-            "RECOVER A LOST QUORUM of cluster prod, at n1",
-            "The quorum is lost, at view 17 and epoch 3; until now n1, n4, n5 vote.",
-            "n1 would vote alone at first; who is given up is removed once it decides.",
+            "RECOVER LOST QUORUM of cluster prod, on n1",
+            "Quorum is lost, at view 17 and epoch 3; the current voters are n1, n4, n5.",
+            "n1 would become the only voter at first, and remove the abandoned members.",
             "",
             "NAME  ADDR            STATE        VERDICT  WOULD BE",
             "n1    127.0.0.1:7001  alive        up       a survivor",
-            "n2    127.0.0.1:7001  alive        up       given up, but answers: refused",
-            "n3    127.0.0.1:7001  unreachable  up       a survivor, but does not answer: refused",
-            "n4    127.0.0.1:7001  unreachable  up       given up",
-            "n9 is not known here: it would be refused.",
+            "n2    127.0.0.1:7001  alive        up       abandoned, but is responding: rejected",
+            "n3    127.0.0.1:7001  unreachable  up       a survivor, but is not responding: rejected",
+            "n4    127.0.0.1:7001  unreachable  up       abandoned",
+            "n9 is not a known member, so recovery would be rejected.",
             "",
         ]
     );

@@ -17,7 +17,7 @@ fn each_ring_has_both_neighbours() {
             {"name":"n2","ours":false,"state":"up","since":"2026-01-01T00:00:01.000Z",
              "again":null}]}"#,
     )
-    .expect("rings as the API gives them");
+    .expect("valid ring JSON");
     assert_eq!(
         table(&rings).lines(Look::PLAIN),
         [

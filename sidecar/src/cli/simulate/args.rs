@@ -1,4 +1,4 @@
-//! What can be asked of `muster simulate`.
+//! The arguments of `muster simulate`.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,88 +10,88 @@ use crate::cli::words::shell_quote;
 use crate::settings::{ProtocolFlags, human};
 
 const EXAMPLES: &str = "\
-Nothing is sent and no time is waited: many members run on a virtual network on virtual time, with
-the same code that an agent runs. The same seed gives the same run on every machine.
+Runs a whole cluster on a virtual network and in virtual time, with the same code as a real agent.
+It sends no network traffic. The same seed gives the same run on every machine.
 
-Flags count before --config, --config before the [settings] of a scenario file, those before their
-preset. The MUSTER_* variables of an agent do not count here. With --compare, FILE stands in the
-place of --config and of the flags in the second column.
+Flags override --config, which overrides the [settings] of a scenario file, which override their
+preset. MUSTER_* variables are ignored. In the second column, the file given to --compare replaces
+both --config and the flags.
 
 Examples:
-  muster simulate                        the built-in scenarios
-  muster simulate crash                  how soon does everybody know of a killed process?
+  muster simulate                        list the built-in scenarios
+  muster simulate crash                  measure how fast a killed process is detected
   muster simulate lossy --members 200 --config /etc/muster/muster.toml
   muster simulate crash --compare new.toml --svg report.svg
   muster simulate flip-flop --preset lifeguard
-  muster simulate partition --replay 7   seed 7 alone, and what happened when
+  muster simulate partition --replay 7   run only seed 7, and print a timeline
   muster simulate ./our-network.toml --seeds 100
   muster simulate crash --members 30000 --formed --seeds 1
-  muster simulate e6                     an experiment of a paper, its published rows beside
+  muster simulate e6                     repeat an experiment from a paper, and compare the results
 
-The format of scenario files: sidecar/examples/scenarios/README.md in the source.
+The scenario file format is described in sidecar/examples/scenarios/README.md in the source tree.
 
-Exit status: 0 all properties held, 1 one was violated (which, and how to replay it, is told) or
-failed otherwise, 2 wrong usage, scenario or settings.";
+Exit status: 0 if all properties held, 1 if one was violated (the output shows how to replay it) or
+the simulation failed, 2 for a usage error or an invalid scenario or setting.";
 
 /// Arguments of `muster simulate`.
 #[derive(Debug, Default, Args)]
 #[command(after_help = EXAMPLES)]
 pub(in crate::cli) struct SimulateArgs {
-    /// A built-in scenario or experiment, or a file of a scenario: a path with a `/` or that ends
-    /// in .toml
+    /// A built-in scenario or experiment, or the path of a scenario file, which must contain a `/`
+    /// or end in .toml
     #[arg(value_hint = ValueHint::FilePath)]
     pub(super) scenario: Option<String>,
 
-    /// How many members there are [default: as the scenario says]
+    /// Number of members [default: set by the scenario]
     #[arg(long, short = 'n', value_name = "N", value_parser = count)]
     pub(super) members: Option<usize>,
 
-    /// How many runs, from seed 1 on, or which seeds (END is not among them) [default: 10]
+    /// Number of runs, starting at seed 1, or a range of seeds that excludes END [default: 10]
     #[arg(long, value_name = "COUNT|FIRST..END", value_parser = seeds)]
     pub(super) seeds: Option<Seeds>,
 
-    /// How long the measured part of a run is [default: as the scenario says]
+    /// Length of the measured phase [default: set by the scenario]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     pub(super) duration: Option<Duration>,
 
-    /// Begin with a cluster in which all know all: for thousands of members, whose joining takes
-    /// most of the time and memory
+    /// Skip joining, and start with a formed cluster. Saves most of the time and memory with
+    /// thousands of members
     #[arg(long)]
     pub(super) formed: bool,
 
-    /// Run this seed alone, and tell what happened when
+    /// Run only this seed, and print a timeline
     #[arg(long, value_name = "SEED", value_parser = seed, conflicts_with_all = ["seeds", "compare"])]
     pub(super) replay: Option<u64>,
 
-    /// An agent's file of settings: those of the protocol are taken from it
+    /// Read the protocol settings from an agent's settings file
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) config: Option<PathBuf>,
 
-    /// Another such file: the same seeds with its settings, side by side
+    /// Also run the same seeds with this settings file, and show the results side by side
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) compare: Option<PathBuf>,
 
-    /// Write a report with charts there
+    /// Write a report with charts to this file
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     pub(super) svg: Option<PathBuf>,
 
-    /// How to print: for people or for programs
+    /// Output format
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     pub(super) output: Format,
 
-    /// Runs at the same time [default: as many as there are cores, fewer when memory is short]
+    /// Number of parallel runs [default: one per core, or fewer if memory is short]
     #[arg(long, short = 'j', value_name = "N", value_parser = count)]
     pub(super) jobs: Option<usize>,
 
-    /// Of an experiment: how often each set-up is run [default: as often as in the paper]
+    /// Experiments only: number of runs for each configuration [default: as in the paper]
     #[arg(long, value_name = "N", value_parser = repetitions)]
     pub(super) repetitions: Option<u32>,
 
-    /// Of an experiment: only rows whose label has this in it
+    /// Experiments only: run only the rows whose label contains this text
     #[arg(long, value_name = "TEXT")]
     pub(super) row: Option<String>,
 
-    /// Of an experiment: few set-ups and small clusters, to see that it works
+    /// Experiments only: run a few small configurations, as a smoke test
     #[arg(long)]
     pub(super) reduced: bool,
 
@@ -99,7 +99,7 @@ pub(in crate::cli) struct SimulateArgs {
     pub(super) settings: ProtocolFlags,
 }
 
-/// Which seeds to run.
+/// The seeds to run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Seeds(pub(super) Vec<u64>);
 
@@ -109,11 +109,11 @@ impl Default for Seeds {
     }
 }
 
-/// Most runs of one command.
+/// The maximum number of runs in one command.
 const RUNS: u64 = 100_000;
 
 impl SimulateArgs {
-    /// Whether anything was asked for that needs a scenario.
+    /// Whether any option was given that needs a scenario.
     pub(super) fn asks_for_runs(&self) -> bool {
         let SimulateArgs {
             scenario: _,
@@ -138,7 +138,7 @@ impl SimulateArgs {
         numbers || files || *formed || others || self.only_for_experiments().is_some()
     }
 
-    /// The first option given that only experiments have.
+    /// The first given option that applies only to experiments.
     pub(super) fn only_for_experiments(&self) -> Option<&'static str> {
         let given = [
             ("--repetitions", self.repetitions.is_some()),
@@ -151,7 +151,7 @@ impl SimulateArgs {
             .map(|(name, _)| name)
     }
 
-    /// The first option given that an experiment settles itself.
+    /// The first given option that does not apply to experiments, which define their own value.
     pub(super) fn not_for_experiments(&self) -> Option<&'static str> {
         let given = [
             ("--members", self.members.is_some()),
@@ -161,7 +161,7 @@ impl SimulateArgs {
             ("--replay", self.replay.is_some()),
             ("--config", self.config.is_some()),
             ("--compare", self.compare.is_some()),
-            ("a setting of the agent", !self.settings.is_empty()),
+            ("a protocol setting", !self.settings.is_empty()),
         ];
         given
             .into_iter()
@@ -169,9 +169,9 @@ impl SimulateArgs {
             .map(|(name, _)| name)
     }
 
-    /// The command that shows a run of this seed again, with the settings of `compare` instead of
-    /// the usual ones where they were the ones. Side by side, runs take the longer of two
-    /// durations: `duration` is what they took.
+    /// Returns the command that replays `seed`. `compare` is the settings file if the run was in
+    /// the second column. Compared runs both take the longer of their two durations, so the actual
+    /// `duration` has to be passed explicitly.
     pub(super) fn replay_command(
         &self,
         seed: u64,
@@ -200,7 +200,7 @@ impl SimulateArgs {
 
 fn count(text: &str) -> Result<usize, String> {
     let number = text.parse().ok().filter(|number| *number > 0);
-    number.ok_or_else(|| "allowed is a whole number from 1 on".to_owned())
+    number.ok_or_else(|| "expected an integer of at least 1".to_owned())
 }
 
 fn repetitions(text: &str) -> Result<u32, String> {
@@ -208,16 +208,16 @@ fn repetitions(text: &str) -> Result<u32, String> {
         .parse()
         .ok()
         .filter(|number| (1..=1000).contains(number));
-    number.ok_or_else(|| "allowed is a whole number from 1 to 1000".to_owned())
+    number.ok_or_else(|| "expected an integer from 1 to 1000".to_owned())
 }
 
 fn seed(text: &str) -> Result<u64, String> {
-    let allowed = || format!("allowed is a whole number from 0 to {}", u64::MAX);
+    let allowed = || format!("expected an integer from 0 to {}", u64::MAX);
     text.parse().map_err(|_| allowed())
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let allowed = "allowed is a duration, written like 90s or 1m30s";
+    let allowed = "expected a duration such as 90s or 1m30s";
     humantime::parse_duration(text).map_err(|_| allowed.to_owned())
 }
 
@@ -232,7 +232,7 @@ fn seeds(text: &str) -> Result<Seeds, String> {
     let range = range.filter(|(first, end)| *first < *end && end - first <= RUNS);
     let range = range.ok_or_else(|| {
         format!(
-            "allowed is how many, 1 to {RUNS}, or a range such as 1..101 (its end is not in it)"
+            "expected a count from 1 to {RUNS}, or a range such as 1..101, which excludes its end"
         )
     });
     range.map(|(first, end)| Seeds((first..end).collect()))

@@ -1,4 +1,4 @@
-//! Experiments of the papers: all their runs, and one table with the published rows beside.
+//! Runs an experiment from a paper, and prints its results next to the published ones.
 
 use muster_swim::sim::experiments::{Cell, Experiment, Report, Result as Ran, Scale};
 use muster_swim::sim::scenario::{Outcome, RunOptions, Summary};
@@ -12,7 +12,7 @@ use crate::cli::Failure;
 use crate::cli::output::{Format, say_json, say_lines};
 use crate::cli::table::{self, Look, Table, Tone};
 
-/// The seed of the first run; the others count on from there.
+/// The seed of the first run. Later runs use consecutive seeds.
 const FIRST_SEED: u64 = 1;
 
 /// Runs an experiment and prints its table.
@@ -70,13 +70,13 @@ fn run_cells(
         .map_err(|error| SimulateError::Pool(error).into())
 }
 
-/// Where each row begins.
+/// The index of the first cell of each row.
 fn first_of_rows(cells: &[Cell]) -> Vec<usize> {
     let begins = |at: &usize| *at == 0 || cells[*at].row != cells[*at - 1].row;
     (0..cells.len()).filter(begins).collect()
 }
 
-/// The first row and the last, side by side.
+/// Writes an SVG report that compares the first row with the last.
 fn draw(path: &std::path::Path, cells: &[Cell], outcomes: &[Outcome]) -> Result<(), Failure> {
     let begins = first_of_rows(cells);
     let ends = begins.iter().skip(1).copied().chain([cells.len()]);

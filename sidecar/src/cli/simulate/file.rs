@@ -1,4 +1,4 @@
-//! A scenario in TOML: every mistake with its line and column, all at once.
+//! Parses a scenario file. All errors are collected, each with its line and column.
 
 mod steps;
 #[cfg(test)]
@@ -18,7 +18,8 @@ pub(super) use self::values::short;
 use self::values::{Fields, Reader};
 use crate::settings::{self, Document, Layer, Place, Problem, Scope};
 
-/// What a file says; what it does not say is the built-in's that it extends, or the default.
+/// The contents of a scenario file. Missing values come from the built-in that it extends, or from
+/// the defaults.
 #[derive(Debug, Default)]
 pub(super) struct Draft {
     pub(super) extends: Option<&'static BuiltIn>,
@@ -26,28 +27,28 @@ pub(super) struct Draft {
     pub(super) members: Option<usize>,
     pub(super) duration: Option<Duration>,
     pub(super) end_when_agreed: Option<bool>,
-    /// `Some(None)`: that is not looked at.
+    /// `Some(None)` disables the check.
     pub(super) agree_within: Option<Option<Duration>>,
     pub(super) settings: Layer,
     start: StartDraft,
     network: NetworkDraft,
     pub(super) steps: Vec<DraftStep>,
-    /// Where the values stand, by their fields as [`Scenario::check`] names them.
+    /// The location of each value, keyed by the field names that [`Scenario::check`] uses.
     ///
     /// [`Scenario::check`]: muster_swim::sim::scenario::Scenario::check
     pub(super) origins: Origins,
 }
 
-/// Where values stand, and as what: by field, such as `steps[2].whom`.
+/// The origins of values, keyed by field, such as `steps[2].whom`.
 pub(super) type Origins = BTreeMap<String, Origin>;
 
-/// Where a value stands.
+/// The location and source text of a value.
 #[derive(Clone, Debug)]
 pub(super) struct Origin {
     pub(super) place: Place,
-    /// As it is written there.
+    /// The value as written in the file.
     pub(super) shown: String,
-    /// Whether it was refused already, so that nothing more needs to be said.
+    /// Whether an error was already reported for it, so that later checks skip it.
     pub(super) refused: bool,
 }
 
@@ -55,7 +56,7 @@ pub(super) struct Origin {
 struct StartDraft {
     head_start: Option<Duration>,
     spacing: Option<Duration>,
-    /// `Some(None)`: there is to be no settling.
+    /// `Some(None)` disables settling.
     settle: Option<Option<SettleDraft>>,
 }
 
@@ -65,7 +66,7 @@ struct SettleDraft {
     quiet: Option<Duration>,
 }
 
-/// Each key of `[network]` that is given.
+/// The keys given in `[network]`.
 #[derive(Clone, Debug, Default)]
 struct NetworkDraft {
     latency: Option<Latency>,
@@ -79,7 +80,7 @@ struct NetworkDraft {
     mtu: Option<usize>,
 }
 
-/// Reads the scenario of a file; what cannot be taken goes to `problems`.
+/// Reads a scenario file, and appends its errors to `problems`.
 pub(super) fn read(path: &Path, problems: &mut Vec<Problem>) -> Draft {
     match settings::read_text(path) {
         Ok(text) => parse(path, &text, problems),
@@ -91,7 +92,7 @@ pub(super) fn read(path: &Path, problems: &mut Vec<Problem>) -> Draft {
     }
 }
 
-/// The same of a text.
+/// Parses the text of a scenario file, and appends its errors to `problems`.
 pub(super) fn parse(path: &Path, text: &str, problems: &mut Vec<Problem>) -> Draft {
     let (document, table) = Document::parse(path, text, problems);
     let mut reader = Reader::new(&document, problems);
@@ -104,7 +105,7 @@ pub(super) fn parse(path: &Path, text: &str, problems: &mut Vec<Problem>) -> Dra
 }
 
 impl Draft {
-    /// A built-in as it is.
+    /// An unmodified built-in scenario.
     pub(super) fn of(built_in: &'static BuiltIn) -> Draft {
         Draft {
             extends: Some(built_in),
@@ -117,10 +118,10 @@ impl Draft {
         let extends = reader.word(fields, "extends", &words);
         self.extends = extends.and_then(|index| builtin::ALL.get(index));
         self.about = reader.text(fields, "about");
-        self.members = reader.count(fields, "members", "a whole number from 1 on");
+        self.members = reader.count(fields, "members", "an integer of at least 1");
         self.duration = reader.duration(fields, "duration");
         self.end_when_agreed = reader.truth(fields, "end_when_agreed");
-        let expected = "a duration such as \"2m\", or false for no such rule";
+        let expected = "a duration such as \"2m\", or false to disable the check";
         self.agree_within = reader.get(fields, "agree_within", expected, |value| {
             let is_off = value.as_bool() == Some(false);
             let within = values::duration(value);
@@ -144,7 +145,7 @@ impl Draft {
             .collect();
     }
 
-    /// How the members come together, where the file says nothing as `base` has it.
+    /// Applies the file's `[start]` table to `base`.
     pub(super) fn start_from(&self, base: Start) -> Start {
         let usual = Start::default().settle;
         let before = base.settle.clone().or(usual).unwrap_or(Settle {
@@ -166,7 +167,7 @@ impl Draft {
         }
     }
 
-    /// Every link, where the file says nothing as `base` has it.
+    /// Applies the file's `[network]` table to `base`.
     pub(super) fn network_from(&self, base: Faults) -> Faults {
         self.network.clone().onto(base)
     }
@@ -191,7 +192,7 @@ impl NetworkDraft {
 fn start(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> StartDraft {
     let head_start = reader.duration(fields, "head_start");
     let spacing = reader.duration(fields, "spacing");
-    let expected = "a table of within and quiet, or false for none";
+    let expected = "a table with within and quiet, or false";
     let given = fields.value("settle").map(|value| value.get_ref());
     let settle = if given.and_then(DeValue::as_bool) == Some(false) {
         reader.truth(fields, "settle").map(|_| None)
@@ -216,14 +217,14 @@ fn settle(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> SettleDraft {
     draft
 }
 
-/// Reads `[network]`, and what a step `network` changes.
+/// Reads `[network]`, or the `network` table of a step.
 fn network(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> NetworkDraft {
     let draft = NetworkDraft {
         latency: latency(reader, fields),
         loss: reader.probability(fields, "loss"),
         datagram_loss: reader.probability(fields, "datagram_loss"),
         burst: reader
-            .table(fields, "burst", "a table of loss, lasts and every")
+            .table(fields, "burst", "a table with loss, lasts and every")
             .and_then(|mut table| burst(reader, &mut table)),
         duplicate: reader.probability(fields, "duplicate"),
         reorder: reader.probability(fields, "reorder"),
@@ -232,7 +233,7 @@ fn network(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> NetworkDraft {
             .table(
                 fields,
                 "bandwidth",
-                "a table of bytes_per_s and queue_bytes",
+                "a table with bytes_per_s and queue_bytes",
             )
             .and_then(|mut table| bandwidth(reader, &mut table)),
         mtu: reader.count(fields, "mtu", "68 to 65535 bytes"),
@@ -242,8 +243,8 @@ fn network(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> NetworkDraft {
 }
 
 fn latency(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Latency> {
-    const EXPECTED: &str = "\"5ms\", \"1ms to 20ms\", or a table of min and max or of min, \
-                            median, p90, p99 and max";
+    const EXPECTED: &str = "\"5ms\", \"1ms to 20ms\", a table with min and max, or a table with \
+        min, median, p90, p99 and max";
     let given = fields.value("latency").map(|value| value.get_ref());
     if given.is_some_and(DeValue::is_str) {
         return reader.get(fields, "latency", EXPECTED, |value| {
@@ -269,14 +270,14 @@ fn latency(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Latency> 
             }))
         }
         _ => {
-            let text = format!("latency lacks quantiles, allowed is {EXPECTED}");
+            let text = format!("latency is incomplete: it must be {EXPECTED}");
             reader.refuse(fields, "latency", text);
             None
         }
     }
 }
 
-/// `5ms`, or `1ms to 20ms`.
+/// Parses `5ms` or `1ms to 20ms`.
 fn uniform(text: &str) -> Option<Latency> {
     let (min, max) = text.split_once(" to ").unwrap_or((text, text));
     let [min, max] = [min, max].map(|text| humantime::parse_duration(text.trim()).ok());

@@ -1,11 +1,10 @@
-//! The document for programs.
+//! The JSON output of `muster simulate`. `outcome.schema.json` is its full schema.
 //!
-//! One object: `scenario` {`name`, `about`, `members`, `duration_ms`}, `seeds` (a list), and
-//! `columns`, one for each set of settings: its `name`, its `settings` under their names in the
-//! agent's file, the numbers of [`Summary`], and `each_run`: its `seed`, its `trace_hash` and the
-//! `fates` of those that were hurt in it. Units come last in names. A spread of times is
-//! {`median`, `p99`, `p999`, `worst`, `count`}; it is null where nothing was measured, and `p999`
-//! is null below 1000 samples. `outcome.schema.json` beside this file says it in full.
+//! The document has `scenario`, `seeds` and `columns`. There is one column per set of settings,
+//! with its `name`, its `settings` as named in an agent's file, the figures of [`Summary`], and
+//! `each_run`. A run has its `seed`, its `trace_hash` and the `fates` of its faulty members. Field
+//! names end with their unit. A distribution of times is {`median`, `p99`, `p999`, `worst`,
+//! `count`}. Its times are null if there are no samples, and `p999` is null below 1000 samples.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -77,7 +76,7 @@ struct ColumnPart<'a> {
 #[derive(Serialize)]
 struct RunPart<'a> {
     seed: u64,
-    /// In hexadecimal: a number of 64 bits is more than many readers of JSON take.
+    /// In hexadecimal, because many JSON parsers lose precision on 64-bit integers.
     trace_hash: String,
     settled_after_ms: Option<f64>,
     agreed_after_ms: Option<f64>,

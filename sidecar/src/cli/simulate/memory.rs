@@ -1,4 +1,4 @@
-//! How many runs fit into memory.
+//! Estimates how many runs fit into memory.
 
 use std::fs;
 use std::path::Path;
@@ -7,27 +7,28 @@ use std::time::Duration;
 use muster_swim::sim::Faults;
 use muster_swim::sim::scenario::{Fault, Scenario, Step, Whom};
 
-/// What each member takes for each other one that it knows, in bytes.
+/// The bytes that each member uses for each other member in its table.
 ///
-/// This and the next two are from the largest `VmHWM` in `/proc/PID/status` of
-/// `muster simulate SCENARIO --seeds 1 --jobs 1 --duration 10s --members N`, with `quiet` and
-/// `mass-crash` and N from 600 to 3000.
+/// This and the next two constants come from the peak `VmHWM` in `/proc/PID/status` of `muster
+/// simulate SCENARIO --seeds 1 --jobs 1 --duration 10s --members N`, with `quiet` and `mass-crash`
+/// and N from 600 to 3000.
 const BYTES_PER_PAIR: u64 = 100;
 
-/// What a member takes by itself, packets on their way included, in bytes.
+/// The fixed bytes per member, including its packets in flight.
 const BYTES_PER_MEMBER: u64 = 200_000;
 
-/// What it takes to remember for each other member what was told of it, in bytes.
+/// The bytes per pair of members that the property checks use to track reported events.
 const BYTES_PER_WATCHED_PAIR: u64 = 850;
 
-/// In larger runs it is not remembered: it would take three times as much as all the rest.
+/// The largest run with those checks. In a larger one they would use three times as much memory as
+/// everything else.
 const WATCHED: u64 = 1000;
 
-/// The members of a formed cluster share one table, and each keeps what differs for it. That stays
-/// within [`BYTES_PER_MEMBER`] while no more than so many are hurt, in a run of at most so long.
+/// The members of a formed cluster share one table, and each stores only its differences. These fit
+/// into [`BYTES_PER_MEMBER`] up to this number of faulty members and this duration.
 const SHARED: (usize, Duration) = (30, Duration::from_secs(600));
 
-/// What the memory of a run follows from.
+/// The properties of a run that determine its memory use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Size {
     members: usize,
@@ -35,7 +36,7 @@ pub(super) struct Size {
 }
 
 impl Size {
-    /// Of members that each fill a table of their own.
+    /// The size of a run in which every member builds its own table.
     pub(super) fn joining(members: usize) -> Size {
         Size {
             members,
@@ -62,7 +63,7 @@ impl Size {
     }
 }
 
-/// How many members a step may change in the tables of others.
+/// An upper bound on the number of table entries that a step changes.
 fn changed_by(step: &Step) -> usize {
     use Fault::{Crash, CrashHost, Leave, Pause, Restart};
     let only_them = matches!(step.what, Crash | CrashHost | Leave | Pause | Restart);
@@ -73,23 +74,23 @@ fn changed_by(step: &Step) -> usize {
     }
 }
 
-/// What fits.
+/// What fits into free memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Fitting {
-    /// Runs at once; 0: not even one.
+    /// The number of parallel runs, or 0 if not even one fits.
     pub(super) threads: usize,
-    /// Most members of a single run.
+    /// The maximum number of members in a single run.
     pub(super) largest: usize,
 }
 
-/// How many runs of this size fit into free memory at once, a tenth of it left free.
+/// How many runs of this size fit into 90% of the free memory.
 pub(super) fn fitting(size: Size) -> Fitting {
-    // Where the system does not tell, nothing is known to be too much.
+    // If the free memory is unknown, assume that everything fits.
     let free = free(Path::new("/")).unwrap_or(u64::MAX);
     fitting_into(free / 10 * 9, size)
 }
 
-/// Bytes of memory that are free, where the system tells.
+/// The free memory in bytes, if it is known.
 pub(super) fn free_bytes() -> Option<u64> {
     free(Path::new("/"))
 }
@@ -100,7 +101,7 @@ fn fitting_into(bytes: u64, size: Size) -> Fitting {
         false => run_bytes(members),
     };
     let runs = bytes / run_bytes(size.members as u64).max(1);
-    // Largest n of a n² + b n <= bytes, by bisection: it is exact, and free of rounding.
+    // Find the largest n with a n² + b n <= bytes. Bisection avoids rounding errors.
     let (mut fits, mut too_large) = (0_u64, 1_u64 << 32);
     while too_large - fits > 1 {
         let middle = fits + (too_large - fits) / 2;
@@ -116,12 +117,12 @@ fn fitting_into(bytes: u64, size: Size) -> Fitting {
     }
 }
 
-/// Whether each node of a run is held against what it told.
+/// Whether a run of this size checks each node's state against its own events.
 pub(super) fn is_watched(members: usize) -> bool {
     members as u64 <= WATCHED
 }
 
-/// What a run takes at its largest, in bytes. Never less than what a smaller one takes.
+/// The peak memory use of a run, in bytes. It is monotonic in `members`.
 fn run_bytes(members: u64) -> u64 {
     let pairs = members.saturating_mul(members);
     let tables = pairs.saturating_mul(BYTES_PER_PAIR);
@@ -130,8 +131,8 @@ fn run_bytes(members: u64) -> u64 {
     tables.saturating_add(single).saturating_add(watched)
 }
 
-/// Bytes that this process may still take: what the machine has, or what the limits of its control
-/// groups leave if that is less. `root` is `/` except in tests.
+/// The bytes that this process can still allocate: the machine's available memory, or less if a
+/// cgroup limits it. `root` is `/` except in tests.
 fn free(root: &Path) -> Option<u64> {
     let machine = fs::read_to_string(root.join("proc/meminfo")).ok();
     let machine = machine.and_then(|text| {
@@ -143,8 +144,8 @@ fn free(root: &Path) -> Option<u64> {
     machine.into_iter().chain(groups).min()
 }
 
-/// What is left in a control group and in those around it. `line` is of `/proc/self/cgroup`:
-/// `0::/path` (version 2) or `4:memory:/path` (version 1).
+/// The remaining memory in a cgroup and in each of its ancestors. `line` is a line of
+/// `/proc/self/cgroup`: `0::/path` (version 2) or `4:memory:/path` (version 1).
 fn group_rooms(root: &Path, line: &str) -> Vec<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
@@ -158,7 +159,7 @@ fn group_rooms(root: &Path, line: &str) -> Vec<u64> {
         return Vec::new();
     };
     let mount = root.join(mount);
-    // In a container the path may be one of the host, of which only the mount itself is seen.
+    // In a container the path may be the host's, and then only the root of the mount exists.
     let path = mount.join(path.trim_start_matches('/'));
     path.ancestors()
         .take_while(|folder| folder.starts_with(&mount))
@@ -166,11 +167,11 @@ fn group_rooms(root: &Path, line: &str) -> Vec<u64> {
         .collect()
 }
 
-/// The names that a version of control groups has.
+/// The file names in one version of cgroups.
 struct GroupFiles {
     limit: &'static str,
     used: &'static str,
-    /// In `memory.stat`: memory of files that the system gives up first.
+    /// The key in `memory.stat` for the page cache that the kernel reclaims first.
     reclaimable: &'static str,
 }
 
@@ -187,7 +188,7 @@ const VERSION_2: GroupFiles = GroupFiles {
 };
 
 impl GroupFiles {
-    /// `None`: there is no limit.
+    /// The memory left under the cgroup's limit, or `None` if it has no limit.
     fn room(&self, folder: &Path) -> Option<u64> {
         let number = |name| {
             let text = fs::read_to_string(folder.join(name)).ok()?;
@@ -201,7 +202,7 @@ impl GroupFiles {
     }
 }
 
-/// The number that follows the word at the start of a line.
+/// The number after `word` on the line that starts with it.
 fn number_after(text: &str, word: &str) -> Option<u64> {
     let mut lines = text.lines().map(str::split_whitespace);
     lines.find_map(|mut words| (words.next() == Some(word)).then(|| words.next()?.parse().ok())?)

@@ -1,4 +1,4 @@
-//! `muster simulate`: many members on a virtual network, before there is a real one.
+//! `muster simulate`: runs a cluster on a virtual network and reports the results.
 
 mod args;
 mod experiments;
@@ -33,37 +33,37 @@ use super::table::{Cell, Look, Table, Tone};
 
 pub(super) use self::args::SimulateArgs;
 
-/// Violations that are told one by one.
+/// The maximum number of violations that are listed individually.
 const TOLD: usize = 5;
 
-/// Why `muster simulate` did not end well.
+/// An error of `muster simulate`.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum SimulateError {
-    /// It cannot be run.
+    /// The scenario or the settings are invalid.
     #[error(transparent)]
     Plan(#[from] PlanError),
-    /// Options without a scenario.
-    #[error("which scenario? `muster simulate` without options lists them")]
+    /// Options were given without a scenario.
+    #[error("no scenario given; run `muster simulate` without options to list them")]
     NoScenario,
-    /// An experiment has its own set-ups.
-    #[error("{0} does not go with an experiment, whose set-ups are those of its paper")]
+    /// An option was given that an experiment defines itself.
+    #[error("{0} cannot be used with an experiment, which uses the configuration of its paper")]
     Experiment(&'static str),
-    /// A scenario has no rows.
-    #[error("{0} is for experiments (e1 to e8), and {1:?} is none")]
+    /// An option for experiments was given with a scenario.
+    #[error("{0} applies only to experiments (e1 to e8), and {1:?} is not one")]
     NoExperiment(&'static str, String),
-    /// No row has this label.
-    #[error("no row has {0:?} in its label; there are: {1}")]
+    /// No row matches `--row`.
+    #[error("no row label contains {0:?}; the rows are: {1}")]
     Row(String, String),
-    /// A run did not come to its end.
+    /// A run did not finish.
     #[error(transparent)]
     Pool(#[from] PoolError),
-    /// It was run, and printed, and something did not hold.
+    /// The results were printed, but a property was violated.
     #[error("{0}")]
     Violated(String),
 }
 
 impl SimulateError {
-    /// What the process ends with.
+    /// The exit status for this error.
     pub(super) fn exit_code(&self) -> u8 {
         match self {
             SimulateError::Plan(_)
@@ -78,7 +78,7 @@ impl SimulateError {
     }
 }
 
-/// Reads a scenario file and checks all of it; runs nothing. Gives all that is wrong with it.
+/// Reads and validates a scenario file without running it. Returns all errors.
 #[cfg(feature = "fuzz")]
 pub(crate) fn check_only(path: &str) -> Result<Scenario, Vec<crate::settings::Problem>> {
     match Plan::new(path, &SimulateArgs::default()) {
@@ -88,7 +88,7 @@ pub(crate) fn check_only(path: &str) -> Result<Scenario, Vec<crate::settings::Pr
     }
 }
 
-/// Runs what was asked for and prints what came of it.
+/// Runs the command and prints the results.
 pub(super) fn run(args: &SimulateArgs) -> Result<(), Failure> {
     let Some(word) = &args.scenario else {
         if args.asks_for_runs() {
@@ -147,7 +147,7 @@ fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure
     end(args, plan.scenario.duration, printed, &summaries)
 }
 
-/// One run. It keeps the members present only where somebody will see them.
+/// Describes one run. Only the first run records the series that the SVG report plots.
 fn job<'a>(args: &SimulateArgs, scenario: &'a Scenario, seed: u64, is_first: bool) -> Job<'a> {
     let options = RunOptions {
         series: is_first && args.svg.is_some(),
@@ -162,7 +162,7 @@ fn job<'a>(args: &SimulateArgs, scenario: &'a Scenario, seed: u64, is_first: boo
     }
 }
 
-/// As many as asked for or as there are cores, and no more than fit into memory.
+/// The number of threads: `--jobs` or the number of cores, limited by free memory.
 fn threads(args: &SimulateArgs, size: memory::Size) -> usize {
     let cores = || thread::available_parallelism().map_or(1, NonZero::get);
     let wanted = args.jobs.unwrap_or_else(cores);
@@ -195,7 +195,7 @@ fn show<'a>(
         seeds,
         columns: &columns,
     };
-    // The file first: whoever closes standard output still gets it.
+    // Write the file first, so that it exists even if standard output is closed.
     if let Some(path) = &args.svg {
         svg::write_svg(path, &results)?;
     }
@@ -208,7 +208,7 @@ fn show<'a>(
     }
 }
 
-/// A violation counts, also when nobody reads the table.
+/// Returns the command's result. A violation is an error even if standard output was closed.
 fn end(
     args: &SimulateArgs,
     duration: Duration,
@@ -252,11 +252,11 @@ fn violated(
     let replay = summary.violations.first().filter(|_| args.replay.is_none());
     let replay = replay.map(|(seed, _)| {
         let command = args.replay_command(*seed, compare, duration);
-        format!("\nwhat happened in the first: {command}")
+        format!("\nto replay the first: {command}")
     });
     let settings = compare.map(|path| format!(" with the settings of {}", path.display()));
     format!(
-        "{count} of what must hold{}:\n  {}{}",
+        "{count} of safety or liveness properties{}:\n  {}{}",
         settings.unwrap_or_default(),
         lines.join("\n  "),
         replay.unwrap_or_default()
@@ -278,17 +278,17 @@ fn described(violation: &Violation) -> String {
     format!("{property}{place}: {text}")
 }
 
-/// One that can be asked for.
+/// A built-in scenario or experiment in the listing.
 #[derive(Serialize)]
 struct Listed {
     name: &'static str,
     kind: &'static str,
     about: &'static str,
-    /// Unless it is asked for otherwise; an experiment has several set-ups.
+    /// The default number of members. `None` for an experiment, which has several sizes.
     members: Option<usize>,
 }
 
-/// What there is, with one sentence each.
+/// Lists the built-in scenarios and experiments, with one sentence each.
 fn list(format: Format) -> Result<(), Failure> {
     let scenarios = builtin::ALL.iter().map(|one| Listed {
         name: one.name,
@@ -308,10 +308,10 @@ fn list(format: Format) -> Result<(), Failure> {
     let look = Look::of_stdout();
     let mut lines = listing(["SCENARIO", "~WHAT HAPPENS"], scenarios, look);
     lines.push(String::new());
-    let headings = ["EXPERIMENT", "~WHAT IT MEASURES, AS A PAPER DID"];
+    let headings = ["EXPERIMENT", "~WHAT IT MEASURES"];
     lines.extend(listing(headings, experiments, look));
     lines.push(String::new());
-    lines.push("muster simulate crash runs one; --help has examples and all options.".to_owned());
+    lines.push("Run one with `muster simulate crash`; see --help for more options.".to_owned());
     say_lines(&lines)
 }
 

@@ -1,4 +1,4 @@
-//! What to simulate: the scenario from all that was given, or all that is wrong with it.
+//! Builds and validates the scenario from the built-in, the file and the flags.
 
 use std::path::{Path, PathBuf};
 
@@ -13,35 +13,35 @@ use crate::settings::{
     self, Layer, Place, Problem, merge_protocol, protocol_of_file, protocol_of_flags, tidy_range,
 };
 
-/// Members of a scenario that says nothing else.
+/// The default number of members.
 const MEMBERS: usize = 50;
 
-/// What to simulate.
+/// A validated simulation.
 #[derive(Debug)]
 pub(super) struct Plan {
-    /// With the settings of the first column.
+    /// The scenario, with the settings of the first column.
     pub(super) scenario: Scenario,
-    /// Name of the first column.
+    /// The name of the first column.
     pub(super) name: String,
-    /// Another column: its name, and the same scenario with other settings.
+    /// For `--compare`: the second column's name, and the same scenario with its settings.
     pub(super) compared: Option<(String, Scenario)>,
 }
 
-/// Why there is none. Nothing was run.
+/// An error in the scenario or the settings. Nothing was run.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::cli) enum PlanError {
-    /// There is no such scenario.
+    /// No built-in scenario has this name.
     #[error(
-        "there is no scenario {word:?}{}; `muster simulate` lists them, and a file is a path with \
-         a / or that ends in .toml",
+        "unknown scenario {word:?}{}; `muster simulate` lists the built-in ones, and the path of \
+         a scenario file must contain a / or end in .toml",
         likely(.nearest)
     )]
     NoSuchScenario {
         word: String,
         nearest: Option<&'static str>,
     },
-    /// Everything that is wrong, in order.
-    #[error("this cannot be simulated:{}", listed(.0))]
+    /// All errors, in order.
+    #[error("invalid scenario or settings:{}", listed(.0))]
     Refused(Vec<Problem>),
 }
 
@@ -67,7 +67,7 @@ impl Source {
 }
 
 impl Plan {
-    /// Everything that was asked for, checked.
+    /// Builds the plan for the scenario `word`, and validates it.
     pub(super) fn new(word: &str, args: &SimulateArgs) -> Result<Plan, PlanError> {
         let source = Source::of(word)?;
         let mut problems = Vec::new();
@@ -84,7 +84,7 @@ impl Plan {
             args,
         };
         let plan = maker.plan(&mut problems);
-        // One file after the other, each in the order of its lines.
+        // Sort by file, then by position in the file.
         problems.sort_by_cached_key(|problem| {
             let file = problem.file().map(Path::to_owned);
             (file.is_none(), file, problem.position())
@@ -112,14 +112,14 @@ impl Maker<'_> {
         let mut scenario = self.scenario(&merge_protocol(&[own, &config, &flags], problems));
         let compared = self.args.compare.as_deref().map(|path| {
             let other = protocol_of_file(path, problems);
-            // What both have in common has been judged.
+            // Do not repeat the errors in the settings that both columns share.
             let mut found = Vec::new();
             let config = merge_protocol(&[own, &other], &mut found);
             let is_new = |problem: &Problem| !problems.contains(problem);
             found.retain(is_new);
             problems.append(&mut found);
             let other = self.scenario(&config);
-            // The same work for both, as long as the more patient settings need.
+            // Both columns run for the same time: the longer of the two.
             scenario.duration = scenario.duration.max(other.duration);
             scenario.agree_within = scenario.agree_within.max(other.agree_within);
             let other = Scenario {
@@ -133,7 +133,7 @@ impl Maker<'_> {
             let known = scenario.check();
             let errors = other.check().into_iter();
             let only_there = errors.filter(|error| !known.contains(error));
-            // Its settings were judged when they were merged.
+            // Its settings were validated when they were merged.
             let only_there = only_there.filter(|error| !error.field.starts_with("settings."));
             problems.extend(only_there.map(|error| Problem::Other {
                 place: Place::Flag("--compare".to_owned()),
@@ -158,7 +158,8 @@ impl Maker<'_> {
         }
     }
 
-    /// The name of a file of settings; its whole path where both files have one name.
+    /// The column name for a settings file: its file name, or its path if both files have the same
+    /// name.
     fn name_of(&self, path: &Path) -> String {
         let names =
             [&self.args.config, &self.args.compare].map(|path| path.as_deref().map(name_of));
@@ -211,7 +212,7 @@ impl Maker<'_> {
         {
             let (place, _) = self.origin("members");
             let (members, name, least) = (scenario.members, base.name, base.least);
-            let text = format!("members is {members}, {name} is for at least {least}");
+            let text = format!("members is {members}, but {name} needs at least {least}");
             problems.push(Problem::Other { place, text });
             return;
         }
@@ -222,7 +223,10 @@ impl Maker<'_> {
         if self.args.formed && !may_be_formed {
             problems.push(Problem::Other {
                 place: Place::Flag("--formed".to_owned()),
-                text: format!("{} measures how members join: leave this out", self.name),
+                text: format!(
+                    "{} measures how members join, so it cannot start formed",
+                    self.name
+                ),
             });
         }
         let fits = |formed| fitting(Size::of(scenario, formed));
@@ -236,14 +240,15 @@ impl Maker<'_> {
             )
         {
             if may_be_formed && fits(true).threads > 0 {
-                text.push_str("; with --formed they fit");
+                text.push_str("; they would fit with --formed");
             }
             let (place, _) = self.origin("members");
             problems.push(Problem::Other { place, text });
         }
     }
 
-    /// A problem for people; `before` steps are the built-in's. `None`: it was told already.
+    /// Converts an error into a message with its location. The first `before` steps come from the
+    /// built-in. Returns `None` if the error was already reported.
     fn told(&self, error: &ScenarioError, before: usize) -> Option<Problem> {
         if error.field.starts_with("settings.") {
             return None;
@@ -271,8 +276,8 @@ impl Maker<'_> {
         Some(Problem::Other { place, text })
     }
 
-    /// A step `network` has what it does not name from the scenario's network, which is judged
-    /// there.
+    /// Whether the field was set in the step itself. A `network` step inherits its other values
+    /// from `[network]`, where their errors are reported.
     fn is_own(&self, field: &str, rest: &str) -> bool {
         let Some(key) = rest.strip_prefix(".network.") else {
             return true;
@@ -282,13 +287,14 @@ impl Maker<'_> {
         self.draft.origins.contains_key(whole)
     }
 
-    /// Whether what is there was refused when it was read.
+    /// Whether the field, or one that contains it, was already rejected by the parser.
     fn is_refused(&self, field: &str) -> bool {
         let origins = &self.draft.origins;
         enclosing(field).any(|field| origins.get(field).is_some_and(|origin| origin.refused))
     }
 
-    /// Where a field stands, and how it is written there if just this field is.
+    /// The location of a field or of the nearest one that contains it. The source text is returned
+    /// only for an exact match.
     fn origin(&self, field: &str) -> (Place, Option<String>) {
         let is_flag = match field {
             "members" => self.args.members.is_some(),
@@ -309,7 +315,7 @@ impl Maker<'_> {
     }
 }
 
-/// What is said when not even one run fits into memory, of which so many bytes are free.
+/// The error message if not even one run fits into memory. `free` is in bytes.
 fn too_many(
     members: usize,
     some_join: bool,
@@ -317,27 +323,27 @@ fn too_many(
     free: Option<u64>,
 ) -> Option<String> {
     let joining = if some_join {
-        " with those who join"
+        " including those that join"
     } else {
         ""
     };
     let free = free.map(|bytes| format!(" ({:.1} GiB)", bytes as f64 / f64::from(1 << 30)));
     (fitting.threads == 0).then(|| {
         format!(
-            "members is {members}{joining}, at most {} fit into the memory that is free{}",
+            "members is {members}{joining}, but at most {} fit into free memory{}",
             fitting.largest,
             free.unwrap_or_default()
         )
     })
 }
 
-/// The number of a step, and what follows: `steps[2].whom` is `(2, ".whom")`.
+/// Splits off a step's index: `steps[2].whom` gives `(2, ".whom")`.
 fn step_of(field: &str) -> Option<(usize, &str)> {
     let (number, rest) = field.strip_prefix("steps[")?.split_once(']')?;
     Some((number.parse().ok()?, rest))
 }
 
-/// A field and all that contain it: `a.b[1]`, `a.b`, `a`.
+/// A field and all fields that contain it: `a.b[1]`, `a.b`, `a`.
 fn enclosing(field: &str) -> impl Iterator<Item = &str> {
     std::iter::successors(Some(field), |field| {
         let end = field.rfind(['.', '['])?;
@@ -345,7 +351,7 @@ fn enclosing(field: &str) -> impl Iterator<Item = &str> {
     })
 }
 
-/// `our-network` of `/home/me/our-network.toml`.
+/// The file name without its extension: `our-network` for `/home/me/our-network.toml`.
 fn stem(path: &Path) -> String {
     let stem = path.file_stem().unwrap_or(path.as_os_str());
     stem.to_string_lossy().into_owned()
@@ -357,7 +363,7 @@ fn name_of(path: &Path) -> String {
 }
 
 fn likely(nearest: &Option<&'static str>) -> String {
-    let hint = nearest.map(|name| format!(", did you mean {name:?}?"));
+    let hint = nearest.map(|name| format!(" (did you mean {name:?}?)"));
     hint.unwrap_or_default()
 }
 

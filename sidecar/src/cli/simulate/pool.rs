@@ -1,4 +1,4 @@
-//! Many runs over the cores.
+//! Runs simulations in parallel on a pool of threads.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -8,50 +8,45 @@ use muster_swim::sim::scenario::{Outcome, Run, RunOptions, Scenario, ScenarioErr
 
 use super::progress::Progress;
 
-/// One run to be made.
+/// The parameters of one run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Job<'a> {
-    /// What is run.
     pub(super) scenario: &'a Scenario,
-    /// From which seed.
     pub(super) seed: u64,
-    /// What the outcome shall contain.
+    /// What the outcome should contain.
     pub(super) options: RunOptions,
-    /// Whether its members are one cluster from the start.
+    /// Whether the run starts with a formed cluster.
     pub(super) formed: bool,
 }
 
 impl Job<'_> {
-    /// Its run, before any time has passed.
+    /// Creates the run, at time zero.
     pub(super) fn start(&self) -> Result<Run, ScenarioError> {
         let start = if self.formed { Run::formed } else { Run::new };
         start(self.scenario, self.seed, self.options)
     }
 }
 
-/// Why there are no outcomes. Nothing was written.
+/// An error that prevented the runs from finishing. No results were written.
 #[derive(Debug, thiserror::Error)]
 pub(in crate::cli) enum PoolError {
     /// A run could not start.
     #[error(transparent)]
     Scenario(#[from] ScenarioError),
-    /// A check within a run failed in such a way that the run could not go on.
+    /// A run panicked.
     #[error(
-        "the run of seed {seed} broke off for the reason above, a mistake in the simulator or the \
-         protocol; the same command with --replay {seed} shows it again"
+        "the run with seed {seed} panicked (see above), which is a bug in the simulator or the \
+         protocol; add --replay {seed} to reproduce it"
     )]
-    BrokeOff {
-        /// Of the run.
-        seed: u64,
-    },
-    /// The system refused a thread.
-    #[error("cannot start a thread for a run: {0}; try with a smaller --jobs")]
+    BrokeOff { seed: u64 },
+    /// A thread could not be created.
+    #[error("cannot start a thread for a run: {0}; try a smaller --jobs")]
     Thread(#[source] io::Error),
 }
 
-/// Runs all jobs on `threads` threads, in any order; the outcomes are in the order of the jobs.
+/// Runs all jobs on `threads` threads, and returns the outcomes in the order of the jobs.
 ///
-/// On a terminal's standard error a bar titled `title` shows how far they are.
+/// If standard error is a terminal, it shows a progress bar with `title`.
 pub(super) fn run_all(
     jobs: &[Job<'_>],
     threads: usize,
@@ -61,17 +56,17 @@ pub(super) fn run_all(
     work_off(jobs, threads, &progress, |job| Ok(job.start()?))
 }
 
-/// Something that is done in slices.
+/// Work that is done in slices. Tests substitute their own for a [`Run`].
 trait Work {
     type Made: Send;
 
-    /// Does a slice; false: it is over.
+    /// Does one slice. Returns false when the work is finished.
     fn advance(&mut self) -> bool;
 
-    /// How much is done, 0 to 1.
+    /// The fraction that is done, from 0 to 1.
     fn progress(&self) -> f64;
 
-    /// What was made.
+    /// Returns the result.
     fn finish(self) -> Self::Made;
 }
 
@@ -91,7 +86,7 @@ impl Work for Run {
     }
 }
 
-/// A job with a number by which a person can find it again.
+/// A job with a number that identifies it in error messages.
 trait Numbered {
     fn number(&self) -> u64;
 }
@@ -102,14 +97,14 @@ impl Numbered for Job<'_> {
     }
 }
 
-/// Where the threads are.
+/// The state that the worker threads share.
 struct Floor<'a, J, B> {
     jobs: &'a [J],
     begin: B,
     progress: &'a Progress,
-    /// The next job that nobody took.
+    /// The index of the next job to start.
     next: AtomicUsize,
-    /// Whether one failed, so that the others need not go on.
+    /// Set when a job fails, so that the others stop early.
     stopped: AtomicBool,
 }
 
@@ -139,7 +134,11 @@ where
         let mut all = Vec::new();
         for worker in workers {
             let worker = worker.map_err(|error| floor.stop(PoolError::Thread(error)))?;
-            all.extend(worker.join().expect("what may panic has its own thread")?);
+            all.extend(
+                worker
+                    .join()
+                    .expect("jobs panic only on their own threads")?,
+            );
         }
         Ok::<_, PoolError>(all)
     })?;
@@ -153,7 +152,7 @@ where
     W: Work,
     B: Fn(&J) -> Result<W, PoolError> + Sync,
 {
-    /// Takes one job after the other until none is left.
+    /// Runs jobs until none are left.
     fn work(&self) -> Result<Vec<(usize, W::Made)>, PoolError> {
         let mut made = Vec::new();
         while !self.stopped.load(Ordering::Relaxed) {
@@ -172,7 +171,7 @@ where
         Ok(made)
     }
 
-    /// On a thread of its own, whose name is told when the run panics.
+    /// Runs a job on its own thread, so that a panic message names the seed.
     fn carry_out_apart(&self, job: &J) -> Result<Option<W::Made>, PoolError> {
         let seed = job.number();
         thread::scope(|scope| {
@@ -185,7 +184,7 @@ where
         })
     }
 
-    /// `None`: it was stopped on the way.
+    /// Runs a job. Returns `None` if it was stopped because another job failed.
     fn carry_out(&self, job: &J) -> Result<Option<W::Made>, PoolError> {
         let mut work = (self.begin)(job)?;
         let mut share = self.progress.share();
@@ -200,7 +199,7 @@ where
         Ok(Some(made))
     }
 
-    /// Lets the others stop, too.
+    /// Tells the other workers to stop, and passes `error` through.
     fn stop(&self, error: PoolError) -> PoolError {
         self.stopped.store(true, Ordering::Relaxed);
         error

@@ -1,4 +1,4 @@
-//! How far the runs are, on a terminal.
+//! A progress bar for simulation runs.
 
 use std::fmt;
 use std::io::{self, IsTerminal};
@@ -10,13 +10,13 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 use crate::cli::output::rough;
 use crate::cli::table::printable;
 
-/// Parts of a run that the bar tells apart: in a run of minutes each is some milliseconds.
+/// The resolution of the bar, per run. In a run of minutes, one part takes some milliseconds.
 const PARTS: u64 = 10_000;
 
-/// Time between two drawings.
+/// The interval between redraws.
 const TICK: Duration = Duration::from_millis(200);
 
-/// A bar over all runs together, which goes away when it is dropped.
+/// One bar for all runs. It is erased on drop.
 pub(super) struct Progress {
     bar: ProgressBar,
     title: String,
@@ -27,12 +27,12 @@ pub(super) struct Progress {
 /// One run's share of the bar.
 pub(super) struct Share<'a> {
     progress: &'a Progress,
-    /// Parts that are on the bar.
+    /// The parts that this run has added to the bar.
     parts: u64,
 }
 
 impl Progress {
-    /// On standard error if that is a terminal.
+    /// Creates a bar on standard error, which is hidden unless that is a terminal.
     pub(super) fn on_terminal(title: &str, runs: usize) -> Progress {
         if !io::stderr().is_terminal() {
             return Progress::on(ProgressBar::hidden(), title, runs);
@@ -57,7 +57,7 @@ impl Progress {
         }
     }
 
-    /// The share of a run that begins.
+    /// Returns the share for a new run.
     pub(super) fn share(&self) -> Share<'_> {
         Share {
             progress: self,
@@ -71,12 +71,12 @@ fn message(title: &str, finished: usize, runs: usize) -> String {
 }
 
 fn style() -> ProgressStyle {
-    let template = "{msg} {wide_bar} {percent:>3} %  {gone} gone, {left} left";
+    let template = "{msg} {wide_bar} {percent:>3} %  {gone} elapsed, {left} left";
     ProgressStyle::with_template(template)
-        .expect("a template that was tried")
+        .expect("the template is valid")
         .progress_chars("━╸ ")
         .with_key("gone", |state: &ProgressState, out: &mut dyn fmt::Write| {
-            // A bar that cannot be written is not there to complain on.
+            // A write error cannot be reported from here.
             let _ = out.write_str(&rough(state.elapsed()));
         })
         .with_key("left", |state: &ProgressState, out: &mut dyn fmt::Write| {
@@ -84,7 +84,7 @@ fn style() -> ProgressStyle {
         })
 }
 
-/// Nobody knows before anything was done.
+/// Formats the remaining time, which is unknown until there is some progress.
 fn left(position: u64, estimate: Duration) -> String {
     if position == 0 {
         "?".to_owned()
@@ -100,7 +100,7 @@ impl Drop for Progress {
 }
 
 impl Share<'_> {
-    /// The run is so far, 0 to 1. A run that falls back stays where it was.
+    /// Sets the run's progress, from 0 to 1. The bar never moves backwards.
     pub(super) fn reached(&mut self, part: f64) {
         let parts = ((part * PARTS as f64) as u64).min(PARTS);
         let more = parts.saturating_sub(self.parts);
@@ -110,7 +110,7 @@ impl Share<'_> {
         }
     }
 
-    /// The run is over.
+    /// Marks the run as finished.
     pub(super) fn finished(mut self) {
         self.reached(1.0);
         let finished = self.progress.finished.fetch_add(1, Ordering::Relaxed) + 1;

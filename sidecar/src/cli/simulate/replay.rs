@@ -1,4 +1,4 @@
-//! One seed alone, and what happened when.
+//! `--replay`: runs one seed and prints a timeline.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,23 +13,23 @@ use super::results::plural;
 use crate::cli::table::{Cell, Look, Tone};
 use crate::settings::human;
 
-/// Lines of the trace that are shown when something did not hold.
+/// How many lines of the trace are shown after a violation.
 const TRACE_LINES: usize = 20;
 
-/// Members that are named when something happens to many at once.
+/// The maximum number of names listed for a fault that affects many members.
 const NAMED: usize = 4;
 
-/// Lines that are shown at most, and occurrences of a step that are looked at.
+/// The maximum number of timeline lines, and of repetitions of one step.
 const LINES: usize = 200;
 
-/// What is known of one run.
+/// The result of a replayed run.
 pub(super) struct Replay {
     pub(super) outcome: Outcome,
-    /// The last things that happened in it.
+    /// The last lines of its trace.
     trace: Vec<String>,
 }
 
-/// Runs one seed on this thread, with a bar on a terminal's standard error.
+/// Runs one seed on this thread, with a progress bar if standard error is a terminal.
 pub(super) fn run(mut job: Job<'_>) -> Result<Replay, ScenarioError> {
     job.options.trace_lines = TRACE_LINES;
     let progress = Progress::on_terminal(&job.scenario.name, 1);
@@ -46,7 +46,7 @@ pub(super) fn run(mut job: Job<'_>) -> Result<Replay, ScenarioError> {
     })
 }
 
-/// One line of the story.
+/// One line of the timeline.
 struct Line {
     at: Duration,
     text: String,
@@ -54,7 +54,7 @@ struct Line {
 }
 
 impl Replay {
-    /// The story, with an empty line before each part of it.
+    /// The timeline, any violations with the end of the trace, and the trace hash.
     pub(super) fn lines(&self, scenario: &Scenario, look: Look) -> Vec<String> {
         let mut story = Vec::new();
         for (number, step) in scenario.steps.iter().enumerate() {
@@ -62,16 +62,16 @@ impl Replay {
         }
         self.tell_fates(&mut story);
         let end = match scenario.agree_within {
-            Some(_) => "the end: whatever is still wrong is made well",
-            None => "the end",
+            Some(_) => "end of the measured phase; all faults are cleared",
+            None => "end of the measured phase",
         };
         story.push(Line::new(self.outcome.measured, end, Tone::Faint));
         if let Some(after) = self.outcome.agreed_after {
-            let text = format!("all agree (+{})", seconds(after));
+            let text = format!("all members agree (+{})", seconds(after));
             story.push(Line::new(self.outcome.measured + after, text, Tone::Good));
         }
         story.sort_by_key(|line| line.at);
-        let heading = "What happened, in seconds from the start of the measured part";
+        let heading = "Timeline, in seconds since the start of the measured phase";
         let mut lines = vec![
             String::new(),
             look.paint(heading, Tone::Strong),
@@ -79,14 +79,14 @@ impl Replay {
         ];
         lines.extend(story.iter().take(LINES).map(|line| line.shown(look)));
         if story.len() > LINES {
-            lines.push(format!("and {} lines more", story.len() - LINES));
+            lines.push(format!("and {} more lines", story.len() - LINES));
         }
         for violation in &self.outcome.violations {
             let text = format!("violated: {}", described(violation));
             lines.push(look.line(&[Cell::new(text, Tone::Bad)]));
         }
         if !self.outcome.violations.is_empty() {
-            let heading = "The last lines of the trace, in time from the first start";
+            let heading = "The last lines of the trace, timed from the start of the first member";
             lines.extend([
                 String::new(),
                 look.paint(heading, Tone::Strong),
@@ -101,7 +101,7 @@ impl Replay {
         lines.push(String::new());
         let hash = self.outcome.trace_hash;
         lines.push(format!(
-            "Trace hash {hash:016x}: equal hashes are equal runs, on any machine."
+            "Trace hash {hash:016x} (identical runs have the same hash on every machine)"
         ));
         lines
     }
@@ -117,13 +117,14 @@ impl Replay {
             story.push(Line::new(at, text, Tone::Strong));
             let over = step.lasts.map(|lasts| at.saturating_add(lasts));
             if let Some(over) = over.filter(|over| *over <= end && step.spacing.is_zero()) {
-                let text = format!("step {}: {} is over", number + 1, step.what.as_str());
+                let text = format!("step {}: {} ends", number + 1, step.what.as_str());
                 story.push(Line::new(over, text, Tone::Faint));
             }
         }
     }
 
-    /// Members to which the same happened at the same time are told together.
+    /// Adds the faults and their detection. Members with the same fault at the same time share a
+    /// line.
     fn tell_fates(&self, story: &mut Vec<Line>) {
         let mut groups: BTreeMap<(Duration, &str), Vec<&Fate>> = BTreeMap::new();
         for fate in &self.outcome.fates {
@@ -136,7 +137,7 @@ impl Replay {
             let who = names(&fates);
             let noticed = fates.iter().filter_map(|fate| fate.first).min();
             let never = if noticed.is_none() {
-                ": nobody holds it for gone"
+                ": not detected by any member"
             } else {
                 ""
             };
@@ -144,9 +145,9 @@ impl Replay {
             story.push(Line::new(onset, text, Tone::Warning));
             if let Some(first) = noticed {
                 let text = match fates.len() {
-                    1 => format!("the first knows that {who} is gone (+{})", seconds(first)),
+                    1 => format!("first detection of {who} (+{})", seconds(first)),
                     count => format!(
-                        "the first knows of one of the {count} (+{})",
+                        "first detection of any of the {count} (+{})",
                         seconds(first)
                     ),
                 };
@@ -156,13 +157,13 @@ impl Replay {
                 fates.iter().filter_map(|fate| fate.everywhere).collect();
             if let Some(last) = everywhere.iter().max() {
                 let text = match (fates.len(), everywhere.len()) {
-                    (1, _) => format!("everybody knows that {who} is gone (+{})", seconds(*last)),
+                    (1, _) => format!("all members have detected {who} (+{})", seconds(*last)),
                     (all, known) if all == known => {
-                        format!("everybody knows of all {all} (+{})", seconds(*last))
+                        format!("all members have detected all {all} (+{})", seconds(*last))
                     }
                     (all, known) => {
                         format!(
-                            "everybody knows of {known} of the {all} (+{})",
+                            "all members have detected {known} of the {all} (+{})",
                             seconds(*last)
                         )
                     }
@@ -193,23 +194,23 @@ fn names(fates: &[&Fate]) -> String {
     }
 }
 
-/// `crash of 3 members, one each 5s, for 10s`.
+/// Describes a step, such as `crash of 3 members, one every 5s, for 10s`.
 fn step_in_words(step: &Step) -> String {
     let whom = whom_in_words(&step.whom);
     let mut text = match &step.what {
-        Fault::Network(_) => "the network is another one".to_owned(),
+        Fault::Network(_) => "the network changes".to_owned(),
         Fault::Starve(late) => format!("starve {whom} by up to {}", human(*late)),
         Fault::Loss { incoming, outgoing } => format!(
-            "{whom} lose {}% of what comes in and {}% of what goes out",
+            "{whom} lose {}% of incoming and {}% of outgoing packets",
             incoming * 100.0,
             outgoing * 100.0
         ),
         Fault::Partition => format!("partition between {whom} and the rest"),
-        Fault::Cut(Whom::All) => format!("nothing gets from {whom} to anybody"),
-        Fault::Cut(others) => format!("nothing gets from {whom} to {}", whom_in_words(others)),
-        Fault::PartialPartition(Whom::All) => format!("nothing gets between {whom} and anybody"),
+        Fault::Cut(Whom::All) => format!("no traffic from {whom} to any member"),
+        Fault::Cut(others) => format!("no traffic from {whom} to {}", whom_in_words(others)),
+        Fault::PartialPartition(Whom::All) => format!("no traffic between {whom} and any member"),
         Fault::PartialPartition(others) => {
-            format!("nothing gets between {whom} and {}", whom_in_words(others))
+            format!("no traffic between {whom} and {}", whom_in_words(others))
         }
         Fault::ResetStreams => format!("the streams of {whom} are reset"),
         Fault::ClockRate(ppm) => {
@@ -233,7 +234,7 @@ fn step_in_words(step: &Step) -> String {
         | Fault::Join) => format!("{} of {whom}", what.as_str()),
     };
     if !step.spacing.is_zero() {
-        text.push_str(&format!(", one each {}", human(step.spacing)));
+        text.push_str(&format!(", one every {}", human(step.spacing)));
     }
     if let Some(lasts) = step.lasts {
         text.push_str(&format!(", for {}", human(lasts)));
@@ -243,10 +244,10 @@ fn step_in_words(step: &Step) -> String {
 
 fn whom_in_words(whom: &Whom) -> String {
     match whom {
-        Whom::All => "all".to_owned(),
+        Whom::All => "all members".to_owned(),
         Whom::Named(names) => names.join(", "),
         Whom::Some(count) => plural(*count, "member"),
-        Whom::Share(part) => format!("{}% of all", (part * 1000.0).round() / 10.0),
+        Whom::Share(part) => format!("{}% of the members", (part * 1000.0).round() / 10.0),
     }
 }
 

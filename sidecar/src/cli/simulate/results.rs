@@ -1,36 +1,35 @@
-//! What the table, the JSON document and the report are made from.
+//! The results from which the table, the JSON document and the SVG report are generated.
 
 use muster_swim::Config;
 use muster_swim::sim::scenario::{Outcome, Scenario, Summary};
 
 use crate::settings::{self, Preset};
 
-/// Runs of one scenario, with one set of settings or with two side by side.
+/// The runs of one scenario, with one set of settings or with two that are compared.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Results<'a> {
-    /// What was simulated; its own `config` does not count.
+    /// The scenario. Its `config` is ignored, because each column has its own.
     pub(super) scenario: &'a Scenario,
-    /// In the order of the runs; the same for every column.
+    /// The seeds in the order of the runs, the same for every column.
     pub(super) seeds: &'a [u64],
-    /// One, or two that are compared.
+    /// One column, or two with `--compare`.
     pub(super) columns: &'a [Column<'a>],
 }
 
-/// What came of the runs with one set of settings.
+/// The results for one set of settings.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Column<'a> {
-    /// What it is called: `default`, the name of a settings file.
+    /// The heading, such as `default` or the name of a settings file.
     pub(super) name: &'a str,
-    /// The settings.
     pub(super) config: &'a Config,
-    /// All runs together.
+    /// The statistics over all runs.
     pub(super) summary: &'a Summary,
-    /// Each run by itself, in the order of the seeds.
+    /// The individual runs, in the order of the seeds.
     pub(super) outcomes: &'a [Outcome],
 }
 
 impl Results<'_> {
-    /// Who and what: `lossy: 100 members, 60s, seeds 1 to 10`.
+    /// For example `lossy: 100 members, 1m, seeds 1 to 10`.
     pub(super) fn title(&self) -> String {
         let (name, members) = (&self.scenario.name, self.scenario.members);
         let duration = humantime::format_duration(self.scenario.duration);
@@ -39,7 +38,7 @@ impl Results<'_> {
     }
 }
 
-/// `seed 7`, `seeds 1 to 10`, or how many.
+/// `seed 7`, `seeds 1 to 10`, or their number if they are not consecutive.
 fn seeds(seeds: &[u64]) -> String {
     match seeds {
         [] => "no seed".to_owned(),
@@ -61,8 +60,8 @@ pub(super) fn plural(count: usize, noun: &str) -> String {
     format!("{count} {noun}{ending}")
 }
 
-/// Settings as the preset that they are nearest to and what differs from it:
-/// `preset lan with period 2s, rings 2`.
+/// Describes settings as the closest preset and the differences from it: `preset lan with period
+/// 2s, rings 2`.
 pub(super) fn described(config: &Config) -> String {
     let nearest = presets()
         .into_iter()
@@ -76,14 +75,14 @@ pub(super) fn described(config: &Config) -> String {
     }
 }
 
-/// Those of agents, then those of the papers.
+/// The agent's presets, then those of the papers.
 fn presets() -> Vec<(&'static str, Config)> {
     let all = Preset::ALL.into_iter().chain(Preset::PAPERS);
     all.map(|preset| (preset.as_str(), preset.config()))
         .collect()
 }
 
-/// The settings that `preset` has otherwise, each with its value.
+/// The settings that differ from `preset`, each with its value.
 fn differences(config: &Config, preset: &Config) -> Vec<String> {
     let (ours, theirs) = (settings::of_protocol(config), settings::of_protocol(preset));
     let mut differing: Vec<String> = ours
@@ -93,7 +92,7 @@ fn differences(config: &Config, preset: &Config) -> Vec<String> {
         .map(|((name, value), _)| format!("{name} {value}"))
         .collect();
     if config.parts != preset.parts {
-        differing.push("other parts".to_owned());
+        differing.push("other protocol components".to_owned());
     }
     differing
 }

@@ -1,4 +1,4 @@
-//! The report: one page of SVG.
+//! Writes the SVG report.
 
 use std::fs;
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use crate::cli::Failure;
 mod page;
 mod panels;
 
-/// Whether [`write_svg`] will be able to write there, to be asked before the runs.
+/// Checks that [`write_svg`] will be able to write to `path`. Call this before the runs.
 pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
     let checked = match place_of(path) {
         Place::Beside(target) => temporary_beside(&target).map(drop),
@@ -21,7 +21,7 @@ pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
     checked.map_err(|error| cannot_write(path, &error))
 }
 
-/// Writes the report, whole or not at all: a file that is there is replaced at once.
+/// Writes the report. An existing file is replaced atomically.
 pub(super) fn write_svg(path: &Path, results: &Results<'_>) -> Result<(), Failure> {
     let svg = page::draw(results)
         .map_err(|error| Failure::Message(format!("cannot draw the report: {error}")))?;
@@ -32,11 +32,11 @@ pub(super) fn write_svg(path: &Path, results: &Results<'_>) -> Result<(), Failur
     written.map_err(|error| cannot_write(path, &error))
 }
 
-/// How a file can be written.
+/// How to write to a path.
 enum Place {
-    /// Beside it and then renamed: the file itself, with links followed.
+    /// Write a temporary file and rename it to this path, which has symbolic links resolved.
     Beside(PathBuf),
-    /// A device or a pipe, which must not be replaced.
+    /// Write directly, because the path is a device or a pipe that must not be replaced.
     Into,
 }
 
@@ -55,7 +55,7 @@ fn replace(path: &Path, text: &str) -> io::Result<()> {
     Ok(())
 }
 
-/// With the rights that any new file has.
+/// Creates a temporary file next to `path`, with the normal permissions of a new file.
 fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
     if path.is_dir() {
         return Err(io::ErrorKind::IsADirectory.into());
@@ -71,8 +71,7 @@ fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
 fn cannot_write(path: &Path, error: &io::Error) -> Failure {
     let path = path.display();
     Failure::Message(format!(
-        "cannot write the report to {path}: {error}; give --svg a file in a folder that you may \
-         write to"
+        "cannot write the report to {path}: {error}; pass --svg a path in a writable directory"
     ))
 }
 

@@ -1,4 +1,5 @@
-//! The table for people: one number a line, with one column or with two and their ratio.
+//! The text output of `muster simulate`: one figure per row, in one column or in two with their
+//! ratio.
 
 use std::time::Duration;
 
@@ -10,10 +11,11 @@ use crate::cli::table::{Cell, Look, Table, Tone, shorten};
 
 use super::results::Results;
 
-/// From so many samples on, one in a thousand means something.
+/// The number of samples from which the 99.9th percentile is meaningful.
 const MANY: usize = 1000;
 
-/// A name of a column is cut at this width, so that two columns and a ratio fit 80.
+/// Column names are truncated to this width, so that two columns and a ratio fit into 80
+/// characters.
 const NAME_WIDTH: usize = 12;
 
 /// Writes the table to standard output.
@@ -21,7 +23,7 @@ pub(super) fn print_table(results: &Results<'_>) -> Result<(), Failure> {
     say_lines(&lines(results, Look::of_stdout()))
 }
 
-/// The 99.9 % of a spread that has enough samples for it.
+/// The 99.9th percentile, if there are enough samples.
 pub(super) fn many_quantile(spread: &Spread) -> Option<Duration> {
     let many = spread.count() >= MANY;
     many.then(|| spread.quantile(0.999)).flatten()
@@ -60,7 +62,7 @@ fn lines(results: &Results<'_>, look: Look) -> Vec<String> {
         .collect()
 }
 
-/// What the columns are called: with their numbers where one could be taken for the other.
+/// The column headings. They are numbered if they would be equal after truncation.
 fn column_names(results: &Results<'_>) -> impl Iterator<Item = String> {
     let names = results.columns.iter().map(|column| column.name);
     let short: Vec<String> = names.map(|name| shorten(name, NAME_WIDTH)).collect();
@@ -74,17 +76,16 @@ fn column_names(results: &Results<'_>) -> impl Iterator<Item = String> {
     })
 }
 
-/// One line.
+/// One row of the table.
 struct Row {
-    /// With the unit in brackets, where there is one.
+    /// The label, with any unit in parentheses.
     label: &'static str,
-    /// `None`: there is nothing to say.
+    /// Extracts the figure, or `None` if there is no data.
     number: fn(&Summary) -> Option<f64>,
-    /// Digits after the point.
     decimals: usize,
-    /// Whether it should be 0.
+    /// Whether a value above 0 is highlighted as a problem.
     wrong: bool,
-    /// Whether it is left out where there is nothing to say.
+    /// Whether the row is omitted if no column has data.
     only_if_known: bool,
 }
 
@@ -99,7 +100,7 @@ impl Row {
         }
     }
 
-    /// A number of things that are counted.
+    /// A count.
     const fn count(label: &'static str, number: fn(&Summary) -> Option<f64>) -> Row {
         Row::new(label, 0, number)
     }
@@ -109,7 +110,7 @@ impl Row {
         Row::new(label, 3, number)
     }
 
-    /// A number of things that should not be.
+    /// A count that should be 0.
     const fn wrong(label: &'static str, number: fn(&Summary) -> Option<f64>) -> Row {
         Row {
             wrong: true,
@@ -117,7 +118,7 @@ impl Row {
         }
     }
 
-    /// A time that only many samples tell.
+    /// A time that is shown only if there are enough samples.
     const fn rare(label: &'static str, number: fn(&Summary) -> Option<f64>) -> Row {
         Row {
             only_if_known: true,
@@ -149,7 +150,7 @@ fn shown(number: Option<f64>, decimals: usize) -> String {
     }
 }
 
-/// How many times as large the second one is.
+/// The ratio of `after` to `before`.
 fn ratio(before: Option<f64>, after: Option<f64>) -> String {
     match (before, after) {
         (Some(before), Some(after)) if before > 0.0 => format!("{:.2}", after / before),
@@ -161,40 +162,44 @@ fn seconds(duration: Option<Duration>) -> Option<f64> {
     duration.map(|duration| duration.as_secs_f64())
 }
 
-/// A number of a run, which there is not without a run.
+/// Returns `number`, or `None` if there were no runs.
 fn of_runs(summary: &Summary, number: impl Into<f64>) -> Option<f64> {
     (summary.runs > 0).then(|| number.into())
 }
 
-/// A number of those that were hurt.
+/// Returns `number`, or `None` if no member had a fault.
 fn of_hurt(summary: &Summary, number: impl Into<f64>) -> Option<f64> {
     (summary.hurt > 0).then(|| number.into())
 }
 
 const GROUPS: &[(&str, &[Row])] = &[
-    ("Start", START),
-    ("Detection of hurt members, from the onset", DETECTION),
-    ("Mistakes, in all runs together", MISTAKES),
+    ("Startup", START),
+    ("Detection of faults, from their onset", DETECTION),
+    ("False positives, total of all runs", MISTAKES),
     ("Cost", COST),
-    ("What a member saw of others coming and going", VIEWS),
+    ("Membership changes seen by one member", VIEWS),
     ("At the end", END),
 ];
 
 const START: &[Row] = &[
     Row::count("runs", |s| Some(s.runs as f64)),
-    Row::count("runs in which all found each other", |s| {
+    Row::count("runs in which all members joined", |s| {
         of_runs(s, s.settled as f64)
     }),
-    Row::time("all knew all, median (s)", |s| seconds(s.settling.median())),
-    Row::time("all knew all, worst (s)", |s| seconds(s.settling.worst())),
+    Row::time("time until all joined, median (s)", |s| {
+        seconds(s.settling.median())
+    }),
+    Row::time("time until all joined, worst (s)", |s| {
+        seconds(s.settling.worst())
+    }),
 ];
 
 const DETECTION: &[Row] = &[
-    Row::count("times a member was hurt", |s| of_runs(s, s.hurt as f64)),
-    Row::count("noticed by at least one member", |s| {
+    Row::count("member faults", |s| of_runs(s, s.hurt as f64)),
+    Row::count("detected by at least one member", |s| {
         of_hurt(s, s.first.count() as f64)
     }),
-    Row::count("noticed by every member", |s| {
+    Row::count("detected by every member", |s| {
         of_hurt(s, s.everywhere.count() as f64)
     }),
     Row::time("first member, median (s)", |s| seconds(s.first.median())),
@@ -219,19 +224,19 @@ const DETECTION: &[Row] = &[
 
 const MISTAKES: &[Row] = &[
     Row::wrong("false deaths", |s| of_runs(s, s.false_deaths as f64)),
-    Row::wrong("false deaths told by healthy members", |s| {
+    Row::wrong("false deaths reported by healthy members", |s| {
         of_runs(s, s.false_deaths_at_healthy as f64)
     }),
     Row::count("false suspicions", |s| {
         of_runs(s, s.false_suspicions as f64)
     }),
-    Row::count("well members held unreachable by one", |s| {
+    Row::count("false unreachable hints", |s| {
         of_runs(s, s.false_hints as f64)
     }),
-    Row::count("deaths of hurt members that lived", |s| {
+    Row::count("deaths of faulty but live members", |s| {
         of_runs(s, s.deaths_of_hurt as f64)
     }),
-    Row::count("deaths of one hurt member, most", |s| {
+    Row::count("deaths of one faulty member, most", |s| {
         of_hurt(s, s.deaths_worst)
     }),
 ];
@@ -260,7 +265,7 @@ const COST: &[Row] = &[
 const VIEWS: &[Row] = &[
     Row::count("changes, median", |s| of_runs(s, s.changes.0)),
     Row::count("changes, most", |s| of_runs(s, s.changes.1)),
-    Row::count("different sizes of the membership, most", |s| {
+    Row::count("distinct cluster sizes, most", |s| {
         of_runs(s, s.sizes as f64)
     }),
 ];
@@ -270,16 +275,16 @@ const END: &[Row] = &[
         of_runs(s, s.health.0)
     }),
     Row::count("health score, worst", |s| of_runs(s, s.health.1)),
-    Row::time("faults over until all agreed, median (s)", |s| {
+    Row::time("time to agree after faults, median (s)", |s| {
         seconds(s.agreed_after.median())
     }),
-    Row::time("faults over until all agreed, worst (s)", |s| {
+    Row::time("time to agree after faults, worst (s)", |s| {
         seconds(s.agreed_after.worst())
     }),
-    Row::wrong("runs in which they did not agree", |s| {
+    Row::wrong("runs that ended without agreement", |s| {
         of_runs(s, s.disagreeing as f64)
     }),
-    Row::count("runs left without a quorum", |s| {
+    Row::count("runs that ended without quorum", |s| {
         of_runs(s, s.without_quorum as f64)
     }),
     Row::wrong("violations of what must hold", |s| {

@@ -13,7 +13,7 @@ struct Line {
 
 fn args(line: &str) -> SimulateArgs {
     let words = ["simulate"].into_iter().chain(line.split_whitespace());
-    Line::try_parse_from(words).expect("all are known").args
+    Line::try_parse_from(words).expect("valid arguments").args
 }
 
 fn summary(violations: usize) -> Summary {
@@ -38,7 +38,7 @@ fn violations_are_told_with_their_seeds_and_how_to_see_the_first_again() {
     let failure = end(&args("crash -n 5"), MINUTE, Ok(()), &[summary(7)]).expect_err("seven");
     assert_eq!(
         failure.to_string(),
-        "7 violations of what must hold:\n  \
+        "7 violations of safety or liveness properties:\n  \
          seed 1: healing at n3: it does not agree\n  \
          seed 2: healing at n3: it does not agree\n  \
          seed 3: healing at n3: it does not agree\n  \
@@ -47,17 +47,17 @@ fn violations_are_told_with_their_seeds_and_how_to_see_the_first_again() {
          and 2 more\n  \
          healing means: All running members agree on the membership in bounded time after the \
          faults end.\n\
-         what happened in the first: muster simulate crash --members=5 --replay=1"
+         to replay the first: muster simulate crash --members=5 --replay=1"
     );
     let args = args("crash --rings 2 --compare b.toml");
     let failure = end(&args, MINUTE, Ok(()), &[summary(0), summary(1)]).expect_err("one");
     assert_eq!(
         failure.to_string(),
-        "1 violation of what must hold with the settings of b.toml:\n  \
+        "1 violation of safety or liveness properties with the settings of b.toml:\n  \
          seed 1: healing at n3: it does not agree\n  \
          healing means: All running members agree on the membership in bounded time after the \
          faults end.\n\
-         what happened in the first: muster simulate crash --duration=1m --config=b.toml \
+         to replay the first: muster simulate crash --duration=1m --config=b.toml \
          --replay=1"
     );
 }
@@ -70,8 +70,8 @@ fn a_violation_counts_also_when_nobody_reads_the_table() {
         failure,
         Failure::Simulate(SimulateError::Violated(_))
     ));
-    let failure =
-        end(&args, MINUTE, Err(Failure::ReaderGone), &[summary(0)]).expect_err("as it was");
+    let failure = end(&args, MINUTE, Err(Failure::ReaderGone), &[summary(0)])
+        .expect_err("the error is passed through");
     assert!(matches!(failure, Failure::ReaderGone));
     assert!(end(&args, MINUTE, Ok(()), &[summary(0)]).is_ok());
 }

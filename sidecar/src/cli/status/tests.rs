@@ -14,7 +14,7 @@ const STATUS: &str = r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"inca
              "dropped":{"cluster":3}}}"#;
 
 fn status() -> Status {
-    serde_json::from_str(STATUS).expect("a status as the API gives it")
+    serde_json::from_str(STATUS).expect("valid status JSON")
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn the_card_says_who_it_is_and_how_it_fares() {
             "  coordinator n2, epoch 3",
             "  view        17 of history 00000000000000ab0000",
             "  members     7: 4 alive, 1 suspect, 2 dead",
-            "  health      2 of 8, slow at times: it waits longer before it blames others",
+            "  health      2 of 8, occasionally slow, so it waits longer before it suspects others",
             "  agent       muster 0.1.0, pid 99, up 3m 12s",
             "  instance    17, incarnation 2",
             "  table       digest 00000000000000ab",
@@ -78,10 +78,10 @@ fn what_is_wrong_with_the_agreement_is_on_the_card() {
     assert_eq!(
         lines[5..7],
         [
-            "  conflict    a cluster of the same name was met and is kept apart, history \
-             00000000000000cd0000",
-            "  memory      saving failed: this member votes no more until it is restarted; see its \
-             log",
+            "  conflict    found a separate cluster with the same name and history \
+             00000000000000cd0000; dissolve one of the two",
+            "  storage     a write to the data directory failed; this member does not vote until \
+             it is restarted (see its log)",
         ]
     );
 }

@@ -21,7 +21,7 @@ const NOT_FOUND: u8 = 127;
 /// And for one that cannot be run.
 const NOT_RUN: u8 = 126;
 
-/// So much of a file the kernel looks at to tell what it is (`BINPRM_BUF_SIZE`).
+/// How much of a file the kernel reads to identify its format (`BINPRM_BUF_SIZE`).
 const HEAD: u64 = 256;
 
 /// Runs scripts that name no interpreter, as `execvp` has it.
@@ -217,7 +217,7 @@ mod tests {
 
     #[test]
     fn what_runs_a_file_is_told_by_its_head() {
-        let folder = tempfile::tempdir().expect("a folder");
+        let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("job");
         let interpreter = |path: &str| Runner::Interpreter(path.into());
         for (content, runner) in [

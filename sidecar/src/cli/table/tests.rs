@@ -116,7 +116,7 @@ fn shortening_marks_what_is_missing() {
     assert_eq!(shorten("abcd", 3), "ab…");
     assert_eq!(shorten("abcd", 1), "…");
     assert_eq!(shorten("abcd", 0), "");
-    // A character of two columns does not fit beside the mark.
+    // A double-width character does not fit next to the ellipsis.
     assert_eq!(shorten("日本", 3), "日…");
     assert_eq!(shorten("日本語", 4), "日…");
 }

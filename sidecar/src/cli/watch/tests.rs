@@ -114,6 +114,6 @@ fn only_events_are_counted() {
     assert_eq!(ends, [false, false, true]);
     assert!(
         !was_last(&dead(), &mut None),
-        "without a count there is no last one"
+        "without --count, no event is the last"
     );
 }

@@ -1,14 +1,14 @@
-//! The settings of the protocol alone.
+//! Tests of loading only the protocol settings.
 
 use super::*;
 
-/// Settings of the protocol from flags, an agent's file and a table of a file, lowest last.
+/// Merges flags, an agent's file and a scenario's table, in descending order of priority.
 fn protocol(arguments: &[&str], file: Option<&str>, table: &str) -> Result<Config, String> {
     let mut problems = Vec::new();
     let command = ProtocolFlags::augment_args(Command::new("x").no_binary_name(true));
     let matches = command.try_get_matches_from(arguments);
-    let flags = ProtocolFlags::from_arg_matches(&matches.expect("flags that clap knows"));
-    let flags = protocol_of_flags(&flags.expect("taken as they are"));
+    let flags = ProtocolFlags::from_arg_matches(&matches.expect("valid flags"));
+    let flags = protocol_of_flags(&flags.expect("valid flags"));
     let written = file.map(file_of);
     let path = written.as_ref().map(|file| file.path().to_owned());
     let file = path
@@ -38,7 +38,7 @@ fn the_protocol_alone_takes_its_settings_from_the_same_sources() {
         indirect_probes: 2,
         ..Config::local()
     };
-    assert_eq!(config.expect("all of it is allowed"), expected);
+    assert_eq!(config.expect("valid settings"), expected);
 }
 
 #[test]
@@ -69,10 +69,10 @@ fn the_protocol_alone_ignores_what_is_an_agents_in_an_agents_file_and_refuses_it
         problems,
         [
             "muster.toml:1:1: unknown setting \"ring\", did you mean \"rings\"?",
-            "muster.toml:2:10: period is 4, allowed is 100ms to 1m, written like \"500ms\" or \
-             \"1m 30s\"",
-            "x.toml:1:1: name is a setting of one agent; only those of the protocol can be here",
-            &format!("x.toml:2:9: rings is 99, allowed is {allowed}"),
+            "muster.toml:2:10: period is 4, but must be 100ms to 1m, with a unit as in \"500ms\" \
+             or \"1m 30s\"",
+            "x.toml:1:1: name is a per-agent setting; only protocol settings are allowed here",
+            &format!("x.toml:2:9: rings is 99, but must be {allowed}"),
         ]
     );
 }

@@ -1,4 +1,4 @@
-//! A key, or an address that nobody else can reach.
+//! Tests of the encryption settings: an agent needs a key, or a loopback address.
 
 use super::load;
 
@@ -45,7 +45,7 @@ fn a_key_where_its_file_belongs_is_refused_and_not_said_again() {
             (by_flag, "--key-file: "),
             (by_variable, "MUSTER_KEY_FILE: "),
         ] {
-            let text = given.expect_err("it is no file").to_string();
+            let text = given.expect_err("a key is not a path").to_string();
             assert!(text.contains(place) && text.contains("mode 0600"), "{text}");
             assert!(!text.contains(&secret[..20]), "{text}");
         }
@@ -59,7 +59,8 @@ fn a_key_where_its_file_belongs_is_refused_and_not_said_again() {
 
 #[test]
 fn a_variable_that_may_have_a_key_is_warned_of() {
-    let doubts = |variables: &[(&str, &str)]| load(&[], variables).expect("allowed").doubts();
+    let doubts =
+        |variables: &[(&str, &str)]| load(&[], variables).expect("valid settings").doubts();
     assert!(doubts(&[("MUSTER_KEY", "")]).is_empty());
     for name in [
         "MUSTER_KEY",
@@ -68,7 +69,7 @@ fn a_variable_that_may_have_a_key_is_warned_of() {
         "MUSTER_ENCRYPT",
     ] {
         let found = doubts(&[(name, "anything")]);
-        assert!(found.len() == 1 && found[0].contains("no such variable is read"));
+        assert!(found.len() == 1 && found[0].contains("ignores these variables"));
     }
 }
 

@@ -1,12 +1,12 @@
-//! Values as people write them, in env files and in TOML.
+//! Tests of common variations and mistakes in env files and TOML.
 
 use muster_swim::limits;
 
 use super::{Settings, SettingsError, TABLE, file_of, load, load_file, unread};
 
-/// What is doubted about settings that are taken.
+/// The warnings for these variables, which must be valid.
 fn doubts(variables: &[(&str, &str)]) -> String {
-    let settings = load(&[], variables).expect("nothing is refused");
+    let settings = load(&[], variables).expect("valid settings");
     settings.doubts().join("\n")
 }
 
@@ -16,14 +16,14 @@ fn what_an_env_file_leaves_in_a_value_is_doubted_and_kept() {
         ("MUSTER_NAME", "\"web-1\"", "quotes"),
         ("MUSTER_NAME", "'web-1'", "quotes"),
         ("MUSTER_DATA_DIR", "/data\r", "a carriage return"),
-        ("MUSTER_KEY_FILE", " /keys", "space at an end"),
-        ("MUSTER_TAGS", "role = worker", "space at an end"),
-        ("MUSTER_TAGS", "role= worker", "space at an end"),
+        ("MUSTER_KEY_FILE", " /keys", "leading or trailing space"),
+        ("MUSTER_TAGS", "role = worker", "leading or trailing space"),
+        ("MUSTER_TAGS", "role= worker", "leading or trailing space"),
         ("MUSTER_TAGS", "\"role=worker,zone=a\"", "quotes"),
         ("MUSTER_TAGS", "role=\"worker\"", "quotes"),
     ] {
         let doubts = doubts(&[(variable, value)]);
-        let expected = format!(" with {words}, which counts as a part of it");
+        let expected = format!(" with {words}, which is treated as part of the value");
         assert!(
             doubts.starts_with(variable) && doubts.contains(&expected),
             "{variable}={value:?}: {doubts:?}"
@@ -48,9 +48,9 @@ fn what_is_refused_for_its_ends_is_told_with_them() {
             "web-1\r",
             "\"web-1\\r\" with a carriage return",
         ),
-        ("MUSTER_EXPECT", "\"3\"", "with quotes, allowed is 1 to"),
+        ("MUSTER_EXPECT", "\"3\"", "with quotes, but must be 1 to"),
     ] {
-        let error = load(&[], &[(variable, value)]).expect_err("it cannot be taken");
+        let error = load(&[], &[(variable, value)]).expect_err("an invalid value");
         assert!(error.to_string().contains(words), "{error}");
     }
 }
@@ -58,7 +58,7 @@ fn what_is_refused_for_its_ends_is_told_with_them() {
 #[test]
 fn a_number_or_a_switch_in_quotes_is_what_it_says() {
     let text = "expect = \"3\"\nvoters = \"5\"\nevent_buffer = \"100\"\nnon_voting = \"true\"\n";
-    let settings = load_file(text).expect("all of it is clear");
+    let settings = load_file(text).expect("valid settings");
     assert_eq!((settings.swim.expect, settings.swim.voters), (3, 5));
     assert_eq!((settings.event_buffer, settings.non_voting), (100, true));
 }
@@ -74,7 +74,7 @@ fn of_many_seeds_the_first_are_tried() {
     let settings = load(&[], &[("MUSTER_JOIN", &more)]).expect("one that answers is enough");
     assert_eq!(settings.seeds, seeds(most));
     let expected = format!(
-        "join names {} members: only the first {most} are tried",
+        "join lists {} seeds, but only the first {most} are tried",
         most + 6
     );
     assert_eq!(settings.doubts(), [expected]);
@@ -83,7 +83,7 @@ fn of_many_seeds_the_first_are_tried() {
 #[test]
 fn who_joins_other_hosts_and_can_be_reached_by_none_is_warned() {
     let doubted = |flags: &[&str]| {
-        let doubts = load(flags, &[]).expect("allowed").doubts();
+        let doubts = load(flags, &[]).expect("valid settings").doubts();
         doubts.iter().any(|doubt| doubt.contains("--bind 0.0.0.0"))
     };
     assert!(doubted(&["--join", "db1"]) && doubted(&["--join", "localhost,10.0.0.2:1"]));
@@ -110,7 +110,7 @@ fn the_socket_of_a_file_is_found_whatever_else_is_wrong_there() {
     assert_eq!(super::socket_of_file(file_of("rings = 3").path()), None);
 }
 
-/// Loads as an agent that finds just these variables.
+/// Loads the settings as an agent does whose environment has only these variables.
 fn load_among(flags: &[&str], variables: &[(&str, &str)]) -> Result<Settings, SettingsError> {
     let all = variables
         .iter()
@@ -128,7 +128,8 @@ fn a_variable_that_nobody_reads_is_told_with_the_one_that_was_meant() {
         ("MUSTER_CONFG", ", did you mean \"MUSTER_CONFIG\"?"),
         ("MUSTER_FAVOURITE_COLOUR", ""),
     ] {
-        let settings = load_among(&[], &[(variable, "x")]).expect("it stops no agent");
+        let settings =
+            load_among(&[], &[(variable, "x")]).expect("an unknown variable is not an error");
         let expected = format!("{variable}: unknown variable \"{variable}\"{meant}");
         assert_eq!(settings.doubts(), [expected]);
     }
@@ -163,7 +164,7 @@ fn what_others_set_by_themselves_is_neither_a_setting_nor_doubted() {
         ("MUSTER_EMPTY", ""),
         ("MUSTER_APP", "web"),
     ];
-    let settings = load_among(&[], &service).expect("they say nothing to an agent");
+    let settings = load_among(&[], &service).expect("they are ignored");
     assert!(settings.doubts().is_empty(), "{:?}", settings.doubts());
     let taken = TABLE
         .iter()
@@ -183,17 +184,17 @@ fn a_seed_without_a_port_has_the_usual_one() {
         let settings = load(&["--join", given], &[]).expect("a seed");
         assert_eq!(settings.seeds, [seed], "{given}");
     }
-    // Whether the last group of a bare IPv6 address is its port nobody can tell.
+    // In an IPv6 address without brackets, the last group could also be a port.
     for none in ["7946", ":7946", "db1:", "db1:0", "2001:db8::5:7946", "db 1"] {
         let error = load(&["--join", none], &[]).expect_err(none).to_string();
-        assert!(error.contains("with a port or without"), "{error}");
+        assert!(error.contains("with an optional port"), "{error}");
     }
 }
 
 #[test]
 fn an_address_with_a_zone_is_named_as_such() {
-    // Other seeds may do.
-    let settings = load(&["--join", "[fe80::5%eth0]:7946,db1"], &[]).expect("one is good");
+    // The other seeds may work.
+    let settings = load(&["--join", "[fe80::5%eth0]:7946,db1"], &[]).expect("one seed is valid");
     let doubts = settings.doubts().join("\n");
     assert!(
         doubts.contains("[fe80::5%eth0]:7946 is never reached"),
@@ -215,10 +216,10 @@ fn an_address_with_a_zone_is_named_as_such() {
 fn the_examples_of_the_packaged_file_are_settings() {
     let text = include_str!("../../../deploy/muster.toml");
     assert_eq!(load_file(text).map(drop), Ok(()));
-    // A comment has a space after its `#`, an example has none.
+    // A comment has a space after its `#`, and an example does not.
     let is_example = |line: &str| line.starts_with('#') && !line.starts_with("# ");
     let lines = text.lines().filter(|line| is_example(line));
-    // Its group need not be here.
+    // The group in the example may not exist on this machine.
     let examples: Vec<String> = lines
         .map(|line| line[1..].replace("[\"muster\"]", "[\"root\"]"))
         .collect();

@@ -28,7 +28,7 @@ fn words_that_stand_alone() {
 fn mistakes_are_explained() {
     assert_eq!(
         parse("kill"),
-        Err("kill whom? For example: kill n3".to_owned())
+        Err("kill needs the name of an agent, for example: kill n3".to_owned())
     );
     assert!(parse("kil n3").is_err_and(|text| text.contains("help")));
     assert!(parse("add n7").is_err());

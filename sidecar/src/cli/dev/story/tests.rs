@@ -17,10 +17,10 @@ fn event(kind: &str, member: &str, millis: u64) -> Event {
         "zone":null,"tags":{{}},"voter":false,"self":false,"rtt_us":null}}}}"#,
         rfc3339(at(millis))
     );
-    serde_json::from_str(&json).expect("an event as the API gives it")
+    serde_json::from_str(&json).expect("valid event JSON")
 }
 
-/// The same, agreed.
+/// An event with a view and an epoch.
 fn verdict(kind: &str, member: &str, millis: u64, view: u64) -> Event {
     let mut event = event(kind, member, millis);
     (event.view, event.epoch) = (view, 2);
@@ -52,13 +52,13 @@ fn an_event_seen_by_several_is_one_entry_with_the_time_since_its_cause() {
     }
     assert_eq!(
         text(story.last(10)),
-        ["   1.052  member-unreachable  n3  after its end: n1 50, n2 52, n4 60 ms  by=n1"]
+        ["   1.052  member-unreachable  n3  after its exit: n1 50, n2 52, n4 60 ms  by=n1"]
     );
     assert_eq!(
         text(story.news()),
         [
-            "   1.052  member-unreachable  n3  after its end: n2 52 ms  by=n1",
-            "   1.060  member-unreachable  n3  seen by all 3; after its end: n1 50, n2 52, n4 60 ms",
+            "   1.052  member-unreachable  n3  after its exit: n2 52 ms  by=n1",
+            "   1.060  member-unreachable  n3  seen by all 3; after its exit: n1 50, n2 52, n4 60 ms",
         ]
     );
     assert!(story.news().is_empty());
@@ -125,8 +125,8 @@ fn a_verdict_is_told_with_its_view_and_the_time_since_its_cause() {
     assert_eq!(
         shown,
         [
-            "   1.500  member-dead         n3 view 7  after its end: n1 500, n2 502 ms ",
-            "   1.600  member-dead         n3 view 9  after its end: n1 600 ms ",
+            "   1.500  member-dead         n3 view 7  after its exit: n1 500, n2 502 ms ",
+            "   1.600  member-dead         n3 view 9  after its exit: n1 600 ms ",
         ]
     );
 }

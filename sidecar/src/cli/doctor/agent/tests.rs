@@ -9,7 +9,7 @@ fn status() -> Status {
         "version":"0.1.0","view":17,"epoch":3,"coordinator":"n2","quorum":"held","role":"voter",
         "members":{"alive":4,"suspect":1,"dead":2},"health":0,"lifecycle":"member","pid":99,
         "uptime_ms":192000,"digest":"00000000000000ab","seeds":[],"stats":{"late":3}}"#;
-    serde_json::from_str(text).expect("a status as the API gives it")
+    serde_json::from_str(text).expect("valid status JSON")
 }
 
 fn grades(findings: &[Finding]) -> Vec<(&str, Grade)> {
@@ -43,9 +43,9 @@ fn without_an_agent_it_says_where_it_looked_and_how_to_start_one() {
     assert_eq!(finding.grade, Grade::Fail);
     assert_eq!(
         finding.found,
-        "no agent answers; looked at /nowhere/muster.sock: there is no such file"
+        "no agent answers; tried these sockets: /nowhere/muster.sock: no such file"
     );
-    assert!(finding.advice.expect("some").contains("`muster agent`"));
+    assert!(finding.advice.expect("advice").contains("`muster agent`"));
     let hangs = Error::Silent {
         socket: "/s".into(),
         waited: std::time::Duration::from_secs(10),
@@ -72,7 +72,7 @@ fn a_lost_quorum_fails_one_that_forms_is_doubtful_and_another_history_fails() {
     assert_eq!(of("forming", None).grade, Grade::Warn);
     assert_eq!(of("lost", None).grade, Grade::Fail);
     assert_eq!(of("held", Some("00ab")).grade, Grade::Fail);
-    // As after it was removed because it moved to another address.
+    // For example, after it was removed because its address changed.
     let outside = cluster(&status(), Some("it is not in the agreed view yet"));
     assert_eq!(outside.grade, Grade::Fail);
     assert!(outside.found.ends_with("it is not in the agreed view yet"));
@@ -86,14 +86,18 @@ fn who_is_missing_is_named_with_what_to_ask() {
             "state":"dead","verdict":"dead","view":5,"since":"2026-01-02T03:04:05.000Z","zone":null,
             "tags":{{}},"voter":true,"self":false,"rtt_us":null}}"#
         );
-        serde_json::from_str(&text).expect("a member as the API gives it")
+        serde_json::from_str(&text).expect("valid member JSON")
     };
     let now = humantime::parse_rfc3339("2026-01-02T03:04:12Z").expect("a time");
     assert_eq!(members(&[], now).grade, Grade::Ok);
     let one = members(&[member(3)], now);
     assert_eq!(one.grade, Grade::Warn);
     assert_eq!(one.found, "n3 at 10.0.0.3:7946 has been dead for 7s");
-    assert!(one.advice.expect("some").starts_with("`muster explain n3`"));
+    assert!(
+        one.advice
+            .expect("advice")
+            .starts_with("`muster explain n3`")
+    );
     let six: Vec<Member> = (1..=6).map(member).collect();
     let six = members(&six, now).found;
     assert!(
@@ -108,10 +112,14 @@ fn late_timers_are_doubtful_and_starved_ones_fail() {
     let grades: Vec<Grade> = [0, 1, 3, 4, 8].into_iter().map(of).collect();
     let (ok, warn, fail) = (Grade::Ok, Grade::Warn, Grade::Fail);
     assert_eq!(grades, [ok, warn, warn, fail, fail]);
-    assert!(timers(&status(), false).found.contains("ran late 3 times"));
+    assert!(
+        timers(&status(), false)
+            .found
+            .contains("fired late 3 times")
+    );
 }
 
-/// It was late once, long ago: that is not why nobody answers now.
+/// Timers that were late long ago do not explain why the buddies are silent now.
 #[test]
 fn who_hears_nobody_is_told_to_look_at_its_network_first() {
     let doubtful = Status {
@@ -119,18 +127,18 @@ fn who_hears_nobody_is_told_to_look_at_its_network_first() {
         ..status()
     };
     for (is_unheard, first) in [
-        (true, "the others do not answer"),
+        (true, "other members respond late"),
         (false, "give the agent"),
     ] {
-        let advice = timers(&doubtful, is_unheard).advice.expect("some");
+        let advice = timers(&doubtful, is_unheard).advice.expect("advice");
         assert!(advice.starts_with(first), "{advice}");
     }
     let lost = Status {
         quorum: "lost".into(),
         ..status()
     };
-    let advice = cluster(&lost, None).advice.expect("some");
-    let place = |word| advice.find(word).expect("it is named");
+    let advice = cluster(&lost, None).advice.expect("advice");
+    let place = |word| advice.find(word).expect("the advice mentions it");
     assert!(place("network") < place("muster recover"), "{advice}");
 }
 
@@ -150,7 +158,7 @@ fn what_was_dropped_is_told_by_its_reason() {
     bad.stats.dropped.key = 3;
     bad.stats.dropped.unsealed = 3;
     bad.stats.dropped.forged = 2;
-    // The network may say things twice: nobody has to do anything about that.
+    // The network may duplicate packets, so replays need no action.
     bad.stats.dropped.replayed = 100;
     let found = drops(&bad);
     let doubtful = [
@@ -187,6 +195,6 @@ fn a_seed_of_another_cluster_fails_by_its_name() {
     assert_eq!(
         of(true)[0].grade,
         Grade::Ok,
-        "that was before it was joined"
+        "the error predates the successful join"
     );
 }

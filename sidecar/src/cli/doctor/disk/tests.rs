@@ -16,13 +16,13 @@ const VOTER: Agent = Agent {
 };
 
 fn directory() -> TempDir {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     set_mode(folder.path(), 0o700);
     folder
 }
 
 fn set_mode(path: &Path, mode: u32) {
-    fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
+    fs::set_permissions(path, Permissions::from_mode(mode)).expect("the test owns the file");
 }
 
 fn grades(findings: &[Finding]) -> Vec<(&str, Grade)> {
@@ -55,19 +55,19 @@ fn a_directory_has_one_user_and_is_closed_to_others() {
     let folder = directory();
     let dir = Some(folder.path());
     let first = |agent| look(dir, agent).swap_remove(0).grade;
-    assert_eq!(first(None), Grade::Ok, "free for an agent that starts");
+    assert_eq!(first(None), Grade::Ok, "not in use, so an agent can start");
     assert_eq!(
         first(Some(VOTER)),
         Grade::Warn,
         "the agent does not hold it"
     );
-    let lock = File::create(folder.path().join("lock")).expect("it is ours");
-    flock(&lock, FlockOperation::LockExclusive).expect("nobody else has it");
+    let lock = File::create(folder.path().join("lock")).expect("the test owns the file");
+    flock(&lock, FlockOperation::LockExclusive).expect("the file is not locked yet");
     assert_eq!(first(Some(VOTER)), Grade::Ok);
     assert_eq!(
         first(None),
         Grade::Fail,
-        "somebody uses it who does not answer"
+        "in use by a process that does not answer"
     );
     for mode in [0o720, 0o702, 0o777] {
         set_mode(folder.path(), mode);
@@ -81,8 +81,11 @@ fn its_disk_is_tried_and_nothing_stays_there() {
     let found = look(Some(folder.path()), None);
     let checks: Vec<&str> = found.iter().map(|finding| finding.check).collect();
     assert_eq!(checks, ["data", "disk", "fsync"], "{found:?}");
-    assert!(found[2].found.contains("a save takes"), "{found:?}");
-    assert_eq!(fs::read_dir(folder.path()).expect("it is there").count(), 0);
+    assert!(
+        found[2].found.contains("a write with fsync takes"),
+        "{found:?}"
+    );
+    assert_eq!(fs::read_dir(folder.path()).expect("it exists").count(), 0);
 }
 
 #[test]
@@ -92,7 +95,7 @@ fn what_is_no_directory_fails_and_what_is_not_there_is_made_by_the_agent() {
     let absent = Some(file.as_path());
     assert_eq!(grades(&look(absent, None)), [("data", Grade::Ok)]);
     assert_eq!(grades(&look(absent, Some(VOTER))), [("data", Grade::Warn)]);
-    fs::write(&file, "").expect("it is ours");
+    fs::write(&file, "").expect("the test owns the file");
     assert_eq!(grades(&look(absent, None)), [("data", Grade::Fail)]);
 }
 

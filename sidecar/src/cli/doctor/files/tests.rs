@@ -9,19 +9,19 @@ use super::{config, socket};
 use crate::cli::doctor::finding::Grade;
 
 fn set_mode(path: &Path, mode: u32) {
-    fs::set_permissions(path, Permissions::from_mode(mode)).expect("it is ours");
+    fs::set_permissions(path, Permissions::from_mode(mode)).expect("the test owns the file");
 }
 
 #[test]
 fn a_socket_is_judged_by_its_folder_and_its_mode() {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("s.sock");
     assert_eq!(
         socket(&path, false).grade,
         Grade::Ok,
-        "an agent would make it"
+        "an agent would create it"
     );
-    let _listener = UnixListener::bind(&path).expect("a socket can be made");
+    let _listener = UnixListener::bind(&path).expect("a socket");
     for (of_folder, of_socket, grade) in [
         (0o700, 0o660, Grade::Ok),
         (0o755, 0o660, Grade::Ok),
@@ -37,15 +37,17 @@ fn a_socket_is_judged_by_its_folder_and_its_mode() {
         assert_eq!(found.advice.is_some(), grade != Grade::Ok);
     }
     set_mode(folder.path(), 0o777);
-    let advice = socket(&path, true).advice.expect("it is open");
+    let advice = socket(&path, true)
+        .advice
+        .expect("advice for a world-writable directory");
     assert_eq!(advice, format!("chmod o-w {}", folder.path().display()));
 }
 
 #[test]
 fn what_is_no_socket_or_has_no_folder_is_told() {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("s.sock");
-    fs::write(&path, "").expect("it is ours");
+    fs::write(&path, "").expect("the test owns the file");
     assert_eq!(socket(&path, false).grade, Grade::Fail);
     assert_eq!(
         socket(&folder.path().join("none/s.sock"), false).grade,
@@ -55,16 +57,20 @@ fn what_is_no_socket_or_has_no_folder_is_told() {
 
 #[test]
 fn a_file_of_settings_must_be_readable_right_and_closed_to_others() {
-    let folder = TempDir::new().expect("a folder");
+    let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("muster.toml");
     assert_eq!(config(None).grade, Grade::Ok);
-    assert_eq!(config(Some(&path)).grade, Grade::Fail, "there is none");
-    fs::write(&path, "name = \"n1\"\n").expect("it is ours");
+    assert_eq!(
+        config(Some(&path)).grade,
+        Grade::Fail,
+        "the file is missing"
+    );
+    fs::write(&path, "name = \"n1\"\n").expect("the test owns the file");
     set_mode(&path, 0o644);
     assert_eq!(config(Some(&path)).grade, Grade::Ok);
     set_mode(&path, 0o666);
     assert_eq!(config(Some(&path)).grade, Grade::Warn);
-    fs::write(&path, "nmae = \"n1\"\nperiod = \"1ns\"\n").expect("it is ours");
+    fs::write(&path, "nmae = \"n1\"\nperiod = \"1ns\"\n").expect("the test owns the file");
     let found = config(Some(&path));
     assert_eq!(found.grade, Grade::Fail);
     assert!(

@@ -23,7 +23,7 @@ fn a_clock_may_be_steered_by_as_much_as_a_lease_allows_for() {
     assert_eq!(parts_per_million(second, faster), -9_900);
     assert!(
         parts_per_million(second, Duration::ZERO) > 1_000_000,
-        "it never divides by nothing"
+        "no division by zero"
     );
 }
 
@@ -32,7 +32,7 @@ fn the_clock_of_this_host_is_watched() {
     let began = Moment::now();
     assert!(began.left() <= super::SPAN);
     let finding = clock(began, Moment::now());
-    assert!(finding.found.contains("millionths"), "{finding:?}");
+    assert!(finding.found.contains("ppm"), "{finding:?}");
 }
 
 #[test]
@@ -67,7 +67,7 @@ fn the_limit_of_a_process_is_read() {
 #[test]
 fn who_is_told_as_loopback_among_other_hosts_is_reached_by_none() {
     let (local, other) = ([127, 0, 0, 1].into(), [10, 0, 0, 2].into());
-    let found = reach(local, [local, other].into_iter()).expect("something");
+    let found = reach(local, [local, other].into_iter()).expect("a finding");
     assert!(found.found.contains("127.0.0.1"), "{found:?}");
     assert_eq!(reach(local, [local].into_iter()), None);
     assert_eq!(reach(other, [other].into_iter()), None);

@@ -38,7 +38,7 @@ fn the_largest_datagram_and_its_headers_must_fit() {
     assert_eq!(
         size("n2", v4, &path(None)),
         None,
-        "what is not known is not told"
+        "an unknown MTU is not reported"
     );
     let found = size("n2", v4, &path(Some(1000))).expect("too small").found;
     assert!(

@@ -7,7 +7,7 @@ use crate::cli::doctor::finding::{Finding, Grade};
 use crate::cli::doctor::path::{Connected, Large, Path};
 use crate::shapes::Rings;
 
-/// Sixty seconds past the hour: as many after `ago`.
+/// The time `ago` seconds before [`now`].
 fn at(ago: Option<u64>) -> Option<String> {
     Some(format!("2026-01-01T00:00:{:02}.000Z", 60 - ago?))
 }
@@ -16,7 +16,8 @@ fn now() -> SystemTime {
     humantime::parse_rfc3339("2026-01-01T00:01:00Z").expect("a time")
 }
 
-/// A ring with the buddy `n2` at these places; what came of datagrams, by how many seconds ago.
+/// A ring on which `n2` is the successor, the predecessor or both. `contact` has the ages in
+/// seconds of `heard`, `answered` and `unanswered_since`.
 fn rings(places: [bool; 2], contact: [Option<u64>; 3], links: &[(bool, &str)]) -> Rings {
     let neighbour =
         json!({"name": "n2", "addr": "10.0.0.2:7946", "state": "alive", "rtt_us": null});
@@ -30,7 +31,7 @@ fn rings(places: [bool; 2], contact: [Option<u64>; 3], links: &[(bool, &str)]) -
             "answered": at(contact[1]), "unanswered_since": at(contact[2])}],
         "period_ms": 4000
     }))
-    .expect("rings as the API gives them")
+    .expect("valid ring JSON")
 }
 
 const BOTH: [bool; 2] = [true, true];
@@ -46,42 +47,42 @@ fn udp(places: [bool; 2], contact: [Option<u64>; 3]) -> Option<Finding> {
 fn a_buddy_that_answers_or_whose_pings_come_is_reached() {
     for places in [BOTH, SUCCESSOR, PREDECESSOR] {
         assert_eq!(udp(places, [Some(1), Some(3), None]), None);
-        // One ping that was lost, or is on its way.
+        // One ping was lost, or is still in flight.
         assert_eq!(udp(places, [Some(1), Some(9), Some(5)]), None);
     }
-    // A random ping that was lost counts until the next one, which may take long.
+    // A lost random ping stays unanswered until the next one, which may be much later.
     assert_eq!(udp(PREDECESSOR, [Some(1), None, Some(50)]), None);
 }
 
 #[test]
 fn the_way_that_is_closed_is_named() {
-    let there = udp(BOTH, [Some(1), Some(50), Some(45)]).expect("something");
+    let there = udp(BOTH, [Some(1), Some(50), Some(45)]).expect("a finding");
     assert_eq!(there.grade, Grade::Fail);
     assert!(
         there
             .found
-            .contains("those from here to 10.0.0.2:7946 do not"),
+            .contains("those from this host to 10.0.0.2:7946 are lost"),
         "{there:?}"
     );
-    let back = udp(BOTH, [Some(50), Some(50), Some(45)]).expect("something");
+    let back = udp(BOTH, [Some(50), Some(50), Some(45)]).expect("a finding");
     assert_eq!(back.grade, Grade::Fail);
     assert!(
         back.found
-            .contains("those from 10.0.0.2:7946 to here are lost"),
+            .contains("those from 10.0.0.2:7946 to this host are lost"),
         "{back:?}"
     );
-    let never = udp(SUCCESSOR, [None, None, Some(45)]).expect("something");
-    assert!(never.found.contains("the last never"), "{never:?}");
+    let never = udp(SUCCESSOR, [None, None, Some(45)]).expect("a finding");
+    assert!(never.found.contains("last: never"), "{never:?}");
 }
 
 #[test]
 fn a_predecessor_that_is_silent_fails_and_one_not_yet_heard_is_doubtful() {
-    let silent = udp(PREDECESSOR, [Some(40), None, None]).expect("something");
+    let silent = udp(PREDECESSOR, [Some(40), None, None]).expect("a finding");
     assert_eq!(silent.grade, Grade::Fail);
-    assert!(silent.found.contains("the last 40s ago"), "{silent:?}");
-    let new = udp(PREDECESSOR, [None, None, None]).expect("something");
+    assert!(silent.found.contains("last: 40s ago"), "{silent:?}");
+    let new = udp(PREDECESSOR, [None, None, None]).expect("a finding");
     assert_eq!(new.grade, Grade::Warn);
-    let new = udp(SUCCESSOR, [None, None, None]).expect("something");
+    let new = udp(SUCCESSOR, [None, None, None]).expect("a finding");
     assert_eq!(new.grade, Grade::Warn);
 }
 
@@ -102,29 +103,29 @@ fn streams_are_well_when_one_can_be_opened_and_the_links_stand() {
     assert_eq!(tcp(BOTH, &[ours, theirs], yes.clone()), None);
     assert_eq!(tcp(SUCCESSOR, &[ours], yes.clone()), None);
     assert_eq!(tcp(PREDECESSOR, &[theirs], yes.clone()), None);
-    let back = tcp(PREDECESSOR, &[], yes.clone()).expect("something");
+    let back = tcp(PREDECESSOR, &[], yes.clone()).expect("a finding");
     assert_eq!(back.grade, Grade::Warn);
     assert!(
-        back.found.contains("n2 has no link to this member"),
+        back.found.contains("n2 should have opened a link"),
         "{back:?}"
     );
-    let down = tcp(SUCCESSOR, &[(true, "down")], yes).expect("something");
+    let down = tcp(SUCCESSOR, &[(true, "down")], yes).expect("a finding");
     assert_eq!(down.grade, Grade::Warn);
-    assert!(down.found.contains("is down since"), "{down:?}");
+    assert!(down.found.contains("has been down since"), "{down:?}");
 }
 
 #[test]
 fn a_stream_that_cannot_be_opened_fails_with_the_reason() {
-    let refused = tcp(BOTH, &[(false, "up")], Connected::Refused).expect("something");
+    let refused = tcp(BOTH, &[(false, "up")], Connected::Refused).expect("a finding");
     assert_eq!(refused.grade, Grade::Fail);
     assert!(
         refused
             .found
-            .contains("n2 refuses a stream to 10.0.0.2:7946"),
+            .contains("n2 refuses TCP connections at 10.0.0.2:7946"),
         "{refused:?}"
     );
     let lost = Connected::Failed("connection timed out".to_owned());
-    let lost = tcp(BOTH, &[], lost).expect("something");
+    let lost = tcp(BOTH, &[], lost).expect("a finding");
     assert_eq!(lost.grade, Grade::Fail);
     assert!(lost.found.contains("connection timed out"), "{lost:?}");
 }
@@ -140,7 +141,7 @@ fn where_there_is_no_way_no_firewall_is_to_blame() {
         way(&buddies(&rings)[0], &path)
     };
     assert_eq!(found(Connected::Refused), None);
-    let lacks = found(Connected::NoWay).expect("something");
+    let lacks = found(Connected::NoWay).expect("a finding");
     assert!(lacks.found.contains("n2 listens at 10.0.0.2:7946"));
     let advice = lacks.advice.as_deref().unwrap_or_default();
     assert!(advice.contains("an IPv4 address"), "{lacks:?}");

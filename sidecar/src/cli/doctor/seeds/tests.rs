@@ -28,8 +28,8 @@ fn a_seed_that_resolves_soon_is_well_and_shown_with_its_addresses() {
     assert_eq!(finding.grade, Grade::Ok);
     assert_eq!(
         finding.found,
-        "db:7946 is 10.0.0.1:7946, 10.0.0.2:7946, 10.0.0.3:7946, 10.0.0.4:7946 and 2 more, found in \
-         12 ms"
+        "db:7946 is 10.0.0.1:7946, 10.0.0.2:7946, 10.0.0.3:7946, 10.0.0.4:7946 and 2 more, \
+         resolved in 12 ms"
     );
 }
 
@@ -56,7 +56,9 @@ fn one_that_is_slow_or_did_not_work_is_doubtful() {
     let failed = judged(&failed, Ok(vec![addr(2)]), 1);
     assert_eq!(failed.grade, Grade::Warn);
     assert!(
-        failed.found.contains("at the last try: it does not answer"),
+        failed
+            .found
+            .contains("the last attempt failed: it does not answer"),
         "{failed:?}"
     );
 }
@@ -114,5 +116,5 @@ fn names_are_looked_up() {
         2,
         "all are this member"
     );
-    assert_eq!(look(&[], &own).len(), 1, "none is told too");
+    assert_eq!(look(&[], &own).len(), 1, "an empty list is reported too");
 }

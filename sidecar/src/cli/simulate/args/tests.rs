@@ -52,10 +52,10 @@ fn seeds_are_so_many_or_a_range() {
 #[test]
 fn what_cannot_be_is_refused_with_what_could_be() {
     for (line, allowed) in [
-        ("crash --members 0", "from 1 on"),
-        ("crash --members many", "from 1 on"),
-        ("crash --jobs 0", "from 1 on"),
-        ("crash --duration soon", "like 90s or 1m30s"),
+        ("crash --members 0", "at least 1"),
+        ("crash --members many", "at least 1"),
+        ("crash --jobs 0", "at least 1"),
+        ("crash --duration soon", "such as 90s or 1m30s"),
         ("crash --replay first", "from 0 to"),
         ("crash --replay 1 --seeds 3", "--seeds"),
         ("crash --replay 1 --compare x.toml", "--compare"),
@@ -80,7 +80,7 @@ fn every_setting_of_the_protocol_is_a_flag_and_no_other_is() {
         assert_eq!(has_flag, setting.is_protocol(), "{}", setting.name);
         assert!(
             !help.contains(&setting.variable()),
-            "{} does not count",
+            "{} is ignored, so the help must not list it",
             setting.variable()
         );
     }
@@ -88,8 +88,12 @@ fn every_setting_of_the_protocol_is_a_flag_and_no_other_is() {
 
 #[test]
 fn only_the_form_of_the_list_can_do_without_a_scenario() {
-    assert!(!parse("").expect("it lists").asks_for_runs());
-    assert!(!parse("--output json").expect("it lists").asks_for_runs());
+    assert!(!parse("").expect("valid arguments").asks_for_runs());
+    assert!(
+        !parse("--output json")
+            .expect("valid arguments")
+            .asks_for_runs()
+    );
     for line in [
         "--members 3",
         "--seeds 3",
@@ -110,7 +114,7 @@ fn only_the_form_of_the_list_can_do_without_a_scenario() {
 fn the_command_of_a_replay_asks_for_the_same_run() {
     let args =
         parse("./a.toml -n 9 --duration 1m30s --config c.toml --rings 2 --seeds 40 --jobs 2");
-    let args = args.expect("all are known");
+    let args = args.expect("valid arguments");
     assert_eq!(
         args.replay_command(17, None, Duration::from_secs(54)),
         "muster simulate ./a.toml --members=9 --duration=90s --config=c.toml --rings=2 --replay=17"

@@ -1,4 +1,4 @@
-//! `[[step]]`: what happens to whom and when.
+//! Parses the `[[step]]` tables of a scenario file.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use toml::de::DeValue;
 use super::values::{self, Fields, Reader, percentage, probability, whole};
 use super::{NetworkDraft, network};
 
-/// What may happen, in the order of the documentation.
+/// The values of `what`, in the order of the documentation.
 pub(super) const WORDS: [&str; 17] = [
     "crash",
     "crash-host",
@@ -30,20 +30,20 @@ pub(super) const WORDS: [&str; 17] = [
     "network",
 ];
 
-/// How a step says whom it concerns.
-const WHOM: &str = "\"all\", a list of names such as [\"n3\", \"n4\"], a number of members, \
-                    or a part of them such as \"10%\"";
+/// The valid forms of `whom`, for error messages.
+const WHOM: &str = "\"all\", a list of names such as [\"n3\", \"n4\"], a number of members, or a \
+    fraction such as \"10%\"";
 
-/// A step as a file gives it.
+/// A step as written in a file.
 #[derive(Clone, Debug)]
 pub(crate) struct DraftStep {
     step: Step,
-    /// Of a step `network`: what it changes of the scenario's network.
+    /// For a `network` step, its changes to the scenario's network.
     network: Option<NetworkDraft>,
 }
 
 impl DraftStep {
-    /// The step in a scenario with this network.
+    /// Builds the step for a scenario whose network is `usual`.
     pub(crate) fn step(&self, usual: &Faults) -> Step {
         let mut step = self.step.clone();
         if let Some(network) = &self.network {
@@ -53,7 +53,7 @@ impl DraftStep {
     }
 }
 
-/// Reads a step. What is refused in it has something in its place, so that the rest is judged.
+/// Reads a step. An invalid value is replaced by a placeholder, so that the rest is still checked.
 pub(super) fn step(reader: &mut Reader<'_>, mut fields: Fields<'_>) -> DraftStep {
     let fields = &mut fields;
     let zero = Duration::ZERO;
@@ -64,7 +64,7 @@ pub(super) fn step(reader: &mut Reader<'_>, mut fields: Fields<'_>) -> DraftStep
     reader.note_items(fields, "whom");
     let lasts = reader.duration(fields, "lasts");
     let every = reader.duration(fields, "every");
-    let times = reader.count(fields, "times", "a whole number from 1 on");
+    let times = reader.count(fields, "times", "an integer of at least 1");
     let redraw = reader.truth(fields, "redraw").unwrap_or(false);
     let spacing = reader.duration(fields, "spacing").unwrap_or(zero);
     let parameters = Parameters::read(reader, fields);
@@ -98,7 +98,7 @@ fn whom(value: &DeValue<'_>) -> Option<Whom> {
         DeValue::String(text) if text == "all" => Some(Whom::All),
         DeValue::String(text) => percentage(text).map(Whom::Share),
         DeValue::Integer(_) => usize::try_from(whole(value)?).ok().map(Whom::Some),
-        // Between 0 and 1 only: whether 1.0 means one or all, nobody can know.
+        // 1.0 is rejected because it is ambiguous: it could mean one member or all.
         DeValue::Float(_) => probability(value)
             .filter(|part| (0.0..1.0).contains(part))
             .map(Whom::Share),
@@ -112,7 +112,7 @@ fn whom(value: &DeValue<'_>) -> Option<Whom> {
     }
 }
 
-/// What some kinds of steps need besides.
+/// The additional keys of some kinds of step.
 struct Parameters {
     incoming: Option<f64>,
     outgoing: Option<f64>,
@@ -123,7 +123,7 @@ struct Parameters {
     network: Option<NetworkDraft>,
 }
 
-/// Each parameter with the words that it belongs to.
+/// Each additional key, and the values of `what` that accept it.
 const PARAMETERS: [(&str, &[&str]); 7] = [
     ("incoming", &["loss"]),
     ("outgoing", &["loss"]),
@@ -134,11 +134,11 @@ const PARAMETERS: [(&str, &[&str]); 7] = [
     ("network", &["network"]),
 ];
 
-/// How far off a clock runs.
+/// The valid forms of `rate`, for error messages.
 const RATE: &str = "\"-1%\" to \"+1%\", or a number from -0.01 to 0.01";
 
-/// How far a wall clock jumps.
-const JUMP: &str = "a duration such as \"1h\", or \"-1h\" for back";
+/// The valid forms of `by`, for error messages.
+const JUMP: &str = "a duration such as \"1h\", or \"-1h\" to jump back";
 
 impl Parameters {
     fn read(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Parameters {
@@ -161,7 +161,7 @@ impl Parameters {
         for (parameter, owners) in PARAMETERS.iter().filter(elsewhere) {
             let owners: Vec<String> = owners.iter().map(|owner| format!("{owner:?}")).collect();
             let owners = owners.join(" or ");
-            let text = format!("{parameter} belongs to what = {owners}, not to {word:?}");
+            let text = format!("{parameter} applies only to what = {owners}, not to {word:?}");
             reader.refuse(fields, parameter, text);
         }
         match word {
@@ -214,14 +214,14 @@ impl Parameters {
     }
 }
 
-/// `"+1%"` or `-0.01`, in millionths.
+/// Parses `"+1%"` or `-0.01` into parts per million.
 fn rate(value: &DeValue<'_>) -> Option<i32> {
     let millionths = (probability(value)? * 1e6).round();
-    // Far beyond what is allowed all are alike.
+    // This only prevents overflow. The real range is checked later.
     (millionths.abs() <= 1e9).then_some(millionths as i32)
 }
 
-/// `"1h"`, `"+1h"` or `"-1h"`.
+/// Parses `"1h"`, `"+1h"` or `"-1h"`.
 fn jump(value: &DeValue<'_>) -> Option<ClockJump> {
     let text = value.as_str()?;
     match text.strip_prefix('-') {

@@ -15,7 +15,7 @@ fn read_text(text: &str) -> (Draft, Vec<String>) {
     (draft, problems)
 }
 
-/// The draft of a text without mistakes.
+/// Parses a text that must have no errors.
 fn sound(text: &str) -> Draft {
     let (draft, problems) = read_text(text);
     assert_eq!(problems, [""; 0], "{text}");
@@ -79,7 +79,7 @@ rings = 2
     assert_eq!(draft.agree_within, Some(Some(ms(300_000))));
     let start = draft.start_from(Start::default());
     assert_eq!((start.head_start, start.spacing), (ms(2000), ms(10)));
-    let settle = start.settle.expect("there is one");
+    let settle = start.settle.expect("it exists");
     assert_eq!((settle.within, settle.quiet), (ms(180_000), ms(1000)));
     let expected = Faults {
         latency: Latency::Quantiles(Quantiles {
@@ -186,7 +186,7 @@ fn every_fault_has_its_word() {
         ));
         let what = steps(&draft).remove(0).what;
         assert_eq!(what.as_str(), word);
-        // Exhaustive: a fault added to the simulator stops this from compiling until it is here.
+        // This match is exhaustive, so a new fault does not compile until it is listed here.
         let is_here = match what {
             Fault::Crash
             | Fault::CrashHost
@@ -277,8 +277,9 @@ fn mistakes_are_told_with_line_column_field_and_what_could_be_there() {
     for (text, problem) in [
         (
             "extends = \"crsh\"",
-            "1:11: extends is \"crsh\", did you mean \"crash\"? (allowed is quiet, bootstrap, \
-             crash, mass-crash, partition, flip-flop, lossy, slow-members, rolling-restart, churn)",
+            "1:11: extends is \"crsh\", but must be one of quiet, bootstrap, crash, mass-crash, \
+             partition, flip-flop, lossy, slow-members, rolling-restart, churn; did you mean \
+             \"crash\"?",
         ),
         (
             "member = 3",
@@ -287,55 +288,53 @@ fn mistakes_are_told_with_line_column_field_and_what_could_be_there() {
         ("nonsense = 3", "1:1: unknown key \"nonsense\""),
         (
             "members = -3",
-            "1:11: members is -3, allowed is a whole number from 1 on",
+            "1:11: members is -3, but must be an integer of at least 1",
         ),
         (
             "members = \"ten\"",
-            "1:11: members is \"ten\", allowed is a whole number from 1 on",
+            "1:11: members is \"ten\", but must be an integer of at least 1",
         ),
         (
             "duration = \"-5s\"",
-            "1:12: duration is \"-5s\", allowed is 0s or longer, written like \"500ms\" or \
-             \"1m 30s\"",
+            "1:12: duration is \"-5s\", but must be a duration such as \"500ms\" or \"1m 30s\"",
         ),
         (
             "duration = 60",
-            "1:12: duration is 60, allowed is 0s or longer, written like \"500ms\" or \
-             \"1m 30s\"",
+            "1:12: duration is 60, but must be a duration such as \"500ms\" or \"1m 30s\"",
         ),
         (
             "end_when_agreed = \"yes\"",
-            "1:19: end_when_agreed is \"yes\", allowed is true or false",
+            "1:19: end_when_agreed is \"yes\", but must be true or false",
         ),
         (
             "agree_within = true",
-            "1:16: agree_within is true, allowed is a duration such as \"2m\", or false for no \
-             such rule",
+            "1:16: agree_within is true, but must be a duration such as \"2m\", or false to \
+             disable the check",
         ),
         (
             "[start]\nsettle = true",
-            "2:10: start.settle is true, allowed is a table of within and quiet, or false for none",
+            "2:10: start.settle is true, but must be a table with within and quiet, or false",
         ),
         (
             "[network]\nloss = \"ten\"",
-            "2:8: network.loss is \"ten\", allowed is 0 to 1 or \"0%\" to \"100%\"",
+            "2:8: network.loss is \"ten\", but must be 0 to 1 or \"0%\" to \"100%\"",
         ),
         (
             "[network]\nlatency = \"fast\"",
-            "2:11: network.latency is \"fast\", allowed is \"5ms\", \"1ms to 20ms\", or a table \
-             of min and max or of min, median, p90, p99 and max",
+            "2:11: network.latency is \"fast\", but must be \"5ms\", \"1ms to 20ms\", a table \
+             with min and max, or a table with min, median, p90, p99 and max",
         ),
         (
             "[network]\nburst = { loss = 0.5, lasts = \"1s\" }",
-            "2:9: this burst has no \"every\", such as every = \"10s\"",
+            "2:9: this burst is missing \"every\", for example every = \"10s\"",
         ),
         (
             "step = 3",
-            "1:8: step is 3, allowed is any number of [[step]]",
+            "1:8: step is 3, but must be an array of [[step]] tables",
         ),
         (
             "[settings]\nname = \"n1\"",
-            "2:1: name is a setting of one agent; only those of the protocol can be here",
+            "2:1: name is a per-agent setting; only protocol settings are allowed here",
         ),
         (
             "[settings]\nperiods = \"1s\"",
@@ -343,41 +342,42 @@ fn mistakes_are_told_with_line_column_field_and_what_could_be_there() {
         ),
         (
             &format!("{step}\"crash-hosts\""),
-            "4:8: what is \"crash-hosts\", did you mean \"crash-host\"? (allowed is crash, \
-             crash-host, restart, leave, join, pause, block, block-prober, starve, loss, \
-             partition, cut, partial-partition, reset-streams, clock-rate, clock-jump, network)",
+            "4:8: what is \"crash-hosts\", but must be one of crash, crash-host, restart, leave, \
+             join, pause, block, block-prober, starve, loss, partition, cut, partial-partition, \
+             reset-streams, clock-rate, clock-jump, network; did you mean \"crash-host\"?",
         ),
         (
             &format!("{step}\"pause\"\nlate = \"1s\""),
-            "5:8: late belongs to what = \"starve\", not to \"pause\"",
+            "5:8: late applies only to what = \"starve\", not to \"pause\"",
         ),
         (
             &format!("{step}\"starve\""),
-            "1:1: this step has no \"late\", such as late = \"500ms\"",
+            "1:1: this step is missing \"late\", for example late = \"500ms\"",
         ),
         (
             &format!("{step}\"network\""),
-            "1:1: this step has no \"network\", such as network = { loss = \"10%\" }",
+            "1:1: this step is missing \"network\", for example network = { loss = \"10%\" }",
         ),
         (
             &format!("{step}\"pause\"\nothers = 3"),
-            "5:10: others belongs to what = \"cut\" or \"partial-partition\", not to \"pause\"",
+            "5:10: others applies only to what = \"cut\" or \"partial-partition\", not to \
+             \"pause\"",
         ),
         (
             &format!("{step}\"cut\""),
-            "1:1: this step has no \"others\", such as others = [\"n3\", \"n4\"]",
+            "1:1: this step is missing \"others\", for example others = [\"n3\", \"n4\"]",
         ),
         (
             &format!("{step}\"clock-rate\"\nrate = \"fast\""),
-            "5:8: rate is \"fast\", allowed is \"-1%\" to \"+1%\", or a number from -0.01 to 0.01",
+            "5:8: rate is \"fast\", but must be \"-1%\" to \"+1%\", or a number from -0.01 to 0.01",
         ),
         (
             &format!("{step}\"clock-jump\"\nby = 3600"),
-            "5:6: by is 3600, allowed is a duration such as \"1h\", or \"-1h\" for back",
+            "5:6: by is 3600, but must be a duration such as \"1h\", or \"-1h\" to jump back",
         ),
         (
             "[[step]]\nat = \"1s\"\nwhat = \"crash\"",
-            "1:1: this step has no \"whom\", such as whom = \"10%\"",
+            "1:1: this step is missing \"whom\", for example whom = \"10%\"",
         ),
     ] {
         let (_, problems) = read_text(text);
@@ -403,7 +403,7 @@ fn what_is_no_toml_is_told_and_not_judged_as_a_value_too() {
     );
     let judged = |problem: &&String| {
         let broken = problem.starts_with("x.toml:1:") || problem.starts_with("x.toml:4:");
-        broken && problem.contains("allowed is")
+        broken && problem.contains("but must be")
     };
     assert_eq!(problems.iter().find(judged), None);
 }
@@ -432,7 +432,7 @@ fn the_page_about_scenario_files_names_every_key_and_every_word() {
         let is_there = named.iter().any(|form| page.contains(form));
         assert!(
             is_there || page.contains(&format!("{word}, ")),
-            "{word} is not there"
+            "{word} is not documented"
         );
     }
 }
@@ -440,7 +440,7 @@ fn the_page_about_scenario_files_names_every_key_and_every_word() {
 #[test]
 fn the_page_about_scenario_files_says_what_properties_say() {
     let page = include_str!("../../../../examples/scenarios/README.md");
-    let (_, section) = page.split_once("## What must hold").expect("there is one");
+    let (_, section) = page.split_once("## What must hold").expect("it exists");
     let rows: Vec<&str> = section
         .lines()
         .filter(|line| line.starts_with("| `"))

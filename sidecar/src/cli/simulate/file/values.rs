@@ -1,4 +1,4 @@
-//! Values of a scenario file: what each key may have, where it stands, and what is wrong with it.
+//! Reads typed values from a scenario file, and records their locations and errors.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -9,34 +9,34 @@ use toml::de::{DeString, DeTable, DeValue};
 use super::{Origin, Origins};
 use crate::settings::{Document, Problem, nearest};
 
-/// How a probability is written.
+/// The valid forms of a probability, for error messages.
 pub(super) const PROBABILITY: &str = "0 to 1 or \"0%\" to \"100%\"";
 
-/// How a duration is written.
-const DURATION: &str = "0s or longer, written like \"500ms\" or \"1m 30s\"";
+/// The valid forms of a duration, for error messages.
+const DURATION: &str = "a duration such as \"500ms\" or \"1m 30s\"";
 
-/// Takes the values of a document and collects what is wrong.
+/// Reads the values of a document and collects the errors.
 pub(super) struct Reader<'a> {
     document: &'a Document<'a>,
     problems: &'a mut Vec<Problem>,
     pub(super) origins: Origins,
-    /// Every key that was asked for, for the test of the documentation.
+    /// Every key that was requested, so that a test can check the documentation.
     #[cfg(test)]
     pub(super) known: std::collections::BTreeSet<&'static str>,
 }
 
-/// A table whose keys are taken one by one.
+/// A table whose keys are read one at a time.
 pub(super) struct Fields<'a> {
-    /// What stands before its keys in the names of fields: `steps[2].network.`, or nothing.
+    /// The prefix of its field names, such as `steps[2].network.`. Empty at the top level.
     prefix: String,
     table: &'a DeTable<'a>,
     at: Range<usize>,
-    /// The keys that there may be, known once all have been asked for.
+    /// The keys requested so far. Once all have been read, any other key is unknown.
     known: Vec<&'static str>,
 }
 
 impl<'a> Fields<'a> {
-    /// Of the whole document.
+    /// The top-level table of a document.
     pub(super) fn new(table: &'a Spanned<DeTable<'a>>) -> Fields<'a> {
         Fields {
             prefix: String::new(),
@@ -70,12 +70,13 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// What else reads tables of the same document.
+    /// The document and the error list, for other code that reads a table of the same document.
     pub(super) fn parts(&mut self) -> (&'a Document<'a>, &mut Vec<Problem>) {
         (self.document, self.problems)
     }
 
-    /// The value of a key if there is one and it can be taken; `expected` says what can.
+    /// Returns the value of `key` if it is present and `take` accepts it. Otherwise an invalid
+    /// value is reported, with `expected` as the description of the valid ones.
     pub(super) fn get<'t, T>(
         &mut self,
         fields: &mut Fields<'t>,
@@ -99,8 +100,8 @@ impl<'a> Reader<'a> {
         taken
     }
 
-    /// Remembers where a field stands, and gives it as it is written there; `None`: what is there
-    /// is the parser's guess.
+    /// Records the origin of a field, and returns its source text. Returns `None` if the value is
+    /// only a placeholder from the parser's error recovery.
     pub(super) fn note(&mut self, field: &str, at: &Range<usize>, refused: bool) -> Option<String> {
         let is_given = self.document.has_value(at);
         let shown = self.document.shown(at);
@@ -113,7 +114,7 @@ impl<'a> Reader<'a> {
         is_given.then_some(shown)
     }
 
-    /// Remembers where each item of a list stands.
+    /// Records the origin of each item of a list.
     pub(super) fn note_items(&mut self, fields: &Fields<'_>, key: &str) {
         let items = fields
             .value(key)
@@ -125,7 +126,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn text(&mut self, fields: &mut Fields<'_>, key: &'static str) -> Option<String> {
-        self.get(fields, key, "a text", |value| {
+        self.get(fields, key, "a string", |value| {
             value.as_str().map(str::to_owned)
         })
     }
@@ -161,7 +162,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// The position among `words` of the one that is given.
+    /// Returns the index of the key's value in `words`.
     pub(super) fn word(
         &mut self,
         fields: &mut Fields<'_>,
@@ -176,17 +177,17 @@ impl<'a> Reader<'a> {
         let shown = self.note(&field, &value.span(), place.is_none())?;
         if place.is_none() {
             let nearest = given.and_then(|given| nearest(given, words.iter().copied(), '-'));
-            let hint = nearest.map(|word| format!(", did you mean {word:?}?"));
+            let hint = nearest.map(|word| format!("; did you mean {word:?}?"));
             let (hint, words) = (hint.unwrap_or_default(), words.join(", "));
             self.problems.push(Problem::Other {
                 place: self.document.place(value.span().start),
-                text: format!("{key} is {shown}{hint} (allowed is {words})"),
+                text: format!("{key} is {shown}, but must be one of {words}{hint}"),
             });
         }
         place
     }
 
-    /// A table below this one.
+    /// Reads a nested table.
     pub(super) fn table<'t>(
         &mut self,
         fields: &mut Fields<'t>,
@@ -203,14 +204,14 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Tables under one key, which are the items of the field `list`.
+    /// Reads an array of tables. Their field names start with `list[N].`.
     pub(super) fn tables<'t>(
         &mut self,
         fields: &mut Fields<'t>,
         key: &'static str,
         list: &str,
     ) -> Vec<Fields<'t>> {
-        let expected = format!("any number of [[{key}]]");
+        let expected = format!("an array of [[{key}]] tables");
         let items = self.get(fields, key, &expected, |value| {
             let items = value.as_array()?;
             items
@@ -230,7 +231,7 @@ impl<'a> Reader<'a> {
         tables.collect()
     }
 
-    /// A key of this table must be there; `what` is the table.
+    /// Reports an error if `key` is missing. `what` names the table in the message.
     pub(super) fn unless_given(
         &mut self,
         fields: &Fields<'_>,
@@ -241,17 +242,17 @@ impl<'a> Reader<'a> {
         if fields.has(key) {
             return;
         }
-        // There is nothing more to be said about it.
+        // Mark it as reported, so that later checks skip it.
         self.note(&format!("{}{key}", fields.prefix), &fields.at, true);
         if self.document.has_key(&fields.at) {
             self.problems.push(Problem::Other {
                 place: self.document.place(fields.at.start),
-                text: format!("this {what} has no {key:?}, such as {key} = {example}"),
+                text: format!("this {what} is missing {key:?}, for example {key} = {example}"),
             });
         }
     }
 
-    /// Something else is wrong with the value of this key.
+    /// Reports `text` as an error at the value of `key`, if the key is present.
     pub(super) fn refuse(&mut self, fields: &Fields<'_>, key: &str, text: String) {
         if let Some(value) = fields.value(key)
             && self.document.has_value(&value.span())
@@ -261,7 +262,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// All keys have been asked for: others are mistakes.
+    /// Reports every key that was not requested. Call this after reading the table.
     pub(super) fn no_more(&mut self, fields: &Fields<'_>) {
         #[cfg(test)]
         self.known.extend(&fields.known);
@@ -285,7 +286,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// A field for people, who see the line of the step: `whom` of `steps[2].whom`.
+/// Shortens `steps[2].whom` to `whom`. The line number in the message already identifies the step.
 pub(crate) fn short(field: &str) -> &str {
     match field.split_once("].") {
         Some((before, rest)) if before.starts_with("steps[") => rest,
@@ -301,7 +302,7 @@ pub(super) fn duration_of(text: &str) -> Option<Duration> {
     humantime::parse_duration(text.trim()).ok()
 }
 
-/// A number or a percentage; whether it is in range is for others to judge.
+/// Parses a number or a percentage. The range is checked later.
 pub(super) fn probability(value: &DeValue<'_>) -> Option<f64> {
     match value {
         DeValue::Float(number) => number.as_str().parse().ok(),
@@ -311,7 +312,7 @@ pub(super) fn probability(value: &DeValue<'_>) -> Option<f64> {
     }
 }
 
-/// `10%` as a part of 1.
+/// Parses `10%` as 0.1.
 pub(super) fn percentage(text: &str) -> Option<f64> {
     let number: f64 = text.strip_suffix('%')?.trim_end().parse().ok()?;
     Some(number / 100.0)

@@ -25,9 +25,9 @@ fn document(columns: &[(&str, &Summary)]) -> Value {
     serde_json::to_value(Document::of(&results)).expect("names and numbers")
 }
 
-/// Of a run in which two were hurt.
+/// The outcome of a run with two faulty members.
 fn outcome() -> Outcome {
-    let crash = BuiltIn::named("crash").expect("there is one");
+    let crash = BuiltIn::named("crash").expect("it exists");
     let scenario = crash.scenario(8, &Config::lan(), &Faults::default());
     let mut run = Run::new(&scenario, 3, RunOptions::default()).expect("it can be run");
     while run.advance() {}
@@ -42,9 +42,9 @@ fn outcome() -> Outcome {
 }
 
 fn assert_valid(document: &Value) {
-    let schema: Value = serde_json::from_str(include_str!("../outcome.schema.json"))
-        .expect("a schema that is JSON");
-    let validator = jsonschema::validator_for(&schema).expect("a schema that is one");
+    let schema: Value =
+        serde_json::from_str(include_str!("../outcome.schema.json")).expect("valid JSON");
+    let validator = jsonschema::validator_for(&schema).expect("a valid schema");
     let mistakes: Vec<String> = validator
         .iter_errors(document)
         .map(|error| format!("{} at {}", error, error.instance_path()))
@@ -142,8 +142,8 @@ fn it_is_what_its_schema_says() {
 
 #[test]
 fn its_schema_names_everything_and_nothing_else() {
-    let schema: Value = serde_json::from_str(include_str!("../outcome.schema.json"))
-        .expect("a schema that is JSON");
+    let schema: Value =
+        serde_json::from_str(include_str!("../outcome.schema.json")).expect("valid JSON");
     let full = summary();
     let document = document(&[("default", &full)]);
     let parts = [

@@ -2,9 +2,9 @@ use tempfile::TempDir;
 
 use super::*;
 
-/// A system of files with these contents.
+/// A temporary root directory with these files.
 fn system(files: &[(&str, &str)]) -> TempDir {
-    let root = tempfile::tempdir().expect("a folder");
+    let root = tempfile::tempdir().expect("a temporary directory");
     for (name, text) in files {
         let path = root.path().join(name);
         fs::create_dir_all(path.parent().expect("below the root")).expect("made");
@@ -41,7 +41,7 @@ fn limits_of_control_groups_count_when_they_leave_less() {
         ),
     ];
     assert_eq!(free_in(&[MEMINFO, groups, own[0], own[1]]), Some(2_000_000));
-    // Cached files are given up when memory is needed.
+    // The page cache is reclaimed when memory is needed.
     let cached = [MEMINFO, groups, own[0], own[1], own[2]];
     assert_eq!(free_in(&cached), Some(2_500_000));
     let above = ("sys/fs/cgroup/system/memory.max", "700000");
@@ -122,14 +122,14 @@ fn the_extremes_do_not_overflow() {
     assert!(fitting_into(u64::MAX, Size::joining(0)).threads > 1000);
     assert!(
         fitting(Size::joining(1)).threads > 0,
-        "this machine holds one member"
+        "one member fits on this machine"
     );
 }
 
 #[test]
 fn thirty_thousand_fit_where_they_are_formed_and_few_are_hurt() {
     let fits = |name, formed| {
-        let built_in = muster_swim::sim::scenario::BuiltIn::named(name).expect("there is one");
+        let built_in = muster_swim::sim::scenario::BuiltIn::named(name).expect("it exists");
         let scenario = built_in.scenario(30_000, &muster_swim::Config::lan(), &Faults::default());
         fitting_into(16 << 30, Size::of(&scenario, formed)).threads > 0
     };

@@ -16,7 +16,7 @@ struct Line {
 
 fn args(words: &[&str]) -> SimulateArgs {
     let words = ["simulate"].iter().chain(words);
-    Line::try_parse_from(words).expect("all are known").args
+    Line::try_parse_from(words).expect("valid arguments").args
 }
 
 fn plan(words: &[&str]) -> Result<Plan, String> {
@@ -30,11 +30,12 @@ fn file_of(text: &str) -> NamedTempFile {
         .suffix(".toml")
         .tempfile()
         .expect("a temporary file");
-    file.write_all(text.as_bytes()).expect("room for it");
+    file.write_all(text.as_bytes())
+        .expect("the file is writable");
     file
 }
 
-/// Of a scenario file, more words, with the file's name in messages replaced by `x.toml`.
+/// Plans a scenario file with more arguments. Errors show the file's path as `x.toml`.
 fn plan_of(text: &str, more: &[&str]) -> Result<Plan, String> {
     let file = file_of(text);
     let path = file.path().display().to_string();
@@ -44,25 +45,29 @@ fn plan_of(text: &str, more: &[&str]) -> Result<Plan, String> {
 
 fn refused(problems: &[&str]) -> String {
     let listed = problems.iter().map(|problem| format!("\n  {problem}"));
-    format!("this cannot be simulated:{}", listed.collect::<String>())
+    format!(
+        "invalid scenario or settings:{}",
+        listed.collect::<String>()
+    )
 }
 
 #[test]
 fn the_protocols_of_the_papers_are_presets_of_simulations() {
-    let plan = plan(&["crash", "--preset", "lifeguard", "--rings", "1"]).expect("it is fine");
+    let plan = plan(&["crash", "--preset", "lifeguard", "--rings", "1"]).expect("a valid plan");
     let mut lifeguard = Config::lifeguard();
     lifeguard.rings = 1;
     assert_eq!(plan.scenario.config, lifeguard);
     let file = file_of("preset = 'swim'");
     let path = file.path().display().to_string();
-    let plan = super::tests::plan(&["crash", "--compare", &path]).expect("it is fine");
-    let (_, compared) = plan.compared.expect("it was asked for");
+    let plan = super::tests::plan(&["crash", "--compare", &path]).expect("a valid plan");
+    let (_, compared) = plan.compared.expect("it was requested");
     assert_eq!(compared.config, Config::swim());
 }
 
 #[test]
 fn a_built_in_is_for_any_members_and_settings() {
-    let plan = plan(&["crash", "-n", "9", "--duration", "2m", "--rings", "2"]).expect("it is fine");
+    let plan =
+        plan(&["crash", "-n", "9", "--duration", "2m", "--rings", "2"]).expect("a valid plan");
     assert_eq!(plan.scenario.name, "crash");
     assert_eq!(plan.scenario.members, 9);
     assert_eq!(plan.scenario.duration, Duration::from_secs(120));
@@ -80,7 +85,7 @@ fn flags_count_before_the_config_before_the_scenario_before_its_preset() {
     );
     let path = config.path().display().to_string();
     let text = "[settings]\npreset = \"wan\"\nrings = 4\nconfirmations = 4\nindirect_probes = 4\n";
-    let plan = plan_of(text, &["--config", &path, "--rings", "6"]).expect("it is fine");
+    let plan = plan_of(text, &["--config", &path, "--rings", "6"]).expect("a valid plan");
     let expected = Config {
         rings: 6,
         confirmations: 5,
@@ -94,8 +99,8 @@ fn flags_count_before_the_config_before_the_scenario_before_its_preset() {
 fn a_file_says_more_than_the_built_in_it_extends() {
     let text = "extends = \"crash\"\nabout = \"worse\"\nmembers = 12\n[network]\nloss = 0.1\n\
                 [[step]]\nat = \"20s\"\nwhom = [\"n5\"]\nwhat = \"pause\"\n";
-    let plan = plan_of(text, &[]).expect("it is fine");
-    let base = BuiltIn::named("crash").expect("there is one");
+    let plan = plan_of(text, &[]).expect("a valid plan");
+    let base = BuiltIn::named("crash").expect("it exists");
     let network = Faults {
         loss: 0.1,
         ..Faults::default()
@@ -114,14 +119,14 @@ fn a_column_is_called_after_what_gives_its_settings() {
     let path = config.path().display().to_string();
     let name = |words: &[&str]| {
         plan(&[&["quiet"], words].concat())
-            .expect("it is fine")
+            .expect("a valid plan")
             .name
     };
     assert_eq!(name(&[]), "default");
     assert_eq!(name(&["--rings", "2"]), "flags");
     assert!(path.ends_with(&name(&["--config", &path])));
     assert!(name(&["--config", &path, "--rings", "2"]).ends_with(".toml, flags"));
-    let own = plan_of("[settings]\nrings = 2\n", &[]).expect("it is fine");
+    let own = plan_of("[settings]\nrings = 2\n", &[]).expect("a valid plan");
     assert_eq!(own.name, own.scenario.name);
 }
 
@@ -129,16 +134,16 @@ fn a_column_is_called_after_what_gives_its_settings() {
 fn two_columns_do_the_same_work() {
     let patient = file_of("preset = \"wan\"\n");
     let path = patient.path().display().to_string();
-    let both = plan(&["crash", "--preset", "local", "--compare", &path]).expect("it is fine");
-    let (name, other) = both.compared.expect("it was asked for");
+    let both = plan(&["crash", "--preset", "local", "--compare", &path]).expect("a valid plan");
+    let (name, other) = both.compared.expect("it was requested");
     assert!(path.ends_with(&name));
     assert_eq!(both.scenario.config, Config::local());
     assert_eq!(
         other.config,
         Config::wan(),
-        "flags are of the first column alone"
+        "flags apply only to the first column"
     );
-    let alone = plan(&["crash", "--preset", "wan"]).expect("it is fine");
+    let alone = plan(&["crash", "--preset", "wan"]).expect("a valid plan");
     assert_eq!(other.duration, alone.scenario.duration);
     let same = Scenario {
         config: Config::local(),
@@ -174,10 +179,10 @@ fn everything_that_is_wrong_is_told_at_once_each_where_it_stands() {
             "x.toml:20:23: network.latency.max is 2s, but must be 3s to 1m",
         ]
     );
-    rest.retain(|line| !line.starts_with("--suspicion: suspicion is \"soon\", allowed is "));
+    rest.retain(|line| !line.starts_with("--suspicion: suspicion is \"soon\", but must be "));
     assert_eq!(rest.len(), 2, "{rest:?}");
     assert!(
-        rest[0].contains(":1:9: rings is 99, allowed is "),
+        rest[0].contains(":1:9: rings is 99, but must be "),
         "{rest:?}"
     );
     assert!(
@@ -255,17 +260,17 @@ fn a_value_that_was_refused_is_not_judged_again() {
 
 #[test]
 fn a_flag_that_does_not_fit_is_named() {
-    let error = plan(&["crash", "--members", "1"]).expect_err("nobody to kill");
+    let error = plan(&["crash", "--members", "1"]).expect_err("too few members");
     assert_eq!(
         error,
-        refused(&["--members: members is 1, crash is for at least 2"])
+        refused(&["--members: members is 1, but crash needs at least 2"])
     );
-    let error = plan(&["quiet", "--members", "70000"]).expect_err("more than there can be");
+    let error = plan(&["quiet", "--members", "70000"]).expect_err("too many members");
     assert_eq!(
         error,
         refused(&["--members: members is 70000, but must be 1 to 65536"])
     );
-    let error = plan(&["crash", "--duration", "3s"]).expect_err("over before anything happens");
+    let error = plan(&["crash", "--duration", "3s"]).expect_err("it ends before the first step");
     assert!(
         error.contains("scenario crash: at of step 1 is 5s, but must be before the end at 3s"),
         "{error}"
@@ -275,25 +280,25 @@ fn a_flag_that_does_not_fit_is_named() {
         &["-n", "3"],
     );
     assert_eq!(
-        error.expect_err("more drawn than there are"),
+        error.expect_err("more members chosen than exist"),
         refused(&["x.toml:4:6: whom is 5, but must be 1 to 2 (n0 is never chosen)"])
     );
 }
 
 #[test]
 fn what_is_no_scenario_is_told_with_the_nearest_one() {
-    let error = plan(&["mass_crash"]).expect_err("there is no such");
+    let error = plan(&["mass_crash"]).expect_err("it does not exist");
     assert_eq!(
         error,
-        "there is no scenario \"mass_crash\", did you mean \"mass-crash\"?; `muster simulate` \
-         lists them, and a file is a path with a / or that ends in .toml"
+        "unknown scenario \"mass_crash\" (did you mean \"mass-crash\"?); `muster simulate` lists \
+         the built-in ones, and the path of a scenario file must contain a / or end in .toml"
     );
-    let error = plan(&["nowhere.toml"]).expect_err("there is no such");
+    let error = plan(&["nowhere.toml"]).expect_err("it does not exist");
     assert!(
         error.contains("cannot read nowhere.toml: No such file"),
         "{error}"
     );
-    let error = plan(&["quiet", "--compare", "nowhere/x"]).expect_err("there is no such");
+    let error = plan(&["quiet", "--compare", "nowhere/x"]).expect_err("it does not exist");
     assert!(
         error.contains("cannot read nowhere/x: No such file"),
         "{error}"
@@ -322,7 +327,7 @@ fn more_members_than_memory_allows_are_refused_with_the_nearest_number() {
     let fitting = |threads, largest| Fitting { threads, largest };
     assert_eq!(
         too_many(50_000, false, fitting(0, 11_200), Some(16 << 30)).as_deref(),
-        Some("members is 50000, at most 11200 fit into the memory that is free (16.0 GiB)")
+        Some("members is 50000, but at most 11200 fit into free memory (16.0 GiB)")
     );
     assert_eq!(
         too_many(5000, true, fitting(1, 11_200), Some(16 << 30)),
@@ -352,6 +357,6 @@ fn what_measures_the_joining_does_not_begin_formed() {
     let error = plan(&["bootstrap", "--formed"]).expect_err("nothing would be measured");
     assert_eq!(
         error,
-        refused(&["--formed: bootstrap measures how members join: leave this out"])
+        refused(&["--formed: bootstrap measures how members join, so it cannot start formed"])
     );
 }

@@ -7,7 +7,7 @@ use muster_swim::sim::scenario::Start;
 
 use super::*;
 
-/// A made-up run: so many slices, then its number.
+/// A fake run that takes a number of slices and returns its number.
 struct Slices {
     number: u64,
     left: u32,
@@ -66,7 +66,7 @@ fn outcomes_come_in_the_order_of_the_jobs() {
         let made = work_off(&jobs, threads, &progress, |job| {
             Ok(slices(job, 60 - *job as u32))
         });
-        assert_eq!(made.expect("all went well"), jobs, "{threads} threads");
+        assert_eq!(made.expect("no job fails"), jobs, "{threads} threads");
     }
     let progress = Progress::on_terminal("try", 0);
     let made = work_off(&[], 2, &progress, |job| Ok(slices(job, 1)));
@@ -79,13 +79,13 @@ fn jobs_run_beside_each_other_and_under_their_numbers() {
     let names = Mutex::new(BTreeSet::new());
     let progress = Progress::on_terminal("try", 2);
     let made = work_off(&[1, 2], 2, &progress, |job: &u64| {
-        // Neither goes on until the other is there.
+        // This blocks until both jobs are running.
         both.wait();
         let name = thread::current().name().map(str::to_owned);
         names.lock().expect("nobody panicked").insert(name);
         Ok(slices(job, 1))
     });
-    assert_eq!(made.expect("all went well"), [1, 2]);
+    assert_eq!(made.expect("no job fails"), [1, 2]);
     let names = names.into_inner().expect("nobody panicked");
     let expected = ["seed 1", "seed 2"].map(|name| Some(name.to_owned()));
     assert_eq!(names, BTreeSet::from(expected));
@@ -96,7 +96,7 @@ fn a_run_that_panics_is_told_by_its_seed_and_ends_the_others() {
     let jobs = [1, 13, 2];
     let progress = Progress::on_terminal("try", jobs.len());
     let failed = work_off(&jobs, 2, &progress, |job| {
-        // Those beside it would go on for hours.
+        // The other jobs would run for hours.
         Ok(slices(job, u32::MAX))
     });
     let error = failed.expect_err("one of them panicked");
@@ -116,7 +116,7 @@ fn a_scenario_that_cannot_run_is_told_as_it_is() {
     };
     let few = quiet(3);
     let failed = run_all(&[job(&few, 1), job(&none, 2)], 2, "try");
-    let error = failed.expect_err("nobody is there");
+    let error = failed.expect_err("no members");
     let expected = none.check().remove(0);
     assert!(
         matches!(&error, PoolError::Scenario(found) if *found == expected),

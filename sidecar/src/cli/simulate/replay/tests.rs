@@ -5,7 +5,7 @@ use muster_swim::sim::scenario::{BuiltIn, RunOptions};
 use super::*;
 
 fn scenario(name: &str, members: usize) -> Scenario {
-    let built_in = BuiltIn::named(name).expect("there is one");
+    let built_in = BuiltIn::named(name).expect("it exists");
     built_in.scenario(members, &Config::lan(), &Faults::default())
 }
 
@@ -33,13 +33,13 @@ fn who_was_hurt_and_who_knew_when_is_told_in_order() {
     let lines = story(&scenario("crash", 8), 1);
     let text = lines.join("\n");
     assert!(
-        text.contains("    5.000  step 1: crash of 3 members, one each 5s"),
+        text.contains("    5.000  step 1: crash of 3 members, one every 5s"),
         "{text}"
     );
     for needle in [
         "crash at n",
-        "the first knows that n",
-        "everybody knows that n",
+        "first detection of n",
+        "all members have detected n",
     ] {
         assert_eq!(text.matches(needle).count(), 3, "{needle}: {text}");
     }
@@ -56,7 +56,7 @@ fn who_was_hurt_and_who_knew_when_is_told_in_order() {
 
 #[test]
 fn what_happens_to_many_at_once_is_told_in_one_line() {
-    // A seed that leaves most voters.
+    // With this seed, a majority of the voters survives.
     let lines = story(&scenario("mass-crash", 30), 2);
     let crashes: Vec<&String> = lines
         .iter()
@@ -67,7 +67,7 @@ fn what_happens_to_many_at_once_is_told_in_one_line() {
     assert!(
         lines
             .iter()
-            .any(|line| line.contains("everybody knows of all 10 (+")),
+            .any(|line| line.contains("all members have detected all 10 (+")),
         "{lines:?}"
     );
 }
@@ -95,7 +95,7 @@ fn a_story_has_an_end() {
     let lines = story(&busy, 1);
     assert!(lines.len() < LINES + 20, "{} lines", lines.len());
     assert!(
-        lines.iter().any(|line| line.ends_with("lines more")),
+        lines.iter().any(|line| line.ends_with("more lines")),
         "{lines:?}"
     );
 }

@@ -6,7 +6,7 @@ use muster_swim::sim::{Property, Violation};
 
 use super::*;
 
-/// So many members, of which one is hurt after 2 s.
+/// A scenario in which one member is paused after 2 s.
 pub(in crate::cli::simulate) fn scenario(members: usize) -> Scenario {
     let (at, lasts) = (Duration::from_secs(2), Duration::from_secs(20));
     let step = Step::once(at, Whom::Some(1), Fault::Pause).lasting(lasts);
@@ -17,7 +17,7 @@ pub(in crate::cli::simulate) fn scenario(members: usize) -> Scenario {
     }
 }
 
-/// Ten runs; every number differs from all others.
+/// A summary of ten runs in which all figures differ, so that a mix-up shows.
 pub(in crate::cli::simulate) fn summary() -> Summary {
     let spread = |millis: &[u64]| Spread::of(millis.iter().copied().map(Duration::from_millis));
     Summary {
@@ -54,7 +54,7 @@ pub(in crate::cli::simulate) fn summary() -> Summary {
     }
 }
 
-/// What members saw, sampled each second.
+/// The cluster sizes that each member saw, sampled every second.
 pub(in crate::cli::simulate) fn series(members: &[&[u32]]) -> Series {
     let names = (0..).map(|number| format!("n{number}"));
     let samples = |sizes: &&[u32]| sizes.iter().copied().map(Some).collect();
@@ -64,7 +64,7 @@ pub(in crate::cli::simulate) fn series(members: &[&[u32]]) -> Series {
     }
 }
 
-/// One whose text is hard on every format.
+/// A violation whose text needs escaping in every output format.
 pub(in crate::cli::simulate) fn violation() -> Violation {
     Violation {
         property: Property::Healing,
@@ -107,5 +107,5 @@ fn settings_are_described_by_the_nearest_preset() {
     let mut lifeguard = Config::lifeguard();
     lifeguard.parts.pushes += 1;
     let text = described(&lifeguard);
-    assert!(text.ends_with("with other parts"), "{text}");
+    assert!(text.ends_with("with other protocol components"), "{text}");
 }

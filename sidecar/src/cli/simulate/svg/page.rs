@@ -1,4 +1,4 @@
-//! Where everything is on the page, and how it looks.
+//! The layout and style of the SVG report.
 
 use plotters::coord::Shift;
 use plotters::prelude::{
@@ -11,22 +11,21 @@ use super::super::results::{Results, described, plural};
 use super::panels::{self, Panel};
 use crate::cli::table::{printable, shorten};
 
-/// Why a page could not be drawn.
 pub(super) type DrawError = DrawingAreaErrorKind<std::io::Error>;
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-/// In pixels, as all lengths here.
+/// All lengths in this file are in pixels.
 const PAGE_WIDTH: u32 = 1000;
 
 const PANEL_HEIGHT: u32 = 340;
 
 const MARGIN: u32 = 20;
 
-/// From one line of text to the next.
+/// The distance between lines of text.
 const LEADING: u32 = 18;
 
-/// Sizes of letters: of the page's title, of a plot's, of everything else.
+/// The font sizes of the page title, of plot titles, and of all other text.
 const LARGE: u32 = 20;
 const MIDDLE: u32 = 15;
 const SMALL: u32 = 12;
@@ -37,7 +36,7 @@ const MARK: RGBColor = RGBColor(150, 150, 150);
 
 const LINES_OF_MESH: RGBColor = RGBColor(225, 225, 225);
 
-/// The whole page.
+/// Draws the page and returns its SVG.
 pub(super) fn draw(results: &Results<'_>) -> Result<String, DrawError> {
     let subtitle = subtitle(results);
     let header = MARGIN + LARGE + 12 + LEADING * subtitle.len() as u32;
@@ -70,7 +69,7 @@ pub(super) fn draw(results: &Results<'_>) -> Result<String, DrawError> {
     Ok(svg)
 }
 
-/// What the scenario is and which settings were used.
+/// The scenario's description, and the settings of each column.
 fn subtitle(results: &Results<'_>) -> Vec<String> {
     let mut texts = vec![results.scenario.about.clone()];
     texts.extend(results.columns.iter().map(|column| {
@@ -141,7 +140,7 @@ fn draw_panel(area: &Area<'_>, panel: &Panel, width: u32) -> Result<(), DrawErro
     Ok(())
 }
 
-/// Short lines with their meanings, in rows; returns where the plot may begin.
+/// Draws the legend in rows, and returns the y coordinate below it.
 fn draw_legend(area: &Area<'_>, panel: &Panel, top: u32, room: u32) -> Result<u32, DrawError> {
     const STROKE: u32 = 26;
     let mut y = top;
@@ -184,17 +183,17 @@ fn letters(size: u32, bold: bool, colour: RGBColor) -> TextStyle<'static> {
     } else {
         FontStyle::Normal
     };
-    // The library writes a letter smaller by this factor than it is asked to.
+    // plotters divides the font size by this factor.
     let size = f64::from(size) * 1.24;
     ("sans-serif", size).into_font().style(style).color(&colour)
 }
 
-/// What the viewer's font makes of a text is not known here: this is wide for most.
+/// An estimate that is wide enough for most fonts, because the viewer's font is unknown.
 fn text_width(text: &str, size: u32) -> u32 {
     text.chars().count() as u32 * size * 6 / 10
 }
 
-/// How many letters fit.
+/// How many characters fit into `width`.
 fn letters_in(width: u32, size: u32) -> usize {
     (width * 10 / 6 / size) as usize
 }
@@ -203,12 +202,12 @@ fn fitting(text: &str, width: u32, size: u32) -> String {
     shorten(&clean(text), letters_in(width, size))
 }
 
-/// Without what XML does not take.
+/// Replaces the characters that XML does not allow.
 fn clean(text: &str) -> String {
     printable(text).replace(['\u{fffe}', '\u{ffff}'], "\u{fffd}")
 }
 
-/// Lines of at most so many letters, broken at spaces where there are some.
+/// Wraps `text` at spaces, into lines of at most `letters` characters.
 fn wrap(text: &str, letters: usize) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split_whitespace() {
@@ -224,8 +223,8 @@ fn wrap(text: &str, letters: usize) -> Vec<String> {
     lines
 }
 
-/// A number at an axis that ends at `end`: at most three digits after the point, large ones in
-/// thousands or millions, so that there is room for them.
+/// Formats a tick label for an axis that ends at `end`. To keep it short, it has at most three
+/// decimals, and large values are in thousands or millions.
 fn tick(value: f64, end: f64) -> String {
     let (one, unit) = match end {
         ..1e5 => (1.0, ""),

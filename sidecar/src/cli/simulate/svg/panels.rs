@@ -1,4 +1,4 @@
-//! What the report's plots show, as plain data.
+//! The contents of the report's plots, as plain data.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -8,26 +8,25 @@ use muster_swim::sim::scenario::{Scenario, Series, Spread, Step, Whom};
 
 use super::super::results::{Column, Results, plural};
 
-/// Lines of members in one plot at most.
+/// The maximum number of member lines in one plot.
 const LINES: usize = 200;
 
-/// Points of a curve at most: more than a screen shows.
+/// The maximum number of points in a curve. A screen cannot show more.
 const POINTS: usize = 600;
 
-/// Beginnings of steps that are marked at most: more hide the plot.
+/// The maximum number of step markers. More would hide the plot.
 const MARKS: usize = 60;
 
 /// A colour as red, green and blue.
 pub(super) type Colour = (u8, u8, u8);
 
-/// Dark and light of each column. Told apart by lightness and hue, also by those who see fewer hues
-/// (Okabe and Ito's palette).
+/// A dark and a light colour for each column, from Okabe and Ito's colour-blind-safe palette.
 const COLOURS: [(Colour, Colour); 2] = [
     ((0, 114, 178), (86, 180, 233)),
     ((213, 94, 0), (230, 159, 0)),
 ];
 
-/// Of what is not measured but done.
+/// The colour of step markers.
 const GREY: Colour = (150, 150, 150);
 
 /// One plot.
@@ -37,14 +36,14 @@ pub(super) struct Panel {
     /// One sentence below the title.
     pub(super) caption: String,
     pub(super) legend: Vec<(Colour, String)>,
-    /// Names of the axes with their units.
+    /// The axis labels, with units.
     pub(super) axes: [&'static str; 2],
     pub(super) x: Range<f64>,
     pub(super) y: Range<f64>,
-    /// Times at which something was done, as upright lines.
+    /// The times at which steps begin, drawn as vertical lines.
     pub(super) marks: Vec<f64>,
     pub(super) lines: Vec<Line>,
-    /// Why there is nothing to see, when there is nothing.
+    /// The message to show if there is no data.
     pub(super) nothing: Option<String>,
 }
 
@@ -59,7 +58,8 @@ pub(super) struct Line {
     pub(super) points: Vec<(f64, f64)>,
 }
 
-/// Members present over time, as each member saw it: a plot for each column, on the same axes.
+/// Plots the cluster size that each member saw over time. Each column gets a plot, on the same
+/// axes.
 pub(super) fn members(results: &Results<'_>) -> Vec<Panel> {
     let all_series = || {
         results
@@ -85,7 +85,7 @@ fn members_of(
 ) -> Panel {
     let (marks, legend) = marks(results.scenario, x.end);
     let mut panel = Panel {
-        title: titled(results, "Members present, as each member saw it", column),
+        title: titled(results, "Cluster size as seen by each member", column),
         caption: String::new(),
         legend,
         axes: ["time (s)", "members present"],
@@ -114,12 +114,12 @@ fn members_of(
                 }));
             }
         }
-        None => panel.nothing = Some("No run kept what its members saw.".to_owned()),
+        None => panel.nothing = Some("No run recorded the cluster size.".to_owned()),
     }
     panel
 }
 
-/// How long each hurt member was hurt before others noticed.
+/// Plots the cumulative distribution of detection times.
 pub(super) fn detection(results: &Results<'_>) -> Panel {
     let spreads = results
         .columns
@@ -129,7 +129,7 @@ pub(super) fn detection(results: &Results<'_>) -> Panel {
             let summary = column.summary;
             let name = prefix(results, column);
             [
-                // The light one is wider, so that it is seen where the dark one lies upon it.
+                // The light line is wider, so that it stays visible under the dark one.
                 (
                     &summary.first,
                     summary.hurt,
@@ -157,18 +157,18 @@ pub(super) fn detection(results: &Results<'_>) -> Panel {
         .map(|column| column.summary.hurt)
         .sum();
     let nothing = match (hurt, worst) {
-        (0, _) => Some("Nobody was hurt: there was nothing to notice.".to_owned()),
+        (0, _) => Some("No member had a fault.".to_owned()),
         (_, None) => Some(format!(
-            "None of {} was noticed.",
-            plural(hurt, "hurt member")
+            "None of {} was detected.",
+            plural(hurt, "faulty member")
         )),
         (_, Some(_)) => None,
     };
     Panel {
-        title: "From the onset of a fault until other members noticed".to_owned(),
-        caption: "All hurt members of all runs; a curve that stays below 100 % leaves out those \
-                  that were not noticed."
-            .to_owned(),
+        title: "Time from the onset of a fault to its detection".to_owned(),
+        caption:
+            "All faulty members of all runs. A curve stays below 100 % if some were not detected."
+                .to_owned(),
         legend: spreads
             .iter()
             .filter(|(_, hurt, ..)| *hurt > 0)
@@ -176,7 +176,7 @@ pub(super) fn detection(results: &Results<'_>) -> Panel {
                 (*colour, format!("{name} ({} of {hurt})", spread.count()))
             })
             .collect(),
-        axes: ["time since the onset (s)", "hurt members noticed (%)"],
+        axes: ["time since the onset (s)", "faulty members detected (%)"],
         x: 0.0..right,
         y: 0.0..105.0,
         marks: Vec::new(),
@@ -194,7 +194,7 @@ pub(super) fn detection(results: &Results<'_>) -> Panel {
     }
 }
 
-/// What a member sent over time.
+/// Plots the traffic per member over time.
 pub(super) fn traffic(results: &Results<'_>) -> Panel {
     let seconds = |column: &Column<'_>| column.summary.traffic.each_second.len();
     let longest = results.columns.iter().map(seconds).max().unwrap_or(0);
@@ -235,7 +235,7 @@ pub(super) fn traffic(results: &Results<'_>) -> Panel {
     Panel {
         title: "Traffic".to_owned(),
         caption: format!(
-            "Bytes that all members sent, by the number of members; {over}; {}.",
+            "Bytes sent, averaged over all members; {over}; {}.",
             first_run(results)
         ),
         legend,
@@ -255,7 +255,7 @@ fn first_run(results: &Results<'_>) -> String {
     }
 }
 
-/// With the name of the column where there are two.
+/// Appends the column's name to `title` if there are two columns.
 fn titled(results: &Results<'_>, title: &str, column: &Column<'_>) -> String {
     match results.columns.len() {
         0 | 1 => title.to_owned(),
@@ -270,7 +270,7 @@ fn prefix(results: &Results<'_>, column: &Column<'_>) -> String {
     }
 }
 
-/// When steps begin within so many seconds, and the legend for that.
+/// The times at which steps begin, up to `seconds`, and their legend entry.
 fn marks(scenario: &Scenario, seconds: f64) -> (Vec<f64>, Vec<(Colour, String)>) {
     let begins = |step: &Step| {
         let at = step.at.as_secs_f64();
@@ -299,7 +299,7 @@ fn marks(scenario: &Scenario, seconds: f64) -> (Vec<f64>, Vec<(Colour, String)>)
     (marks, vec![(GREY, format!("begins: {}", words.join(", ")))])
 }
 
-/// How many members a step concerns one after the other; 1: all at once.
+/// The number of members that a step affects one after another, or 1 if it is simultaneous.
 fn one_by_one(step: &Step, scenario: &Scenario) -> usize {
     if step.spacing.is_zero() {
         return 1;
@@ -315,9 +315,9 @@ fn one_by_one(step: &Step, scenario: &Scenario) -> usize {
 fn lines_of(members: usize, courses: usize, kept: usize) -> String {
     let members = plural(members, "member");
     if kept < courses {
-        format!("{kept} lines, drawn evenly from those of {members}; darker: of more members")
+        format!("{kept} lines, sampled evenly from {members}; darker lines stand for more members")
     } else {
-        format!("A line for each of {members}; darker: more members saw the same")
+        format!("One line for each of {members}; darker where more members agree")
     }
 }
 
@@ -330,8 +330,7 @@ fn length(series: &Series) -> f64 {
     samples.unwrap_or(0).saturating_sub(1) as f64 * series.step.as_secs_f64()
 }
 
-/// From the smallest to the largest size that is there, with some room; from 0 when that is not
-/// far.
+/// The range of the y axis: all sizes with a margin, extended to 0 if that is close.
 fn sizes<'a>(all: impl Iterator<Item = &'a Series>) -> Range<f64> {
     let present = all.flat_map(|series| &series.present);
     let sizes = present.flat_map(|(_, samples)| samples.iter().flatten().copied());
@@ -349,7 +348,7 @@ fn sizes<'a>(all: impl Iterator<Item = &'a Series>) -> Range<f64> {
     bottom..high + room
 }
 
-/// The different courses of sizes and how many members saw each, in the order of the members.
+/// The distinct sequences of sizes and the number of members that saw each, in member order.
 fn courses(series: &Series) -> Vec<(&[Option<u32>], usize)> {
     let mut places: BTreeMap<&[Option<u32>], usize> = BTreeMap::new();
     let mut courses: Vec<(&[Option<u32>], usize)> = Vec::new();
@@ -363,7 +362,7 @@ fn courses(series: &Series) -> Vec<(&[Option<u32>], usize)> {
     courses
 }
 
-/// That of as many thin lines upon each other; a single one can always be seen.
+/// The opacity of `count` overlapping lines, with a minimum so that a single one is visible.
 fn opacity(count: usize, members: usize) -> f64 {
     let one = (8.0 / members.max(1) as f64).clamp(0.02, 0.6);
     let through = (0..count.min(1000)).fold(1.0, |through, _| through * (1.0 - one));
@@ -371,7 +370,7 @@ fn opacity(count: usize, members: usize) -> f64 {
     (opacity * 100.0).round() / 100.0
 }
 
-/// Steps from sample to sample; a gap where there is none.
+/// Converts samples into step lines, with a gap wherever a sample is missing.
 fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
     let mut strokes: Vec<Vec<(f64, f64)>> = Vec::new();
     let mut before = None;
@@ -379,7 +378,7 @@ fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
         let at = index as f64 * step;
         let y = size.map(f64::from);
         if before != y {
-            // The size before held until now.
+            // The previous size held until now.
             if let (Some(last), Some(stroke)) = (before, strokes.last_mut()) {
                 stroke.push((at, last));
             }
@@ -397,7 +396,8 @@ fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
     strokes
 }
 
-/// Which part (in per cent) of `hurt` was noticed by each time, as steps up to `right`.
+/// The percentage of the `hurt` members that were detected by each time, as a step line up to
+/// `right`.
 fn distribution(spread: &Spread, hurt: usize, right: f64) -> Vec<(f64, f64)> {
     let sorted = spread.sorted();
     let percent = |count: usize| 100.0 * count as f64 / hurt.max(1) as f64;
@@ -416,7 +416,7 @@ fn distribution(spread: &Spread, hurt: usize, right: f64) -> Vec<(f64, f64)> {
     points
 }
 
-/// Bytes of a member in a second, as steps of `pooled` seconds.
+/// The bytes per member and second, as a step line averaged over `pooled` seconds.
 fn rates(each_second: &[u64], members: usize, pooled: usize) -> Vec<(f64, f64)> {
     let mut points = Vec::new();
     for (index, seconds) in each_second.chunks(pooled).enumerate() {

@@ -10,7 +10,7 @@ use super::super::results::{Column, Results};
 use super::panels::{self, Panel};
 use super::*;
 
-/// What comes of results with these columns.
+/// Calls `then` with results that have these columns.
 fn with<T>(
     members: usize,
     columns: &[(&str, &Summary)],
@@ -60,7 +60,7 @@ fn a_page_is_xml_with_its_title_and_every_axis() {
         "members present",
         "time (s)",
         "time since the onset (s)",
-        "hurt members noticed (%)",
+        "faulty members detected (%)",
         "bytes per member and second",
         "first member (4 of 8)",
         "every member (3 of 8)",
@@ -94,8 +94,8 @@ fn nothing_at_all_is_drawn_as_such() {
     let none = Summary::default();
     let said = texts(&page_of(5, &[("default", &none)]));
     for expected in [
-        "No run kept what its members saw.",
-        "Nobody was hurt: there was nothing to notice.",
+        "No run recorded the cluster size.",
+        "No member had a fault.",
         "Nothing was sent.",
     ] {
         assert!(
@@ -107,15 +107,15 @@ fn nothing_at_all_is_drawn_as_such() {
     let said = texts(&page_of(5, &[("default", &unnoticed)]));
     assert!(
         said.iter()
-            .any(|text| text == "None of 3 hurt members was noticed.")
+            .any(|text| text == "None of 3 faulty members was detected.")
     );
     assert!(said.iter().any(|text| text == "first member (0 of 3)"));
 }
 
-/// Where a text is: left, top, right and bottom, wide enough for most fonts.
+/// The bounding box of a text (left, top, right, bottom), wide enough for most fonts.
 fn place_of(text: Node<'_, '_>) -> [f64; 4] {
     let number = |name| -> f64 {
-        let text = text.attribute(name).expect("there");
+        let text = text.attribute(name).expect("it exists");
         text.parse().expect("a number")
     };
     let (x, y, size) = (number("x"), number("y"), number("font-size"));
@@ -132,13 +132,13 @@ fn place_of(text: Node<'_, '_>) -> [f64; 4] {
         Some(_) | None => y - size,
     };
     if text.attribute("transform").is_some() {
-        // Turned upwards around its anchor, which is its middle.
+        // It is rotated upwards around its anchor, which is its centre.
         return [x, y - width / 2.0, x + size, y + width / 2.0];
     }
     [left, top, left + width, top + size]
 }
 
-/// Texts that lie upon each other or beyond the edge.
+/// Finds texts that overlap or extend beyond the page.
 fn collisions(svg: &str) -> Vec<String> {
     let document = Document::parse(svg).expect("XML");
     let texts: Vec<Node<'_, '_>> = document
@@ -221,13 +221,13 @@ fn lines_of_many_members_are_thinned_and_the_caption_says_so() {
     assert!(
         panel
             .caption
-            .starts_with("200 lines, drawn evenly from those of 1000 members")
+            .starts_with("200 lines, sampled evenly from 1000 members")
     );
     let few = members_panel(2, series(&[&[2, 2], &[2, 1]]));
     assert_eq!(few.lines.len(), 2);
     assert_eq!(
         few.caption,
-        "A line for each of 2 members; darker: more members saw the same; the run of seed 1."
+        "One line for each of 2 members; darker where more members agree; the run of seed 1."
     );
 }
 
@@ -260,7 +260,7 @@ fn the_distribution_rises_at_each_detection() {
     };
     let panel = with(5, &[("default", &seen)], panels::detection);
     assert_eq!(panel.nothing, None);
-    assert_eq!(panel.lines.len(), 1, "of none there is no curve");
+    assert_eq!(panel.lines.len(), 1, "an empty distribution has no curve");
     let points = &panel.lines[0].points;
     assert_eq!(
         points[..],
@@ -347,7 +347,7 @@ fn what_was_done_is_marked_unless_there_is_too_much() {
 
 #[test]
 fn a_file_is_replaced_whole_with_the_rights_of_a_new_one() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("report.svg");
     fs::write(&path, "old").expect("written");
     let link = folder.path().join("link.svg");
@@ -358,13 +358,13 @@ fn a_file_is_replaced_whole_with_the_rights_of_a_new_one() {
             check_writable(target).expect("writable");
             write_svg(target, results).expect("written");
         });
-        let written = fs::read_to_string(&path).expect("there");
+        let written = fs::read_to_string(&path).expect("it exists");
         assert_eq!(written, page_of(5, &[("default", &summary)]));
     }
-    assert!(link.is_symlink(), "what a link points to was replaced");
+    assert!(link.is_symlink(), "the link itself is not replaced");
     let plain = folder.path().join("plain");
     fs::write(&plain, "").expect("written");
-    let rights = |path| fs::metadata(path).expect("there").permissions().mode();
+    let rights = |path| fs::metadata(path).expect("it exists").permissions().mode();
     assert_eq!(rights(&path), rights(&plain));
     let names = fs::read_dir(folder.path()).expect("readable").count();
     assert_eq!(names, 3, "nothing else is left");
@@ -372,7 +372,7 @@ fn a_file_is_replaced_whole_with_the_rights_of_a_new_one() {
 
 #[test]
 fn a_place_that_cannot_be_written_is_refused_before_the_runs() {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("a temporary directory");
     let missing = folder.path().join("missing").join("report.svg");
     for path in [missing.as_path(), folder.path()] {
         let error = check_writable(path).expect_err("refused").to_string();
@@ -382,5 +382,5 @@ fn a_place_that_cannot_be_written_is_refused_before_the_runs() {
     let report = folder.path().join("report.svg");
     check_writable(&report).expect("writable");
     assert!(!report.exists(), "nothing was written yet");
-    check_writable(Path::new("/dev/null")).expect("a device is written into");
+    check_writable(Path::new("/dev/null")).expect("a device is written directly");
 }

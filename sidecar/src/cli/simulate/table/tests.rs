@@ -28,14 +28,14 @@ fn lines_of(columns: &[(&str, &Summary)]) -> Vec<String> {
     lines(&results, Look::PLAIN)
 }
 
-/// What the line with this label says.
+/// The values in the row with this label.
 fn of<'a>(lines: &'a [String], label: &str) -> Vec<&'a str> {
     let rests = lines.iter().filter_map(|line| {
         let rest = line.trim().strip_prefix(label)?;
         rest.starts_with("  ").then_some(rest)
     });
     let rests: Vec<&str> = rests.collect();
-    assert_eq!(rests.len(), 1, "{label} is there once");
+    assert_eq!(rests.len(), 1, "{label} appears once");
     rests[0].split_whitespace().collect()
 }
 
@@ -46,16 +46,16 @@ fn every_number_has_its_line() {
 nap: 5 members, 1m, seeds 1 to 3
 
                                               default
-Start
+Startup
   runs                                             10
-  runs in which all found each other                9
-  all knew all, median (s)                      1.200
-  all knew all, worst (s)                       1.900
+  runs in which all members joined                  9
+  time until all joined, median (s)             1.200
+  time until all joined, worst (s)              1.900
 
-Detection of hurt members, from the onset
-  times a member was hurt                           8
-  noticed by at least one member                    4
-  noticed by every member                           3
+Detection of faults, from their onset
+  member faults                                     8
+  detected by at least one member                   4
+  detected by every member                          3
   first member, median (s)                      0.220
   first member, 99 % (s)                        0.290
   first member, worst (s)                       0.290
@@ -63,13 +63,13 @@ Detection of hurt members, from the onset
   every member, 99 % (s)                        0.390
   every member, worst (s)                       0.390
 
-Mistakes, in all runs together
+False positives, total of all runs
   false deaths                                     11
-  false deaths told by healthy members             12
+  false deaths reported by healthy members         12
   false suspicions                                 14
-  well members held unreachable by one             19
-  deaths of hurt members that lived                13
-  deaths of one hurt member, most                  15
+  false unreachable hints                          19
+  deaths of faulty but live members                13
+  deaths of one faulty member, most                15
 
 Cost
   packets sent, per member and second            2.25
@@ -79,18 +79,18 @@ Cost
   bytes a member received in a second, most      2004
   messages sent, all members, per run            1900
 
-What a member saw of others coming and going
+Membership changes seen by one member
   changes, median                                  17
   changes, most                                    18
-  different sizes of the membership, most          16
+  distinct cluster sizes, most                     16
 
 At the end
   health score, mean (0 best, 8 worst)           0.37
   health score, worst                               7
-  faults over until all agreed, median (s)      4.100
-  faults over until all agreed, worst (s)       4.900
-  runs in which they did not agree                  2
-  runs left without a quorum                        1
+  time to agree after faults, median (s)        4.100
+  time to agree after faults, worst (s)         4.900
+  runs that ended without agreement                 2
+  runs that ended without quorum                    1
   violations of what must hold                      3";
     assert_eq!(lines.join("\n"), expected);
 }
@@ -111,7 +111,10 @@ fn two_columns_have_a_ratio_of_the_second_to_the_first() {
         ["0.220", "0.110", "0.50"]
     );
     assert_eq!(of(&lines, "false deaths"), ["11", "0", "0.00"]);
-    assert_eq!(of(&lines, "all knew all, worst (s)"), ["1.900", "-", "-"]);
+    assert_eq!(
+        of(&lines, "time until all joined, worst (s)"),
+        ["1.900", "-", "-"]
+    );
     let other_way = lines_of(&[("fast.toml", &faster), ("default", &summary())]);
     assert_eq!(of(&other_way, "false deaths"), ["0", "11", "-"]);
 }
@@ -129,7 +132,7 @@ fn one_in_a_thousand_is_told_of_a_thousand() {
             .iter()
             .any(|line| line.contains("every member, 99.9 %"))
     );
-    // Beside a column that has it, one that has not says so.
+    // If only one column has enough samples, the other shows a dash.
     let both = lines_of(&[("default", &summary()), ("many", &many)]);
     assert_eq!(of(&both, "first member, 99.9 % (s)"), ["-", "0.999", "-"]);
 }
@@ -141,8 +144,8 @@ fn where_nothing_happened_there_is_nothing_to_say() {
         ..Summary::default()
     };
     let lines = lines_of(&[("default", &quiet)]);
-    assert_eq!(of(&lines, "times a member was hurt"), ["0"]);
-    for label in ["noticed by every member", "first member, median (s)"] {
+    assert_eq!(of(&lines, "member faults"), ["0"]);
+    for label in ["detected by every member", "first member, median (s)"] {
         assert_eq!(of(&lines, label), ["-"]);
     }
     let none = lines_of(&[("default", &Summary::default())]);
