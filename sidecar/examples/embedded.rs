@@ -33,8 +33,8 @@ fn main() -> Result<(), Box<dyn Error>> {
     let client = Client::at(socket);
     let now = client.members(&[])?.cursor;
     client.set_tag("role", "example")?;
-    for told in client.watch(Some(&now), &[])? {
-        if let StreamData::Event(event) = told? {
+    for item in client.watch(Some(&now), &[])? {
+        if let StreamData::Event(event) = item? {
             println!("{} {:?}", event.kind, event.member.tags);
             if event.kind == "member-updated" {
                 break;

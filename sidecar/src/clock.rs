@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn one_point_is_always_shown_as_the_same_wall_time() {
+    fn same_time_always_gives_the_same_wall_time() {
         let clock = Clock::start();
         let time = clock.now();
         let first = clock.wall(time);
@@ -88,7 +88,7 @@ mod tests {
     }
 
     #[test]
-    fn a_point_is_the_same_for_timers_and_one_that_passed_is_now() {
+    fn future_time_converts_to_an_instant_and_past_time_to_now() {
         let clock = Clock::start();
         let (before, second) = (Instant::now(), Duration::from_secs(1));
         let in_a_second = clock.instant(clock.now() + second).expect("no overflow");
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wall_clock_that_was_set_moves_what_is_shown() {
+    fn wall_time_follows_a_step_of_the_wall_clock() {
         let clock = Clock::start();
         let hour = Duration::from_secs(3600);
         clock.origin_wall.set(clock.origin_wall.get() - hour);

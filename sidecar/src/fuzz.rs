@@ -22,16 +22,16 @@ pub fn http(input: &[u8]) {
 
 /// Parses and validates a scenario file, without running it.
 pub fn scenario(input: &[u8]) {
-    let file = Text::new(input);
+    let file = MemoryFile::new(input);
     match cli::check_only(&file.path) {
         Ok(scenario) => assert_eq!(scenario.check(), [], "an accepted scenario is valid"),
-        Err(problems) => can_be_found(&problems, input),
+        Err(problems) => assert_valid_problems(&problems, input),
     }
 }
 
 /// Loads an agent's settings file.
 pub fn settings(input: &[u8]) {
-    let file = Text::new(input);
+    let file = MemoryFile::new(input);
     match Settings::load_with(Flags::of_file((&file.path).into()), |_| None) {
         Ok(settings) => {
             assert_eq!(settings.swim.check(), [], "accepted settings are valid");
@@ -39,17 +39,17 @@ pub fn settings(input: &[u8]) {
             let again = settings.reload().expect("the file is the same");
             assert_eq!(format!("{again:?}"), format!("{settings:?}"));
         }
-        Err(SettingsError(problems)) => can_be_found(&problems, input),
+        Err(SettingsError(problems)) => assert_valid_problems(&problems, input),
     }
 }
 
 /// Reads a key file, and checks that writing it back preserves the keys.
 pub fn key_file(input: &[u8]) {
-    let (file, clock) = (Text::new(input), Clock::start());
+    let (file, clock) = (MemoryFile::new(input), Clock::start());
     match read_keys(file.path.as_ref(), &clock) {
         Ok(ring) => {
             let text = render_keys(&ring, &clock);
-            let file = Text::new(text.as_bytes());
+            let file = MemoryFile::new(text.as_bytes());
             let again = read_keys(file.path.as_ref(), &clock).expect("a written key file is valid");
             assert_eq!(outline(&again), outline(&ring));
         }
@@ -80,7 +80,7 @@ fn outline(ring: &Keyring) -> (u64, Vec<(KeyId, bool, bool)>) {
 }
 
 /// Asserts that there is at least one problem, and that every line number is within the file.
-fn can_be_found(problems: &[Problem], input: &[u8]) {
+fn assert_valid_problems(problems: &[Problem], input: &[u8]) {
     let lines = input.split(|byte| *byte == b'\n').count();
     assert!(!problems.is_empty(), "rejected without a reason");
     for problem in problems {
@@ -91,19 +91,19 @@ fn can_be_found(problems: &[Problem], input: &[u8]) {
 }
 
 /// An in-memory file.
-struct Text {
+struct MemoryFile {
     path: String,
     _file: File,
 }
 
-impl Text {
-    fn new(text: &[u8]) -> Text {
+impl MemoryFile {
+    fn new(text: &[u8]) -> MemoryFile {
         let file = memfd_create("fuzz", MemfdFlags::CLOEXEC).expect("memory for a file");
         let mut file = File::from(file);
         file.write_all(text).expect("memory for a file");
         file.set_permissions(Permissions::from_mode(0o600))
             .expect("the memfd belongs to this process");
-        Text {
+        MemoryFile {
             path: format!("/proc/self/fd/{}", file.as_raw_fd()),
             _file: file,
         }

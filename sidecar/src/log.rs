@@ -23,16 +23,16 @@ use tracing::{Event, Level, Metadata, Subscriber};
 use crate::settings::LogFormat;
 
 /// The capacity of the queue of lines.
-const LINES: usize = 2048;
+const QUEUE_LINES: usize = 2048;
 
 /// How long an exiting process waits for the queue to drain.
-const FLUSH: Duration = Duration::from_secs(1);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A handle on the process's logger.
 #[derive(Clone)]
 pub struct Log {
     level: Arc<AtomicU8>,
-    writer: SyncSender<Order>,
+    writer: SyncSender<Command>,
 }
 
 /// An error in starting the logger.
@@ -47,7 +47,7 @@ pub enum LogError {
 }
 
 /// A message to the writer thread.
-enum Order {
+enum Command {
     Line(String),
     Flush(SyncSender<()>),
 }
@@ -55,17 +55,17 @@ enum Order {
 impl Log {
     /// Installs the process's logger. Lines below `level` are discarded.
     pub fn start(level: LevelFilter, format: LogFormat) -> Result<Log, LogError> {
-        let (writer, orders) = sync_channel(LINES);
+        let (writer, commands) = sync_channel(QUEUE_LINES);
         let dropped = Arc::new(AtomicU64::new(0));
         let lost = Arc::clone(&dropped);
-        let writing = move || write_lines(&orders, &lost, format);
+        let writing = move || write_lines(&commands, &lost, format);
         thread::Builder::new()
             .name("muster-log".to_owned())
             .spawn(writing)?;
         let level = Arc::new(AtomicU8::new(rank(level)));
         let lines = writer.clone();
         let sink = move |line| {
-            if lines.try_send(Order::Line(line)).is_err() {
+            if lines.try_send(Command::Line(line)).is_err() {
                 dropped.fetch_add(1, Ordering::Relaxed);
             }
         };
@@ -86,26 +86,26 @@ impl Log {
     /// Waits up to one second for the queued lines to be written.
     pub fn flush(&self) {
         let (done, flushed) = sync_channel(1);
-        if self.writer.try_send(Order::Flush(done)).is_ok() {
+        if self.writer.try_send(Command::Flush(done)).is_ok() {
             // A timeout cannot be reported anywhere.
-            let _ = flushed.recv_timeout(FLUSH);
+            let _ = flushed.recv_timeout(FLUSH_TIMEOUT);
         }
     }
 }
 
 /// Writes lines until the process exits. If standard output is closed, they are silently lost.
-fn write_lines(orders: &Receiver<Order>, dropped: &AtomicU64, format: LogFormat) {
+fn write_lines(commands: &Receiver<Command>, dropped: &AtomicU64, format: LogFormat) {
     let mut stdout = io::stdout();
-    for order in orders {
-        match order {
-            Order::Line(line) => {
+    for command in commands {
+        match command {
+            Command::Line(line) => {
                 let count = dropped.swap(0, Ordering::Relaxed);
                 if count > 0 {
                     let _ = stdout.write_all(lost_lines(count, format).as_bytes());
                 }
                 let _ = stdout.write_all(line.as_bytes());
             }
-            Order::Flush(done) => {
+            Command::Flush(done) => {
                 let _ = stdout.flush();
                 let _ = done.send(());
             }
@@ -130,13 +130,14 @@ pub(crate) struct Lines<S> {
 impl<S: Fn(String) + 'static> Lines<S> {
     fn wants(&self, metadata: &Metadata<'_>) -> bool {
         let level = rank(LevelFilter::from_level(*metadata.level()));
-        level <= self.level.load(Ordering::Relaxed) && (is_ours(metadata) || is_grave(metadata))
+        level <= self.level.load(Ordering::Relaxed)
+            && (is_ours(metadata) || is_warning_or_error(metadata))
     }
 }
 
 impl<S: Fn(String) + Send + Sync + 'static> Subscriber for Lines<S> {
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
-        if is_ours(metadata) || is_grave(metadata) {
+        if is_ours(metadata) || is_warning_or_error(metadata) {
             // Do not cache the decision, because the level can change.
             return Interest::sometimes();
         }
@@ -173,7 +174,7 @@ impl<S: Fn(String) + Send + Sync + 'static> Subscriber for Lines<S> {
 }
 
 /// Whether this is a warning or an error. Only those are logged from libraries.
-fn is_grave(metadata: &Metadata<'_>) -> bool {
+fn is_warning_or_error(metadata: &Metadata<'_>) -> bool {
     *metadata.level() <= Level::WARN
 }
 
@@ -290,13 +291,13 @@ impl Visit for Line {
 }
 
 fn needs_quotes(text: &str) -> bool {
-    let special = |c: char| c.is_whitespace() || is_unseen(c) || matches!(c, '"' | '=' | '\\');
+    let special = |c: char| c.is_whitespace() || is_invisible(c) || matches!(c, '"' | '=' | '\\');
     text.is_empty() || text.chars().any(special)
 }
 
 /// Whether a character is invisible but can change how a terminal displays text: the Unicode
 /// categories Cc and Cf, and the line and paragraph separators. Quoted values escape these.
-pub(crate) fn is_unseen(c: char) -> bool {
+pub(crate) fn is_invisible(c: char) -> bool {
     let formats = matches!(
         c,
         '\u{ad}'
@@ -319,7 +320,7 @@ pub(crate) fn is_unseen(c: char) -> bool {
 fn json_text(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len() + 2);
     for c in serde_json::Value::from(text).to_string().chars() {
-        if !is_unseen(c) {
+        if !is_invisible(c) {
             escaped.push(c);
             continue;
         }

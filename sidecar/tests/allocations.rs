@@ -39,11 +39,14 @@ fn program() -> OsString {
     std::env::var_os("CARGO_BIN_EXE_muster").expect("Cargo sets this variable")
 }
 
-fn start_peer(name: &str, places: &[&str], folder: &Path) -> Peer {
+fn start_peer(name: &str, addresses: &[&str], folder: &Path) -> Peer {
     let mut command = Command::new(program());
     command.args(["agent", "--preset", "local", "--name", name]);
     command.arg("--key-file").arg(folder.join("keys"));
-    command.args(places).arg("--socket").arg(folder.join(name));
+    command
+        .args(addresses)
+        .arg("--socket")
+        .arg(folder.join(name));
     let child = command.stdin(Stdio::null()).stdout(Stdio::null()).spawn();
     Peer(child.expect("the built program can be run"))
 }
@@ -58,7 +61,7 @@ fn make_key(file: &Path) {
 }
 
 /// The agent's member counts by state, as JSON.
-fn shown(socket: &Path) -> Option<String> {
+fn member_counts(socket: &Path) -> Option<String> {
     let mut stream = UnixStream::connect(socket).ok()?;
     let request = b"GET /v1/status HTTP/1.1\r\nhost: m\r\nconnection: close\r\n\r\n";
     stream.write_all(request).ok()?;
@@ -100,26 +103,27 @@ fn a_quiet_member_allocates_nothing() {
     let own = ["--preset", "local", "--name", "own", "--non-voting"];
     let own = own.map(str::to_owned).into_iter();
     let own = own.chain(["--key-file".to_owned(), keys.display().to_string()]);
-    let places = ["--bind", "127.0.0.1:0", "--join", &addr, "--socket", &path].map(str::to_owned);
-    run_agent(own.chain(places).collect());
+    let addresses =
+        ["--bind", "127.0.0.1:0", "--join", &addr, "--socket", &path].map(str::to_owned);
+    run_agent(own.chain(addresses).collect());
     let others = ["--bind", "127.0.0.1:0", "--join", &addr];
     let _peers = [
         ("a", &["--bind", &addr][..]),
         ("b", &others),
         ("c", &others),
     ]
-    .map(|(name, places)| start_peer(name, places, folder.path()));
+    .map(|(name, addresses)| start_peer(name, addresses, folder.path()));
     let start = Instant::now();
-    let all_alive = |shown: &str| shown.starts_with(r#"{"alive":4,"#);
+    let all_alive = |member_counts: &str| member_counts.starts_with(r#"{"alive":4,"#);
     loop {
-        let before = shown(&socket);
+        let before = member_counts(&socket);
         // Let the agent finish handling the status request before the measurement starts.
         thread::sleep(QUIET / 10);
         let region = Region::new(COUNTING);
         thread::sleep(QUIET);
         let change = region.change();
         let count = change.allocations + change.reallocations;
-        let is_whole = before.as_deref().is_some_and(all_alive) && shown(&socket) == before;
+        let is_whole = before.as_deref().is_some_and(all_alive) && member_counts(&socket) == before;
         if count == 0 && is_whole {
             return;
         }

@@ -9,9 +9,9 @@ fn folder() -> PathBuf {
 }
 
 /// Prints the name of the current input if the test panics.
-struct Told<'a>(&'a str);
+struct NameOnPanic<'a>(&'a str);
 
-impl Drop for Told<'_> {
+impl Drop for NameOnPanic<'_> {
     fn drop(&mut self) {
         if std::thread::panicking() {
             eprintln!("the input is {}", self.0);
@@ -25,7 +25,7 @@ fn replay(target: &str, run: fn(&[u8])) {
     assert!(!text.is_empty(), "{} is empty", corpus.display());
     for line in text.lines() {
         let (name, value) = line.split_once(' ').expect("each line is `NAME HEX`");
-        let _told = Told(name);
+        let _guard = NameOnPanic(name);
         run(&bytes(value));
     }
 }

@@ -6,7 +6,7 @@ const PASSWD: &str =
     "root:x:0:0:root:/root:/bin/sh\n# note\nbad\n:x:7:7::/:\nann:x:1001:100::/home/ann:\n";
 
 #[test]
-fn names_are_found_in_the_lists_of_the_system() {
+fn names_are_resolved_from_passwd_and_group() {
     for (name, expected) in [
         ("root", Some(0)),
         ("ann", Some(1001)),
@@ -29,7 +29,7 @@ fn names_are_found_in_the_lists_of_the_system() {
 }
 
 #[test]
-fn the_kernel_tells_who_is_at_the_other_end() {
+fn peer_credentials_come_from_the_kernel() {
     let (one, _other) = UnixStream::pair().expect("a pair");
     let peer = Peer::of(&one).expect("credentials");
     assert_eq!(peer.pid, rustix::process::getpid().as_raw_nonzero().get());
@@ -43,7 +43,7 @@ fn the_kernel_tells_who_is_at_the_other_end() {
 }
 
 #[test]
-fn who_may_change() {
+fn write_access_follows_the_allow_lists() {
     let own = rustix::process::geteuid().as_raw();
     let (pid, uid, gid) = (0, own + 1000, 4242);
     let groups = vec![17, 4300];
@@ -80,14 +80,14 @@ fn who_may_change() {
 }
 
 #[test]
-fn supplementary_groups_are_told_by_the_kernel() {
+fn supplementary_groups_come_from_the_kernel() {
     let peer = Peer::of(&UnixStream::pair().expect("a pair").0).expect("credentials");
     let own = rustix::process::getgroups().expect("groups").into_iter();
     let mut own: Vec<u32> = own.map(|group| group.as_raw()).collect();
-    let mut told = peer.groups;
+    let mut reported = peer.groups;
     own.sort_unstable();
-    told.sort_unstable();
-    assert_eq!(told, own);
+    reported.sort_unstable();
+    assert_eq!(reported, own);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn groups_from_proc_count_only_if_user_and_group_match() {
 }
 
 #[test]
-fn unknown_names_are_found_at_the_start() {
+fn unknown_names_fail_the_startup_check() {
     assert_eq!(Access::default().check(), Ok(()));
     let unknown = Some("no such".to_owned());
     assert!(

@@ -21,8 +21,8 @@ use smol::{Async, LocalExecutor, Timer};
 
 use super::Failure;
 use super::output::notice;
+use super::retry::{RETRY_INTERVAL, is_transient, retry_transient};
 use super::supervisor::{Problem, Program, Role, Signals, Supervised, UNKILLABLE};
-use super::waiting::{LOOK_AGAIN, may_pass, once_there};
 use crate::shapes::Offered;
 
 const EXAMPLES: &str = "\
@@ -122,8 +122,8 @@ impl Worker<'_> {
             let inbox = client.inbox(topic).await?;
             Ok((client, inbox))
         };
-        let first = async { Some(once_there(self.args.wait, open).await) };
-        let mut held = or(self.is_stopped(), first).await.transpose()?;
+        let first = async { Some(retry_transient(self.args.wait, open).await) };
+        let mut held = or(self.until_stopped(), first).await.transpose()?;
         if held.is_none() {
             return Ok(());
         }
@@ -135,9 +135,9 @@ impl Worker<'_> {
                         notice!("accepting calls for {topic:?} again");
                         held
                     }
-                    Err(error) if may_pass(&error) => {
-                        let pause = async { Some(Timer::after(LOOK_AGAIN).await) };
-                        if or(self.is_stopped(), pause).await.is_none() {
+                    Err(error) if is_transient(&error) => {
+                        let pause = async { Some(Timer::after(RETRY_INTERVAL).await) };
+                        if or(self.until_stopped(), pause).await.is_none() {
                             return Ok(());
                         }
                         continue;
@@ -147,7 +147,7 @@ impl Worker<'_> {
             };
             match self.answer_all(&client, inbox).await {
                 Ok(()) => return Ok(()),
-                Err(error) if may_pass(&error) => notice!(
+                Err(error) if is_transient(&error) => notice!(
                     "lost the connection to the agent at {}; reconnecting",
                     client.socket().display()
                 ),
@@ -156,7 +156,7 @@ impl Worker<'_> {
         }
     }
 
-    async fn is_stopped<T>(&self) -> Option<T> {
+    async fn until_stopped<T>(&self) -> Option<T> {
         // Nothing is sent on this channel: it is only closed.
         let _ = self.stopped.recv().await;
         None
@@ -166,7 +166,7 @@ impl Worker<'_> {
     async fn answer_all(&self, client: &AsyncClient, mut inbox: AsyncInbox) -> Result<(), Error> {
         loop {
             let next = async { Some(inbox.next().await) };
-            let Some(offered) = or(self.is_stopped(), next).await.transpose()? else {
+            let Some(offered) = or(self.until_stopped(), next).await.transpose()? else {
                 return Ok(());
             };
             match client.begin_call(offered.id).await {
@@ -231,7 +231,7 @@ impl Worker<'_> {
         // Background processes may keep printing, so the answer ends with what is there now.
         let length = output.length + ioctl_fionread(&pipes.output).unwrap_or_default();
         while output.length < length && output.read(&pipes.output).await {}
-        Ok((!outcome.was_aborted).then(|| output.with(outcome.end.code())))
+        Ok((!outcome.was_aborted).then(|| output.into_answer(outcome.end.code())))
     }
 }
 
@@ -275,14 +275,14 @@ impl Output {
     }
 
     /// Returns the status and body of the answer. Oversized output is an error, not truncated.
-    fn with(self, code: u8) -> (u8, Vec<u8>) {
+    fn into_answer(self, code: u8) -> (u8, Vec<u8>) {
         if self.length <= CALL_BYTES as u64 {
             return (code, self.bytes);
         }
         let length = self.length;
-        let refused =
+        let message =
             format!("the command printed {length} bytes, but an answer is limited to {CALL_BYTES}");
-        notice!("{refused}");
-        (code.max(1), format!("muster: {refused}\n").into_bytes())
+        notice!("{message}");
+        (code.max(1), format!("muster: {message}\n").into_bytes())
     }
 }

@@ -10,9 +10,9 @@ use humantime::parse_duration;
 use muster_client::{AsyncClient, AsyncOutcomes, Call, Error};
 use muster_swim::limits::CALL_BYTES;
 
-use super::output::{Format, notice, say, say_lines, write};
+use super::output::{Format, notice, print_line, print_lines, write};
 use super::table::printable;
-use super::{Failure, OutputArgs, words};
+use super::{Failure, OutputArgs, messages};
 use crate::shapes::Called;
 
 /// The exit status when the call was not executed.
@@ -22,8 +22,8 @@ const NOT_DONE: u8 = 125;
 const UNKNOWN: u8 = 124;
 
 /// The exit status when a retry would not help, and the problem types that cause it.
-const WRONG_USAGE: u8 = 2;
-const WRONG: [&str; 3] = [
+const USAGE_ERROR: u8 = 2;
+const USAGE_PROBLEMS: [&str; 3] = [
     "urn:muster:problem:invalid-request",
     "urn:muster:problem:body-too-large",
     "urn:muster:problem:not-allowed",
@@ -111,8 +111,8 @@ impl CallArgs {
         let Some(text) = self.body.as_deref().filter(|text| *text != "-") else {
             let mut body = Vec::new();
             if self.body.is_some() {
-                let most = CALL_BYTES as u64 + 1;
-                let read = std::io::stdin().take(most).read_to_end(&mut body);
+                let limit = CALL_BYTES as u64 + 1;
+                let read = std::io::stdin().take(limit).read_to_end(&mut body);
                 read.map_err(|error| {
                     Failure::Message(format!("cannot read standard input: {error}"))
                 })?;
@@ -138,13 +138,13 @@ async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
         client.call(&args.call(&body)).await
     };
     match calling().await {
-        Ok(outcomes) => follow(outcomes, args).await,
+        Ok(outcomes) => print_outcomes(outcomes, args).await,
         Err(error) => {
-            notice!("{}", words::of_error(&error));
+            notice!("{}", messages::describe(&error));
             Ok(match error {
                 Error::Silent { .. } | Error::Broken { .. } => UNKNOWN,
-                Error::Refused(problem) if WRONG.contains(&&*problem.kind) => WRONG_USAGE,
-                Error::Invalid(_) => WRONG_USAGE,
+                Error::Refused(problem) if USAGE_PROBLEMS.contains(&&*problem.kind) => USAGE_ERROR,
+                Error::Invalid(_) => USAGE_ERROR,
                 Error::NoAgent(_)
                 | Error::NotMuster { .. }
                 | Error::OtherVersion { .. }
@@ -156,23 +156,23 @@ async fn call(socket: Option<&Path>, args: &CallArgs) -> Result<u8, Failure> {
 }
 
 /// Prints the outcomes as they arrive, and returns the exit status.
-async fn follow(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Failure> {
+async fn print_outcomes(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Failure> {
     let mut codes = Vec::new();
     loop {
         match outcomes.next().await {
             Ok(Some(called)) => {
-                tell(&called, args)?;
-                codes.push(code_of(&called));
+                print_outcome(&called, args)?;
+                codes.push(exit_status(&called));
             }
             Ok(None) => break,
             Err(error) => {
-                notice!("{}", words::of_error(&error));
+                notice!("{}", messages::describe(&error));
                 return Ok(UNKNOWN);
             }
         }
     }
     if let (Format::Json, Some(summary)) = (args.output.output, outcomes.summary()) {
-        say(serde_json::to_string(summary).expect("all map keys are strings"))?;
+        print_line(serde_json::to_string(summary).expect("all map keys are strings"))?;
     }
     Ok(match codes[..] {
         [only] if !args.is_to_several() => only,
@@ -183,7 +183,7 @@ async fn follow(mut outcomes: AsyncOutcomes, args: &CallArgs) -> Result<u8, Fail
     })
 }
 
-fn code_of(called: &Called) -> u8 {
+fn exit_status(called: &Called) -> u8 {
     match (&*called.outcome, called.status) {
         ("answered", Some(UNKNOWN | NOT_DONE)) => 1,
         ("answered", status) => status.unwrap_or_default(),
@@ -194,22 +194,25 @@ fn code_of(called: &Called) -> u8 {
     }
 }
 
-fn tell(called: &Called, args: &CallArgs) -> Result<(), Failure> {
+fn print_outcome(called: &Called, args: &CallArgs) -> Result<(), Failure> {
     if args.output.output == Format::Json {
-        return say(serde_json::to_string(called).expect("all map keys are strings"));
+        return print_line(serde_json::to_string(called).expect("all map keys are strings"));
     }
     let member = printable(&called.member);
     let reason = called.reason.as_deref().unwrap_or_default();
     if args.is_to_several() {
-        return say_lines(&lines(&member, called, reason));
+        return print_lines(&lines(&member, called, reason));
     }
     match &*called.outcome {
         "answered" => write(&called.answer_bytes())?,
         "told" => {}
-        "not-done" => notice!("{member} did not execute the call: {}", meaning(reason)),
+        "not-done" => notice!(
+            "{member} did not execute the call: {}",
+            describe_reason(reason)
+        ),
         _ => notice!(
             "{member} may have done the work, but the outcome is unknown: {}",
-            meaning(reason)
+            describe_reason(reason)
         ),
     }
     Ok(())
@@ -228,13 +231,17 @@ fn lines(member: &str, called: &Called, reason: &str) -> Vec<String> {
         Some(0) => {}
         Some(status) => lines.push(format!("{member}: failed with {status}")),
         None if reason.is_empty() => lines.push(format!("{member}: {}", called.outcome)),
-        None => lines.push(format!("{member}: {}, {}", called.outcome, meaning(reason))),
+        None => lines.push(format!(
+            "{member}: {}, {}",
+            called.outcome,
+            describe_reason(reason)
+        )),
     }
     lines
 }
 
 /// Explains a `reason` of the API, with the next step if there is one.
-fn meaning(reason: &str) -> &str {
+fn describe_reason(reason: &str) -> &str {
     match reason {
         "no-consumer" => {
             "the topic has no consumer on that member; start `muster answer TOPIC -- CMD` there"

@@ -5,8 +5,8 @@ use std::time::Duration;
 use clap::Args;
 use muster_client::AsyncClient;
 
-use super::output::{Format, say_json, say_lines};
-use super::table::{Cell, Look, Table, Tone};
+use super::output::{Format, print_json, print_lines};
+use super::table::{Cell, Style, Table, Tone};
 use super::{Failure, OutputArgs};
 use crate::shapes::Coordinator;
 
@@ -46,8 +46,8 @@ pub(super) async fn run(client: &AsyncClient, args: &CoordinatorArgs) -> Result<
     let wait = args.wait.then_some(args.timeout);
     let coordinator = client.coordinator(wait).await?;
     match args.output.output {
-        Format::Json => say_json(&coordinator),
-        Format::Table => say_lines(&table(&coordinator).lines(Look::of_stdout())),
+        Format::Json => print_json(&coordinator),
+        Format::Table => print_lines(&table(&coordinator).lines(Style::of_stdout())),
     }
 }
 
@@ -73,20 +73,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_coordinator_is_a_table_with_its_epoch() {
-        let told = |json| serde_json::from_str(json).expect("valid coordinator JSON");
+    fn table_shows_coordinator_epoch_and_lease() {
+        let parse = |json| serde_json::from_str(json).expect("valid coordinator JSON");
         let itself =
-            told(r#"{"name":"n1","addr":"127.0.0.1:7001","epoch":3,"lease_ms":2100,"self":true}"#);
+            parse(r#"{"name":"n1","addr":"127.0.0.1:7001","epoch":3,"lease_ms":2100,"self":true}"#);
         assert_eq!(
-            table(&itself).lines(Look::PLAIN),
+            table(&itself).lines(Style::PLAIN),
             [
                 "NAME       ADDR            EPOCH    LEASE",
                 "n1 (self)  127.0.0.1:7001      3  2100 ms",
             ]
         );
-        let other = told(r#"{"name":"n1","addr":null,"epoch":3,"lease_ms":null,"self":false}"#);
+        let other = parse(r#"{"name":"n1","addr":null,"epoch":3,"lease_ms":null,"self":false}"#);
         assert_eq!(
-            table(&other).lines(Look::PLAIN)[1],
+            table(&other).lines(Style::PLAIN)[1],
             "n1    -         3      -"
         );
     }

@@ -7,8 +7,8 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::{AsyncClient, Error, question};
 
-use super::output::{Format, ago, say_json, say_lines, tone_of};
-use super::table::{Cell, Look, Table, Tone, printable};
+use super::output::{Format, ago, print_json, print_lines, tone_of};
+use super::table::{Cell, Style, Table, Tone, printable};
 use super::{Failure, OutputArgs, locks};
 use crate::shapes::{Case, Evidence, Hearing, Member, Status, Suspicion, Testimony};
 
@@ -58,43 +58,48 @@ pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), 
         Err(error) => return Err(error.into()),
     };
     match args.output.output {
-        Format::Json => say_json(&evidence),
+        Format::Json => print_json(&evidence),
         Format::Table => {
-            let (now, look) = (SystemTime::now(), Look::of_stdout());
-            let mut lines = story(&evidence, member.as_ref(), now, look);
-            if running(&evidence).is_none() && evidence.cases.is_empty() {
+            let (now, style) = (SystemTime::now(), Style::of_stdout());
+            let mut lines = evidence_lines(&evidence, member.as_ref(), now, style);
+            if open_case(&evidence).is_none() && evidence.cases.is_empty() {
                 let status = client.ask(&question::status()).await?;
-                lines.push(undecided(member.as_ref(), &status));
+                lines.push(why_no_case(member.as_ref(), &status));
             }
-            say_lines(&lines)
+            print_lines(&lines)
         }
     }
 }
 
 /// Formats the evidence: the current state, then the cases from the newest to the oldest.
-fn story(evidence: &Evidence, member: Option<&Member>, now: SystemTime, look: Look) -> Vec<String> {
+fn evidence_lines(
+    evidence: &Evidence,
+    member: Option<&Member>,
+    now: SystemTime,
+    style: Style,
+) -> Vec<String> {
     let name = printable(&evidence.name);
-    let mut lines = vec![present(&name, member, now, look)];
+    let mut lines = vec![state_line(&name, member, now, style)];
     if let Some(suspicion) = &evidence.suspicion {
-        lines.push(accused(suspicion, member));
+        lines.push(accusers_line(suspicion, member));
     }
-    if let Some(hearing) = running(evidence) {
+    if let Some(hearing) = open_case(evidence) {
         lines.push(String::new());
-        lines.extend(heard(&name, hearing, member, now, look));
+        lines.extend(open_case_lines(&name, hearing, member, now, style));
     }
     for case in &evidence.cases {
         lines.push(String::new());
-        lines.extend(told(&name, case, now, look));
+        lines.extend(case_lines(&name, case, now, style));
     }
     lines
 }
 
 /// Explains why an unreachable member has not been removed, and what to do.
-const TOO_FEW: &str = "Fewer than two observers report it as unreachable. If it is permanently \
+const TOO_FEW_OBSERVERS: &str = "Fewer than two observers report it as unreachable. If it is permanently \
     gone, remove it with `muster remove`.";
 
 /// Explains why there is no case to show.
-fn undecided(member: Option<&Member>, status: &Status) -> String {
+fn why_no_case(member: Option<&Member>, status: &Status) -> String {
     let is_gone = member.is_some_and(|member| member.state == "unreachable");
     if is_gone && status.quorum == "lost" {
         return "No verdict: quorum is lost; see `muster status` and `muster recover`.".to_owned();
@@ -111,18 +116,18 @@ fn undecided(member: Option<&Member>, status: &Status) -> String {
                 printable(name)
             )
         }
-        Some(_) if is_gone => format!("{known}. {TOO_FEW}"),
+        Some(_) if is_gone => format!("{known}. {TOO_FEW_OBSERVERS}"),
         Some(_) | None => format!("{known}."),
     }
 }
 
 /// `n3 is dead since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict dead in view 17.`
-fn present(name: &str, member: Option<&Member>, now: SystemTime, look: Look) -> String {
-    let strong = look.paint(name, Tone::Strong);
+fn state_line(name: &str, member: Option<&Member>, now: SystemTime, style: Style) -> String {
+    let strong = style.paint(name, Tone::Strong);
     let Some(member) = member else {
         return format!("{strong} is no longer in this agent's member list.");
     };
-    let state = look.paint(&member.state, tone_of(&member.state));
+    let state = style.paint(&member.state, tone_of(&member.state));
     let verdict = match &member.verdict {
         None => "no verdict on this instance yet".to_owned(),
         Some(verdict) => format!("verdict {verdict} in view {}", member.view),
@@ -134,7 +139,7 @@ fn present(name: &str, member: Option<&Member>, now: SystemTime, look: Look) -> 
     )
 }
 
-fn accused(suspicion: &Suspicion, member: Option<&Member>) -> String {
+fn accusers_line(suspicion: &Suspicion, member: Option<&Member>) -> String {
     let is_gone = member.is_some_and(|member| member.state == "unreachable");
     match suspicion.accusers.len() {
         0 if is_gone => {
@@ -151,54 +156,56 @@ fn accused(suspicion: &Suspicion, member: Option<&Member>) -> String {
 }
 
 /// Returns the open case, if it has at least one report.
-fn running(evidence: &Evidence) -> Option<&Hearing> {
+fn open_case(evidence: &Evidence) -> Option<&Hearing> {
     let hearing = evidence.hearing.as_ref();
     hearing.filter(|hearing| !hearing.testimonies.is_empty())
 }
 
 /// Formats an open case.
-fn heard(
+fn open_case_lines(
     name: &str,
     hearing: &Hearing,
     member: Option<&Member>,
     now: SystemTime,
-    look: Look,
+    style: Style,
 ) -> Vec<String> {
-    let words = &*hearing.testimonies;
+    let testimonies = &*hearing.testimonies;
     let is = |state: &str| member.is_some_and(|member| member.state == state);
-    let stand = match is("degraded") {
+    let progress = match is("degraded") {
         true => "it is probed repeatedly",
         false => "no verdict yet",
     };
     let mut lines = vec![
         format!(
-            "{} {name} since {}, {} ago: {stand}",
-            look.paint("INVESTIGATING", Tone::Warning),
+            "{} {name} since {}, {} ago: {progress}",
+            style.paint("INVESTIGATING", Tone::Warning),
             hearing.since,
             ago(&hearing.since, now)
         ),
-        format!("  {}", balance(words)),
+        format!("  {}", tally_line(testimonies)),
     ];
     let mut table = Table::new(&HEADINGS);
-    for word in words {
-        table.row(row(word));
+    for testimony in testimonies {
+        table.row(row(testimony));
     }
-    lines.extend(indented(&table, look));
-    let mut silences = words.iter().map(|word| word.silence.as_deref());
+    lines.extend(indented(&table, style));
+    let mut silences = testimonies
+        .iter()
+        .map(|testimony| testimony.silence.as_deref());
     if silences.any(|silence| silence == Some("stalled")) {
         lines.push(
             "  Its host responds, but its process does not and may only be paused. It has \
              `stall_timeout` (usually 6 s) to recover before it is removed."
                 .to_owned(),
         );
-    } else if is("unreachable") && observers(words, "unreached").len() < 2 {
-        lines.push(format!("  {TOO_FEW}"));
+    } else if is("unreachable") && observers(testimonies, "unreached").len() < 2 {
+        lines.push(format!("  {TOO_FEW_OBSERVERS}"));
     }
     lines
 }
 
 /// Formats a decided case as a timeline.
-fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
+fn case_lines(name: &str, case: &Case, now: SystemTime, style: Style) -> Vec<String> {
     let (what, tone) = match case.removed {
         true => ("REMOVED", Tone::Bad),
         false => ("DEGRADED", Tone::Warning),
@@ -206,7 +213,7 @@ fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
     let mut lines = vec![
         format!(
             "{} {name} in view {}, received at {}, {} ago",
-            look.paint(what, tone),
+            style.paint(what, tone),
             case.view,
             case.at,
             ago(&case.at, now)
@@ -219,19 +226,19 @@ fn told(name: &str, case: &Case, now: SystemTime, look: Look) -> Vec<String> {
         return lines;
     }
     lines.extend([
-        format!("  {}", balance(&case.testimonies)),
+        format!("  {}", tally_line(&case.testimonies)),
         format!(
             "  {} ms from the first report to the verdict; instance {}",
             case.took_ms, case.instance
         ),
     ]);
-    lines.extend(indented(&timeline(case), look));
+    lines.extend(indented(&timeline(case), style));
     lines
 }
 
-fn indented(table: &Table, look: Look) -> Vec<String> {
-    let width = look.width.map(|width| width.saturating_sub(2));
-    let lines = table.lines(Look { width, ..look });
+fn indented(table: &Table, style: Style) -> Vec<String> {
+    let width = style.width.map(|width| width.saturating_sub(2));
+    let lines = table.lines(Style { width, ..style });
     lines.iter().map(|line| format!("  {line}")).collect()
 }
 
@@ -256,7 +263,7 @@ fn timeline(case: &Case) -> Table {
 }
 
 fn row(testimony: &Testimony) -> [Cell; 5] {
-    let (words, tone) = finding(testimony);
+    let (text, tone) = finding(testimony);
     let role = match testimony.asked {
         true => "asked",
         false => "accuser",
@@ -265,7 +272,7 @@ fn row(testimony: &Testimony) -> [Cell; 5] {
         Cell::new(time_of_day(&testimony.at), Tone::Faint),
         Cell::plain(format!("{} ms", testimony.after_ms)),
         Cell::new(format!("{} ({role})", testimony.by), Tone::Strong),
-        Cell::new(words, tone),
+        Cell::new(text, tone),
         Cell::plain(match &*testimony.finding {
             "no-testimony" => "-".to_owned(),
             _ => hundredths(testimony.weight.into()),
@@ -273,12 +280,14 @@ fn row(testimony: &Testimony) -> [Cell; 5] {
     ]
 }
 
-fn balance(words: &[Testimony]) -> String {
-    let silent = words.iter().filter(|word| word.finding == "no-testimony");
+fn tally_line(testimonies: &[Testimony]) -> String {
+    let silent = testimonies
+        .iter()
+        .filter(|testimony| testimony.finding == "no-testimony");
     format!(
         "could not reach it: {}, reached it: {}, no report: {}",
-        voices(words, "unreached"),
-        voices(words, "reached"),
+        tally(testimonies, "unreached"),
+        tally(testimonies, "reached"),
         silent.count()
     )
 }
@@ -286,18 +295,22 @@ fn balance(words: &[Testimony]) -> String {
 /// Formats the number and total weight of the observers with this finding. The observer that opened
 /// the case may appear twice: with its first report, which no longer has any weight, and with its
 /// latest one.
-fn voices(words: &[Testimony], finding: &str) -> String {
-    let with = words.iter().filter(|word| word.finding == finding);
-    let weight = with.map(|word| u32::from(word.weight)).sum();
-    match observers(words, finding).len() {
+fn tally(testimonies: &[Testimony], finding: &str) -> String {
+    let with = testimonies
+        .iter()
+        .filter(|testimony| testimony.finding == finding);
+    let weight = with.map(|testimony| u32::from(testimony.weight)).sum();
+    match observers(testimonies, finding).len() {
         0 => "none".to_owned(),
         count => format!("{count} (weight {})", hundredths(weight)),
     }
 }
 
-fn observers<'a>(words: &'a [Testimony], finding: &str) -> BTreeSet<&'a str> {
-    let with = words.iter().filter(|word| word.finding == finding);
-    with.map(|word| &*word.by).collect()
+fn observers<'a>(testimonies: &'a [Testimony], finding: &str) -> BTreeSet<&'a str> {
+    let with = testimonies
+        .iter()
+        .filter(|testimony| testimony.finding == finding);
+    with.map(|testimony| &*testimony.by).collect()
 }
 
 fn hundredths(weight: u32) -> String {
@@ -305,7 +318,7 @@ fn hundredths(weight: u32) -> String {
 }
 
 fn finding(testimony: &Testimony) -> (String, Tone) {
-    let met = match testimony.silence.as_deref() {
+    let failure = match testimony.silence.as_deref() {
         Some("stalled") => "stalled: host up, process silent",
         Some("cut-off") => "cut off: no response from the host",
         Some("refused") => "refused: host up, process gone",
@@ -315,7 +328,7 @@ fn finding(testimony: &Testimony) -> (String, Tone) {
     };
     match &*testimony.finding {
         "reached" => ("reached it".to_owned(), Tone::Good),
-        "unreached" => (met.to_owned(), Tone::Bad),
+        "unreached" => (failure.to_owned(), Tone::Bad),
         "no-testimony" => ("no report".to_owned(), Tone::Faint),
         other => (other.to_owned(), Tone::Plain),
     }

@@ -12,10 +12,10 @@ use muster_client::{AsyncClient, Error, question};
 use smol::Timer;
 
 use super::Failure;
-use super::output::say;
+use super::output::print_line;
 use super::own_address::OwnAddress;
+use super::retry::{RETRY_INTERVAL, is_transient};
 use super::table::printable;
-use super::waiting::{LOOK_AGAIN, may_pass};
 use crate::settings;
 use crate::shapes::{Member, Members, Status};
 
@@ -69,10 +69,10 @@ pub(super) async fn run(client: &AsyncClient, args: &JoinArgs) -> Result<(), Fai
     };
     let answered = Instant::now();
     while answered.elapsed() < settle {
-        Timer::after(LOOK_AGAIN).await;
+        Timer::after(RETRY_INTERVAL).await;
         check_membership(&status(client).await?)?;
     }
-    say(format!(
+    print_line(format!(
         "Joined through {seed}; `muster members` lists the members."
     ))
 }
@@ -114,7 +114,7 @@ async fn wait_for_seed<'a>(
                 errors.join("; "),
             )));
         }
-        Timer::after(LOOK_AGAIN).await;
+        Timer::after(RETRY_INTERVAL).await;
     }
 }
 
@@ -160,7 +160,7 @@ async fn status(client: &AsyncClient) -> Result<Status, Failure> {
 
 /// An error from an agent that has already accepted the seeds.
 fn interrupted(error: Error) -> Failure {
-    if !may_pass(&error) {
+    if !is_transient(&error) {
         return error.into();
     }
     Failure::Message(

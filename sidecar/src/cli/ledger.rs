@@ -7,8 +7,8 @@ use clap::{Args, Subcommand};
 use muster_client::{AsyncClient, LedgerOf};
 use muster_swim::limits::LEDGER_BYTES;
 
-use super::output::{Format, notice, say, say_json, say_lines, write};
-use super::table::{Cell, Look, Table, Tone, printable};
+use super::output::{Format, notice, print_json, print_line, print_lines, write};
+use super::table::{Cell, Style, Table, Tone, printable};
 use super::{Failure, OutputArgs};
 use crate::shapes::{LeftLedger, LeftLedgers};
 
@@ -35,11 +35,11 @@ enum Action {
     /// Write a ledger of this member from standard input
     Put(PutArgs),
     /// Print the latest contents of a ledger. If its writer is gone, they are final
-    Get(WhichArgs),
+    Get(SelectArgs),
     /// List the ledgers whose writers are gone and that have not been deleted
     List(ListArgs),
     /// Delete a ledger after taking over its work
-    Done(WhichArgs),
+    Done(SelectArgs),
 }
 
 #[derive(Debug, Args)]
@@ -71,7 +71,7 @@ struct ListArgs {
 }
 
 #[derive(Debug, Args)]
-struct WhichArgs {
+struct SelectArgs {
     /// Member that wrote the ledger
     #[arg(value_name = "MEMBER", value_parser = NonEmptyStringValueParser::new())]
     member: String,
@@ -90,7 +90,7 @@ struct WhichArgs {
     attachment: Option<u64>,
 }
 
-impl WhichArgs {
+impl SelectArgs {
     fn of(&self) -> LedgerOf<'_> {
         let mut of = LedgerOf::new(&self.member, &self.name);
         if let Some(instance) = self.instance {
@@ -113,7 +113,7 @@ pub(super) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), F
         Action::List(args) => {
             let left = client.left_ledgers().await?;
             match args.output.output {
-                Format::Json => say_json(&left),
+                Format::Json => print_json(&left),
                 Format::Table => list(&left),
             }
         }
@@ -124,20 +124,20 @@ pub(super) async fn run(client: &AsyncClient, args: &LedgerArgs) -> Result<(), F
 async fn put(client: &AsyncClient, args: &PutArgs) -> Result<(), Failure> {
     let mut body = Vec::new();
     // One byte over the limit is enough for the write to be rejected.
-    let most = LEDGER_BYTES as u64 + 1;
-    let read = std::io::stdin().take(most).read_to_end(&mut body);
+    let limit = LEDGER_BYTES as u64 + 1;
+    let read = std::io::stdin().take(limit).read_to_end(&mut body);
     read.map_err(|error| Failure::Message(format!("cannot read standard input: {error}")))?;
     let written = client.write_ledger(&args.name, &body, args.copies, args.instance);
     let written = written.await?;
     if args.output.output == Format::Json {
-        return say_json(&written);
+        return print_json(&written);
     }
     let others = match written.copies {
         0 => "not replicated, because there is no other member".to_owned(),
         1 => "1 other member holds it".to_owned(),
         many => format!("{many} other members hold it"),
     };
-    say(format!("{}: {others}", printable(&args.name)))
+    print_line(format!("{}: {others}", printable(&args.name)))
 }
 
 fn list(left: &LeftLedgers) -> Result<(), Failure> {
@@ -148,7 +148,7 @@ fn list(left: &LeftLedgers) -> Result<(), Failure> {
         );
     }
     if left.ledgers.is_empty() {
-        return say("No ledgers were left behind.");
+        return print_line("No ledgers were left behind.");
     }
     let headings = [
         "MEMBER",
@@ -162,7 +162,7 @@ fn list(left: &LeftLedgers) -> Result<(), Failure> {
     for ledger in &left.ledgers {
         table.row(row(ledger));
     }
-    say_lines(&table.lines(Look::of_stdout()))
+    print_lines(&table.lines(Style::of_stdout()))
 }
 
 fn row(ledger: &LeftLedger) -> Vec<Cell> {

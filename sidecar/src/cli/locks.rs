@@ -6,8 +6,8 @@ use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
 
-use super::output::{ago, rough, say, say_json, say_lines};
-use super::table::{Cell, Look, Table, Tone, printable};
+use super::output::{ago, print_json, print_line, print_lines, short_duration};
+use super::table::{Cell, Style, Table, Tone, printable};
 use super::{Failure, Format, OutputArgs};
 use crate::shapes::{Lock, PastLock};
 
@@ -36,26 +36,26 @@ pub(super) async fn run(client: &AsyncClient, args: &LocksArgs) -> Result<(), Fa
     if let Some(name) = &args.take {
         client.take_lock(name, args.token).await?;
         if args.output.output == Format::Json {
-            return say_json(&client.held_lock(name).await?);
+            return print_json(&client.held_lock(name).await?);
         }
-        return say(format!(
+        return print_line(format!(
             "Revoked {}; its holder is notified within a second.",
             printable(name)
         ));
     }
     let locks = client.locks().await?;
     if args.output.output == Format::Json {
-        return say_json(&locks);
+        return print_json(&locks);
     }
     if locks.locks.is_empty() {
-        return say("No locks are held or requested.");
+        return print_line("No locks are held or requested.");
     }
     let headings = ["LOCK", "HOLDER", "SINCE", "TOKEN", "WAITING", "VALUE"];
     let mut table = Table::new(&headings);
     for lock in &locks.locks {
         table.row(row(lock));
     }
-    say_lines(&table.lines(Look::of_stdout()))
+    print_lines(&table.lines(Style::of_stdout()))
 }
 
 fn row(lock: &Lock) -> Vec<Cell> {
@@ -85,12 +85,12 @@ pub(super) async fn explain(
 ) -> Result<(), Failure> {
     let lock = client.held_lock(name).await?;
     match format {
-        Format::Json => say_json(&lock),
-        Format::Table => say_lines(&story(&lock, SystemTime::now())),
+        Format::Json => print_json(&lock),
+        Format::Table => print_lines(&history_lines(&lock, SystemTime::now())),
     }
 }
 
-fn story(lock: &Lock, now: SystemTime) -> Vec<String> {
+fn history_lines(lock: &Lock, now: SystemTime) -> Vec<String> {
     let name = printable(&lock.name);
     let mut lines = vec![match (&lock.holder, &lock.since) {
         (Some(holder), Some(since)) => format!(
@@ -104,7 +104,7 @@ fn story(lock: &Lock, now: SystemTime) -> Vec<String> {
     }];
     let mut next = lock.since.as_deref();
     for past in &lock.past {
-        lines.push(told(past, next));
+        lines.push(past_holder_line(past, next));
         next = Some(&past.since);
     }
     lines.push(format!(
@@ -115,7 +115,7 @@ fn story(lock: &Lock, now: SystemTime) -> Vec<String> {
 }
 
 /// Formats an earlier holder. `next` is the time at which the next holder acquired the lock.
-fn told(past: &PastLock, next: Option<&str>) -> String {
+fn past_holder_line(past: &PastLock, next: Option<&str>) -> String {
     let why = match &*past.reason {
         "freed" => "the holder exited or released it",
         "taken-away" => "it was revoked",
@@ -140,6 +140,6 @@ fn between(from: &str, to: &str) -> Option<String> {
     Some(match gap {
         gap if gap < Duration::from_secs(1) => format!("{} ms", gap.as_millis()),
         gap if gap < Duration::from_secs(60) => format!("{:.1} s", gap.as_secs_f64()),
-        gap => rough(gap),
+        gap => short_duration(gap),
     })
 }

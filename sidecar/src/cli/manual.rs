@@ -23,7 +23,7 @@ fn write_pages(command: &Command, folder: &Path) -> io::Result<()> {
     man.render(&mut page)?;
     fs::write(
         folder.join(man.get_filename()),
-        as_written(&String::from_utf8_lossy(&page)),
+        preserve_examples(&String::from_utf8_lossy(&page)),
     )?;
     let shown = command.get_subcommands().filter(|part| !part.is_hide_set());
     for part in shown {
@@ -33,7 +33,7 @@ fn write_pages(command: &Command, folder: &Path) -> io::Result<()> {
 }
 
 /// Turns off line filling in the section after the options, which has examples and tables.
-fn as_written(page: &str) -> String {
+fn preserve_examples(page: &str) -> String {
     let Some((options, notes)) = page.split_once(".SH EXTRA\n") else {
         return page.to_owned();
     };

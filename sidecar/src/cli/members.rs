@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 use clap::Args;
 use muster_client::{AsyncClient, question};
 
-use super::output::{Format, ago, apps, notice, rtt, say_json, say_lines, tags, tone_of};
-use super::table::{Cell, Look, Table, Tone};
+use super::output::{Format, ago, apps, notice, print_json, print_lines, rtt, tags, tone_of};
+use super::table::{Cell, Style, Table, Tone};
 use super::{Failure, OutputArgs};
 use crate::shapes::{Member, STATES, Status};
 
@@ -20,7 +20,7 @@ Examples:
   muster members --output json | jq -r '.members[] | select(.state == \"alive\") | .addr'";
 
 /// The time allowed for the response, in addition to the wait for `--at-least` or `--consistent`.
-const PATIENCE: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -62,7 +62,9 @@ pub(super) struct MembersArgs {
 
 pub(super) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), Failure> {
     let waits = args.at_least.is_some() || args.consistent;
-    let patient = client.clone().with_patience(PATIENCE + args.timeout);
+    let patient = client
+        .clone()
+        .with_patience(RESPONSE_TIMEOUT + args.timeout);
     let client = if waits { &patient } else { client };
     let filter = filter(args);
     let filter: Vec<(&str, &str)> = filter
@@ -71,10 +73,10 @@ pub(super) async fn run(client: &AsyncClient, args: &MembersArgs) -> Result<(), 
         .collect();
     let answer = client.members(&filter).await?;
     match args.output.output {
-        Format::Json => say_json(&answer),
+        Format::Json => print_json(&answer),
         Format::Table => {
-            let look = Look::of_stdout();
-            say_lines(&table(&answer.members, SystemTime::now(), look).lines(look))?;
+            let style = Style::of_stdout();
+            print_lines(&table(&answer.members, SystemTime::now(), style).lines(style))?;
             let status: Status = client.ask(&question::status()).await?;
             if status.quorum == "lost" {
                 notice!(
@@ -114,16 +116,16 @@ fn filter(args: &MembersArgs) -> Vec<(String, String)> {
 }
 
 /// Builds the table. The columns VERDICT and VIEW are left out if the terminal is too narrow.
-fn table(members: &[Member], now: SystemTime, look: Look) -> Table {
+fn table(members: &[Member], now: SystemTime, style: Style) -> Table {
     let whole = table_with(members, now, true);
-    if whole.fits(look) {
+    if whole.fits(style) {
         return whole;
     }
     table_with(members, now, false)
 }
 
-fn table_with(members: &[Member], now: SystemTime, agreed: bool) -> Table {
-    let headings: &[&str] = match agreed {
+fn table_with(members: &[Member], now: SystemTime, with_verdicts: bool) -> Table {
+    let headings: &[&str] = match with_verdicts {
         true => &[
             "NAME", "ADDR", "STATE", "VERDICT", ">VIEW", ">SINCE", ">RTT", "~TAGS",
         ],
@@ -147,7 +149,7 @@ fn table_with(members: &[Member], now: SystemTime, agreed: bool) -> Table {
             Cell::plain(member.addr.to_string()),
             Cell::new(&member.state, tone_of(&member.state)),
         ];
-        if agreed {
+        if with_verdicts {
             let verdict = member.verdict.as_deref();
             let view = verdict.map_or_else(|| "-".to_owned(), |_| member.view.to_string());
             let tone = tone_of(verdict.unwrap_or_default());

@@ -16,20 +16,20 @@ mod lock;
 mod locks;
 mod manual;
 mod members;
+mod messages;
 mod output;
 mod own_address;
 mod recover;
 mod reload;
 mod remove;
+mod retry;
 mod ring;
 mod show_settings;
 mod simulate;
 mod status;
 mod supervisor;
 mod tag;
-mod waiting;
 mod watch;
-mod words;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,7 @@ use clap::{Args, CommandFactory, Parser, Subcommand, ValueHint};
 use clap_complete::Shell;
 use muster_client::AsyncClient;
 
-use self::output::{Format, notice, say};
+use self::output::{Format, notice, print_line};
 #[cfg(feature = "fuzz")]
 pub(crate) use self::simulate::check_only;
 use self::supervisor::Termination;
@@ -199,7 +199,7 @@ Example, as root. Afterwards, `man muster` and `man muster-lock` show the pages:
 /// The error of a command. It is printed after `muster: `.
 #[derive(Debug, thiserror::Error)]
 enum Failure {
-    #[error("{}", words::of_error(.0))]
+    #[error("{}", messages::describe(.0))]
     Client(#[from] muster_client::Error),
     #[error(transparent)]
     Agent(#[from] daemon::DaemonError),
@@ -318,35 +318,47 @@ fn run(cli: Cli) -> Result<(), Failure> {
             dev::clean_up(&args);
             Ok(())
         }
-        Command::Version => say(concat!("muster ", env!("CARGO_PKG_VERSION"))),
+        Command::Version => print_line(concat!("muster ", env!("CARGO_PKG_VERSION"))),
         Command::Completions { shell } => completions(shell),
         Command::Manual { folder } => manual::write(Cli::command(), &folder),
-        Command::Status(args) => ask(socket, async |client| status::run(client, &args).await),
-        Command::Members(args) => ask(socket, async |client| members::run(client, &args).await),
+        Command::Status(args) => {
+            with_client(socket, async |client| status::run(client, &args).await)
+        }
+        Command::Members(args) => {
+            with_client(socket, async |client| members::run(client, &args).await)
+        }
         Command::Watch(args) => watch::run(socket, &args),
         Command::Coordinator(args) => {
-            ask(socket, async |client| coordinator::run(client, &args).await)
+            with_client(socket, async |client| coordinator::run(client, &args).await)
         }
-        Command::Explain(args) => ask(socket, async |client| explain::run(client, &args).await),
-        Command::Remove(args) => ask(socket, async |client| remove::run(client, &args).await),
-        Command::Recover(args) => ask(socket, async |client| recover::run(client, &args).await),
-        Command::Ring(args) => ask(socket, async |client| ring::run(client, &args).await),
+        Command::Explain(args) => {
+            with_client(socket, async |client| explain::run(client, &args).await)
+        }
+        Command::Remove(args) => {
+            with_client(socket, async |client| remove::run(client, &args).await)
+        }
+        Command::Recover(args) => {
+            with_client(socket, async |client| recover::run(client, &args).await)
+        }
+        Command::Ring(args) => with_client(socket, async |client| ring::run(client, &args).await),
         Command::Doctor(args) => doctor::run(socket, &args),
         Command::Keys(args) => keys::run(socket, &args),
-        Command::Tag(args) => ask(socket, async |client| tag::run(client, &args).await),
+        Command::Tag(args) => with_client(socket, async |client| tag::run(client, &args).await),
         Command::Attach(args) => attach::run(socket, &args),
         Command::Call(args) => call::run(socket, &args),
         Command::Answer(args) => answer::run(socket, &args),
-        Command::Ledger(args) => ask(socket, async |client| ledger::run(client, &args).await),
+        Command::Ledger(args) => {
+            with_client(socket, async |client| ledger::run(client, &args).await)
+        }
         Command::Lock(args) => lock::run(socket, &args),
-        Command::Locks(args) => ask(socket, async |client| locks::run(client, &args).await),
-        Command::Join(args) => ask(socket, async |client| join::run(client, &args).await),
+        Command::Locks(args) => with_client(socket, async |client| locks::run(client, &args).await),
+        Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
         Command::Reload => ask(socket, reload::run),
-        Command::Leave => ask(socket, async |client| leave(client).await),
+        Command::Leave => with_client(socket, async |client| leave(client).await),
     }
 }
 
-fn ask(
+fn with_client(
     socket: Option<&Path>,
     work: impl AsyncFnOnce(&AsyncClient) -> Result<(), Failure>,
 ) -> Result<(), Failure> {
@@ -357,7 +369,7 @@ fn ask(
 async fn leave(client: &AsyncClient) -> Result<(), Failure> {
     let name = client.status().await?.name;
     client.leave().await?;
-    say(format!("{name} has left the cluster and is stopping."))
+    print_line(format!("{name} has left the cluster and is stopping."))
 }
 
 fn completions(shell: Shell) -> Result<(), Failure> {

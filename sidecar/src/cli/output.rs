@@ -48,7 +48,7 @@ pub(super) fn write(bytes: &[u8]) -> Result<(), Failure> {
 }
 
 /// Writes one or more lines.
-pub(super) fn say(text: impl AsRef<str>) -> Result<(), Failure> {
+pub(super) fn print_line(text: impl AsRef<str>) -> Result<(), Failure> {
     write(format!("{}\n", text.as_ref()).as_bytes())
 }
 
@@ -58,8 +58,8 @@ pub(super) async fn reader_gone() {
     let gone = smol::unblock(|| {
         let out = io::stdout();
         // With no requested events, poll reports only POLLHUP and POLLERR.
-        let mut looked_at = [PollFd::new(&out, PollFlags::empty())];
-        retry_on_intr(|| poll(&mut looked_at, None)).is_ok()
+        let mut fds = [PollFd::new(&out, PollFlags::empty())];
+        retry_on_intr(|| poll(&mut fds, None)).is_ok()
     });
     if !gone.await {
         std::future::pending().await
@@ -67,20 +67,20 @@ pub(super) async fn reader_gone() {
 }
 
 /// Writes all lines in a single write.
-pub(super) fn say_lines(lines: &[String]) -> Result<(), Failure> {
+pub(super) fn print_lines(lines: &[String]) -> Result<(), Failure> {
     if lines.is_empty() {
         Ok(())
     } else {
-        say(lines.join("\n"))
+        print_line(lines.join("\n"))
     }
 }
 
 /// Writes indented JSON.
-pub(super) fn say_json(document: &impl Serialize) -> Result<(), Failure> {
+pub(super) fn print_json(document: &impl Serialize) -> Result<(), Failure> {
     let json = serde_json::to_string_pretty(document).map_err(|error| {
         Failure::Message(format!("cannot format the response as JSON: {error}"))
     })?;
-    say(json)
+    print_line(json)
 }
 
 /// The tone for a state, a verdict, or an event type without its `member-` prefix.
@@ -108,13 +108,13 @@ pub(super) fn rtt(micros: Option<u64>) -> String {
 /// Formats the time elapsed since an RFC 3339 timestamp. Returns invalid input unchanged.
 pub(super) fn ago(time: &str, now: SystemTime) -> String {
     match humantime::parse_rfc3339(time) {
-        Ok(then) => rough(now.duration_since(then).unwrap_or_default()),
+        Ok(then) => short_duration(now.duration_since(then).unwrap_or_default()),
         Err(_) => time.to_owned(),
     }
 }
 
 /// Formats a duration in its two largest units, down to seconds: `4s`, `3m 12s`, `2d 5h`.
-pub(super) fn rough(duration: Duration) -> String {
+pub(super) fn short_duration(duration: Duration) -> String {
     let seconds = duration.as_secs();
     let units = [("d", 86_400), ("h", 3600), ("m", 60), ("s", 1)];
     let largest = units

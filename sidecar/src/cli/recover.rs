@@ -6,9 +6,9 @@ use std::time::Duration;
 use clap::Args;
 use muster_client::{AsyncClient, Error, question};
 
-use super::output::{say, say_lines, tone_of};
-use super::table::{Cell, Look, Table, Tone, printable};
-use super::{Failure, words};
+use super::output::{print_line, print_lines, tone_of};
+use super::table::{Cell, Style, Table, Tone, printable};
+use super::{Failure, messages};
 use crate::shapes::{Member, Status};
 
 const EXAMPLES: &str = "\
@@ -24,7 +24,7 @@ Example:
   muster recover --survivors n1,n2";
 
 /// How long to wait for the new coordinator.
-const TAKES_OFFICE: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
@@ -41,27 +41,32 @@ pub(super) struct RecoverArgs {
 pub(super) async fn run(client: &AsyncClient, args: &RecoverArgs) -> Result<(), Failure> {
     let status: Status = client.ask(&question::status()).await?;
     let members = client.members(&[]).await?.members;
-    say_lines(&plan(&status, &members, &args.survivors, Look::of_stdout()))?;
+    print_lines(&plan(
+        &status,
+        &members,
+        &args.survivors,
+        Style::of_stdout(),
+    ))?;
     if !args.yes {
         confirm(&status.cluster)?;
     }
     client.recover(&args.survivors).await?;
-    match client.coordinator(Some(TAKES_OFFICE)).await {
-        Ok(coordinator) => say(format!(
+    match client.coordinator(Some(ELECTION_TIMEOUT)).await {
+        Ok(coordinator) => print_line(format!(
             "Quorum is restored: {} is the coordinator, in epoch {}.",
             printable(&coordinator.name),
             coordinator.epoch
         )),
-        Err(Error::Refused(problem)) => say(format!(
+        Err(Error::Refused(problem)) => print_line(format!(
             "Recovery has started, but there is no coordinator yet ({}); check `muster status`.",
-            printable(&words::of_commands(&problem.detail))
+            printable(&messages::in_cli_terms(&problem.detail))
         )),
         Err(error) => Err(error.into()),
     }
 }
 
 /// Describes what recovery would do to each member, and what would make the agent reject it.
-fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -> Vec<String> {
+fn plan(status: &Status, members: &[Member], survivors: &[String], style: Style) -> Vec<String> {
     let (name, cluster) = (printable(&status.name), printable(&status.cluster));
     let title = format!("RECOVER LOST QUORUM of cluster {cluster}, on {name}");
     let voters = match status.voters.len() {
@@ -72,7 +77,7 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
         ),
     };
     let mut lines = vec![
-        look.paint(&title, Tone::Bad),
+        style.paint(&title, Tone::Bad),
         format!(
             "Quorum is {}, at view {} and epoch {}; {voters}.",
             status.quorum, status.view, status.epoch
@@ -85,7 +90,7 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
     for member in members.iter().filter(|member| !is_removed(member)) {
         let named = survivors.contains(&member.name);
         let answers = matches!(&*member.state, "alive" | "suspect" | "degraded");
-        let (word, tone) = match (named, answers) {
+        let (outcome, tone) = match (named, answers) {
             (true, true) => ("a survivor", Tone::Good),
             (true, false) => ("a survivor, but is not responding: rejected", Tone::Bad),
             (false, true) => ("abandoned, but is responding: rejected", Tone::Bad),
@@ -96,17 +101,17 @@ fn plan(status: &Status, members: &[Member], survivors: &[String], look: Look) -
             Cell::plain(member.addr.to_string()),
             Cell::new(&member.state, tone_of(&member.state)),
             Cell::plain(member.verdict.as_deref().unwrap_or("-")),
-            Cell::new(word, tone),
+            Cell::new(outcome, tone),
         ]);
     }
-    lines.extend(table.lines(look));
+    lines.extend(table.lines(style));
     let is_known = |name: &&String| members.iter().any(|member| member.name == **name);
     for name in survivors.iter().filter(|name| !is_known(name)) {
         let text = format!(
             "{} is not a known member, so recovery would be rejected.",
             printable(name)
         );
-        lines.push(look.paint(&text, Tone::Bad));
+        lines.push(style.paint(&text, Tone::Bad));
     }
     lines.push(String::new());
     lines

@@ -5,7 +5,7 @@ use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
 
 use super::Failure;
-use super::output::say;
+use super::output::print_line;
 use super::table::printable;
 
 const EXAMPLES: &str = "\
@@ -33,5 +33,5 @@ pub(super) struct RemoveArgs {
 pub(super) async fn run(client: &AsyncClient, args: &RemoveArgs) -> Result<(), Failure> {
     let removed = client.remove(&args.name, args.force).await?;
     let name = printable(&removed.name);
-    say(format!("Removed {name} in view {}.", removed.view))
+    print_line(format!("Removed {name} in view {}.", removed.view))
 }

@@ -3,8 +3,8 @@
 use clap::Args;
 use muster_client::AsyncClient;
 
-use super::output::{Format, rtt, say_json, say_lines, tone_of};
-use super::table::{Cell, Look, Table, Tone};
+use super::output::{Format, print_json, print_lines, rtt, tone_of};
+use super::table::{Cell, Style, Table, Tone};
 use super::{Failure, OutputArgs};
 use crate::shapes::{Link, Neighbour, Rings};
 
@@ -27,9 +27,9 @@ pub(super) struct RingArgs {
 pub(super) async fn run(client: &AsyncClient, args: &RingArgs) -> Result<(), Failure> {
     let rings = client.ring().await?;
     match args.output.output {
-        Format::Json => say_json(&rings),
+        Format::Json => print_json(&rings),
         Format::Table => {
-            let mut lines = table(&rings).lines(Look::of_stdout());
+            let mut lines = table(&rings).lines(Style::of_stdout());
             lines.push(String::new());
             lines.push(match rings.buddies.len() {
                 0 => "No buddies: this member is alone.".to_owned(),
@@ -37,9 +37,9 @@ pub(super) async fn run(client: &AsyncClient, args: &RingArgs) -> Result<(), Fai
             });
             if !rings.links.is_empty() {
                 lines.push(String::new());
-                lines.extend(links(&rings.links).lines(Look::of_stdout()));
+                lines.extend(links(&rings.links).lines(Style::of_stdout()));
             }
-            say_lines(&lines)
+            print_lines(&lines)
         }
     }
 }

@@ -4,7 +4,7 @@ use clap::{Args, ValueEnum};
 use serde_json::json;
 
 use super::Failure;
-use super::output::{say_json, say_lines};
+use super::output::{print_json, print_lines};
 use super::table::printable;
 use crate::settings::{Effective, Flags, Settings};
 
@@ -48,7 +48,7 @@ pub(super) fn run(args: SettingsArgs) -> Result<(), Failure> {
             let warnings = warnings.iter();
             let warnings = warnings.map(|text| format!("# warning: {}", printable(text)));
             let lines: Vec<String> = warnings.chain(effective.iter().map(toml_line)).collect();
-            say_lines(&lines)
+            print_lines(&lines)
         }
         Format::Json => {
             let entries = effective.iter().map(|entry| {
@@ -59,7 +59,7 @@ pub(super) fn run(args: SettingsArgs) -> Result<(), Failure> {
                 (name, json!({"value": entry.value, "source": entry.source}))
             });
             let entries: serde_json::Map<_, _> = entries.collect();
-            say_json(&json!({"settings": entries, "warnings": warnings}))
+            print_json(&json!({"settings": entries, "warnings": warnings}))
         }
     }
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use clap::Args;
 use muster_client::{AsyncClient, question};
 
-use super::output::{Format, rough, say_json, say_lines, tone_of};
-use super::table::{Look, Tone, printable};
+use super::output::{Format, print_json, print_lines, short_duration, tone_of};
+use super::table::{Style, Tone, printable};
 use super::{Failure, OutputArgs};
 use crate::shapes::{Dropped, STATES, Seed, Status};
 
@@ -43,14 +43,14 @@ pub(super) async fn run(client: &AsyncClient, args: &StatusArgs) -> Result<(), F
     }
     let status: Status = client.ask(&question::status()).await?;
     match args.output.output {
-        Format::Json => say_json(&status),
-        Format::Table => say_lines(&card(&status, Look::of_stdout())),
+        Format::Json => print_json(&status),
+        Format::Table => print_lines(&status_lines(&status, Style::of_stdout())),
     }
 }
 
 /// Formats the status as a title followed by one labelled row per fact.
-fn card(status: &Status, look: Look) -> Vec<String> {
-    let name = look.paint(&printable(&status.name), Tone::Strong);
+fn status_lines(status: &Status, style: Style) -> Vec<String> {
+    let name = style.paint(&printable(&status.name), Tone::Strong);
     let title = format!(
         "{name} at {} in cluster {}",
         status.addr,
@@ -60,22 +60,22 @@ fn card(status: &Status, look: Look) -> Vec<String> {
     let mut fact = |label: &str, text: String| {
         lines.push(format!(
             "  {}{text}",
-            look.paint(&format!("{label:<12}"), Tone::Faint)
+            style.paint(&format!("{label:<12}"), Tone::Faint)
         ));
     };
     fact("phase", format!("{}, {}", status.lifecycle, status.role));
     if let Some(app) = &status.waits_for {
         let text = format!("for the app {app:?}: the member joins once it is attached");
-        fact("waits", look.paint(&text, Tone::Warning));
+        fact("waits", style.paint(&text, Tone::Warning));
     }
     if let Some(awaited) = &status.awaits {
-        fact("waits", look.paint(&printable(awaited), Tone::Warning));
+        fact("waits", style.paint(&printable(awaited), Tone::Warning));
     }
-    fact("quorum", quorum(status, look));
+    fact("quorum", quorum(status, style));
     if let Some(tolerance) = FaultTolerance::of(status) {
         let text = tolerance.to_string();
         match tolerance.is_reduced() {
-            true => fact("tolerance", look.paint(&text, Tone::Warning)),
+            true => fact("tolerance", style.paint(&text, Tone::Warning)),
             false => fact("tolerance", text),
         }
     }
@@ -86,15 +86,15 @@ fn card(status: &Status, look: Look) -> Vec<String> {
             "found a separate cluster with the same name and history {conflict}; dissolve one of \
              the two"
         );
-        fact("conflict", look.paint(&text, Tone::Bad));
+        fact("conflict", style.paint(&text, Tone::Bad));
     }
     if status.memory_failed {
         let text = "a write to the data directory failed; this member does not vote until it is \
             restarted (see its log)";
-        fact("storage", look.paint(text, Tone::Bad));
+        fact("storage", style.paint(text, Tone::Bad));
     }
-    fact("members", counts(status, look));
-    fact("health", health(status.health, look));
+    fact("members", counts(status, style));
+    fact("health", health(status.health, style));
     if !status.held_back_by.is_empty() {
         let names: Vec<String> = status
             .held_back_by
@@ -105,9 +105,9 @@ fn card(status: &Status, look: Look) -> Vec<String> {
             "new features are disabled until these voters are upgraded: {}",
             names.join(", ")
         );
-        fact("held back", look.paint(&text, Tone::Warning));
+        fact("held back", style.paint(&text, Tone::Warning));
     }
-    let uptime = rough(Duration::from_millis(status.uptime_ms));
+    let uptime = short_duration(Duration::from_millis(status.uptime_ms));
     fact(
         "agent",
         format!("muster {}, pid {}, up {uptime}", status.version, status.pid),
@@ -120,7 +120,7 @@ fn card(status: &Status, look: Look) -> Vec<String> {
     for (position, seed) in status.seeds.iter().enumerate() {
         fact(
             if position == 0 { "seeds" } else { "" },
-            seed_line(seed, look),
+            seed_line(seed, style),
         );
     }
     let stats = &status.stats;
@@ -171,13 +171,13 @@ impl fmt::Display for FaultTolerance {
     }
 }
 
-fn quorum(status: &Status, look: Look) -> String {
+fn quorum(status: &Status, style: Style) -> String {
     let tone = match &*status.quorum {
         "held" => Tone::Good,
         "lost" => Tone::Bad,
         _ => Tone::Warning,
     };
-    let word = look.paint(&status.quorum, tone);
+    let word = style.paint(&status.quorum, tone);
     match status.voters.len() {
         0 => format!("{word}, no voters known"),
         1 => format!("{word}, 1 voter: {}", printable(&status.voters[0])),
@@ -203,17 +203,17 @@ fn view(status: &Status) -> String {
     }
 }
 
-fn counts(status: &Status, look: Look) -> String {
+fn counts(status: &Status, style: Style) -> String {
     let total: u64 = status.members.values().sum();
     let count = |state: &str| status.members.get(state).copied().unwrap_or_default();
     let states = STATES.into_iter().filter(|state| count(state) > 0);
     let shown: Vec<String> = states
-        .map(|state| look.paint(&format!("{} {state}", count(state)), tone_of(state)))
+        .map(|state| style.paint(&format!("{} {state}", count(state)), tone_of(state)))
         .collect();
     format!("{total}: {}", shown.join(", "))
 }
 
-fn health(score: u8, look: Look) -> String {
+fn health(score: u8, style: Style) -> String {
     let (word, tone) = match score {
         0 => ("fine", Tone::Good),
         1..=3 => (
@@ -228,16 +228,16 @@ fn health(score: u8, look: Look) -> String {
     format!(
         "{score} of {}, {}",
         muster_swim::limits::HEALTH,
-        look.paint(word, tone)
+        style.paint(word, tone)
     )
 }
 
-fn seed_line(seed: &Seed, look: Look) -> String {
+fn seed_line(seed: &Seed, style: Style) -> String {
     let name = printable(&seed.seed);
     match (&seed.last_error, seed.joined) {
-        (_, true) => format!("{name} {}", look.paint("joined", Tone::Good)),
+        (_, true) => format!("{name} {}", style.paint("joined", Tone::Good)),
         (Some(error), false) => {
-            format!("{name} {}", look.paint(&printable(error), Tone::Warning))
+            format!("{name} {}", style.paint(&printable(error), Tone::Warning))
         }
         (None, false) => format!("{name} not tried yet"),
     }

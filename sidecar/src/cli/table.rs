@@ -4,13 +4,13 @@ use std::io::{self, IsTerminal};
 
 use unicode_width::{UnicodeWidthChar, UnicodeWidthStr};
 
-use crate::log::is_unseen;
+use crate::log::is_invisible;
 
 /// The space between two columns.
 const GAP: &str = "  ";
 
 /// The minimum width to which the flexible column is truncated.
-const NARROWEST: usize = 8;
+const MIN_FLEXIBLE_WIDTH: usize = 8;
 
 /// The meaning of a piece of text, which selects its colour.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -45,31 +45,31 @@ impl Tone {
 
 /// The capabilities of the output device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Look {
+pub(super) struct Style {
     /// Whether to write colour escape sequences.
     pub(super) colour: bool,
     /// The width of the terminal, or `None` if the output is not a terminal and is never truncated.
     pub(super) width: Option<usize>,
 }
 
-impl Look {
+impl Style {
     /// No colour and no width limit, for files and pipes.
-    pub(super) const PLAIN: Look = Look {
+    pub(super) const PLAIN: Style = Style {
         colour: false,
         width: None,
     };
 
     /// Detects the capabilities of standard output. Colour needs a terminal, and no `NO_COLOR`.
-    pub(super) fn of_stdout() -> Look {
+    pub(super) fn of_stdout() -> Style {
         if !io::stdout().is_terminal() {
-            return Look::PLAIN;
+            return Style::PLAIN;
         }
         let set = |name| std::env::var_os(name).is_some_and(|value| !value.is_empty());
         let dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
         let width = crossterm::terminal::size()
             .ok()
             .map(|(columns, _)| usize::from(columns));
-        Look {
+        Style {
             colour: !set("NO_COLOR") && !dumb,
             width: width.filter(|width| *width > 0),
         }
@@ -158,8 +158,8 @@ impl Table {
     }
 
     /// Renders the table, headings first, as lines without newlines.
-    pub(super) fn lines(&self, look: Look) -> Vec<String> {
-        let widths = self.widths(look.width);
+    pub(super) fn lines(&self, style: Style) -> Vec<String> {
+        let widths = self.widths(style.width);
         let headings: Vec<Cell> = self
             .headings
             .iter()
@@ -167,15 +167,15 @@ impl Table {
             .collect();
         std::iter::once(&headings)
             .chain(&self.rows)
-            .map(|row| self.line(row, &widths, look))
+            .map(|row| self.line(row, &widths, style))
             .collect()
     }
 
     /// Whether the table fits if only its flexible column is truncated.
-    pub(super) fn fits(&self, look: Look) -> bool {
-        let widths = self.widths(look.width);
+    pub(super) fn fits(&self, style: Style) -> bool {
+        let widths = self.widths(style.width);
         let total = widths.iter().sum::<usize>() + GAP.len() * widths.len().saturating_sub(1);
-        look.width.is_none_or(|limit| total <= limit)
+        style.width.is_none_or(|limit| total <= limit)
     }
 
     fn widths(&self, limit: Option<usize>) -> Vec<usize> {
@@ -193,23 +193,23 @@ impl Table {
         if let (Some(limit), Some(flexible)) = (limit, self.flexible)
             && total > limit
         {
-            let least = widths[flexible].min(NARROWEST);
+            let least = widths[flexible].min(MIN_FLEXIBLE_WIDTH);
             widths[flexible] = widths[flexible].saturating_sub(total - limit).max(least);
         }
         widths
     }
 
-    fn line(&self, row: &[Cell], widths: &[usize], look: Look) -> String {
+    fn line(&self, row: &[Cell], widths: &[usize], style: Style) -> String {
         let mut line = String::new();
         let mut used = 0;
         for (column, (cell, width)) in row.iter().zip(widths).enumerate() {
             let gap = if column == 0 { "" } else { GAP };
-            let room = look
+            let room = style
                 .width
                 .map_or(usize::MAX, |limit| limit.saturating_sub(used + gap.len()));
             let text = shorten(&cell.text, (*width).min(room));
             let padding = " ".repeat((*width).min(room).saturating_sub(text.width()));
-            let painted = look.paint(&text, cell.tone);
+            let painted = style.paint(&text, cell.tone);
             used += gap.len() + text.width() + padding.len();
             line.push_str(gap);
             let (before, after) = if self.right[column] {
@@ -249,9 +249,15 @@ pub(super) fn shorten(text: &str, width: usize) -> String {
 /// `�`. The zero-width joiner and non-joiner are kept, because some scripts need them.
 pub(super) fn printable(text: &str) -> String {
     let joins = |letter: char| matches!(letter, '\u{200c}' | '\u{200d}');
-    let obeyed = |letter: char| is_unseen(letter) && !joins(letter);
+    let is_unsafe = |letter: char| is_invisible(letter) && !joins(letter);
     text.chars()
-        .map(|letter| if obeyed(letter) { '\u{fffd}' } else { letter })
+        .map(|letter| {
+            if is_unsafe(letter) {
+                '\u{fffd}'
+            } else {
+                letter
+            }
+        })
         .collect()
 }
 

@@ -3,8 +3,8 @@
 use clap::{Args, Subcommand};
 use muster_client::AsyncClient;
 
-use super::output::{Format, say, say_json, say_lines};
-use super::table::{Cell, Look, Table, Tone};
+use super::output::{Format, print_json, print_line, print_lines};
+use super::table::{Cell, Style, Table, Tone};
 use super::{Failure, OutputArgs};
 use crate::shapes::Member;
 
@@ -73,10 +73,10 @@ pub(super) async fn run(client: &AsyncClient, args: &TagArgs) -> Result<(), Fail
 
 fn list(member: &Member, format: Format) -> Result<(), Failure> {
     if format == Format::Json {
-        return say_json(&member.tags);
+        return print_json(&member.tags);
     }
     if member.tags.is_empty() {
-        return say(format!(
+        return print_line(format!(
             "{} has no tags; set one with `muster tag set K=V`.",
             member.name
         ));
@@ -85,5 +85,5 @@ fn list(member: &Member, format: Format) -> Result<(), Failure> {
     for (key, value) in &member.tags {
         table.row([Cell::new(key, Tone::Strong), Cell::plain(value)]);
     }
-    say_lines(&table.lines(Look::of_stdout()))
+    print_lines(&table.lines(Style::of_stdout()))
 }

@@ -12,7 +12,7 @@ fn the_command_tree_is_consistent() {
 }
 
 #[test]
-fn the_socket_may_stand_before_or_after_the_command() {
+fn socket_flag_is_accepted_before_or_after_the_command() {
     for line in [
         "muster --socket /s members",
         "muster members --socket /s",
@@ -37,7 +37,7 @@ fn the_agent_takes_its_own_flags() {
 }
 
 #[test]
-fn wrong_usage_is_refused() {
+fn usage_errors_exit_with_2() {
     for line in [
         "muster",
         "muster join",
@@ -67,7 +67,7 @@ fn wrong_usage_is_refused() {
 }
 
 #[test]
-fn every_command_explains_itself() {
+fn every_command_and_argument_has_help() {
     for command in Cli::command()
         .get_subcommands()
         .filter(|command| !command.is_hide_set())

@@ -9,9 +9,9 @@ use clap::Args;
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
 
 use super::output::{Format, notice, reader_gone, tone_of};
-use super::table::{Look, Tone, printable};
-use super::waiting::{may_pass, once_there};
-use super::{Failure, words};
+use super::retry::{is_transient, retry_transient};
+use super::table::{Style, Tone, printable};
+use super::{Failure, messages};
 use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
 
 const EXAMPLES: &str = "\
@@ -72,10 +72,10 @@ pub(super) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure
 
 async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
     let (client, mut events) = match open(socket, args).await {
-        Err(error) if args.wait && may_pass(&error) => {
-            let why = words::of_error(&error);
+        Err(error) if args.wait && is_transient(&error) => {
+            let why = messages::describe(&error);
             notice!("{why}\nmuster: waiting for an agent");
-            once_there(Duration::MAX, async || open(socket, args).await).await?
+            retry_transient(Duration::MAX, async || open(socket, args).await).await?
         }
         opened => opened?,
     };
@@ -90,10 +90,10 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
             }
             Ok(News::Lost(None)) => {
                 let socket = client.socket().display();
-                say_lost(&format!("the agent at {socket} closed the stream"));
+                report_disconnect(&format!("the agent at {socket} closed the stream"));
             }
-            Ok(News::Lost(Some(error))) => say_lost(&words::of_error(&error)),
-            Err(error) if may_pass(&error) => say_lost(&words::of_error(&error)),
+            Ok(News::Lost(Some(error))) => report_disconnect(&messages::describe(&error)),
+            Err(error) if is_transient(&error) => report_disconnect(&messages::describe(&error)),
             Ok(News::Back) => {
                 let cursor = events.cursor().unwrap_or_default();
                 notice!("reconnected, resuming after cursor {cursor}");
@@ -103,7 +103,7 @@ async fn follow(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> 
     }
 }
 
-fn say_lost(why: &str) {
+fn report_disconnect(why: &str) {
     notice!("{why}; waiting to reconnect");
 }
 
@@ -144,7 +144,7 @@ fn deliver(message: &Message, socket: &Path, args: &WatchArgs) -> Result<(), Fai
     match (&args.exec, args.output) {
         (Some(command), _) => execute(command, message, socket),
         (None, Format::Json) => print(&message.data),
-        (None, Format::Table) => print(&lines(message, Look::of_stdout()).join("\n")),
+        (None, Format::Table) => print(&lines(message, Style::of_stdout()).join("\n")),
     }
 }
 
@@ -154,13 +154,13 @@ fn print(text: &str) -> Result<(), Failure> {
 }
 
 /// Formats an event as one line. A `reset` has an additional line for each member.
-fn lines(message: &Message, look: Look) -> Vec<String> {
+fn lines(message: &Message, style: Style) -> Vec<String> {
     if message.event == RESET {
         if let Ok(reset) = serde_json::from_str::<Reset>(&message.data) {
-            return reset_lines(&reset, look);
+            return reset_lines(&reset, style);
         }
     } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
-        return vec![event_line(&event, look)];
+        return vec![event_line(&event, style)];
     }
     // An event from a later release may have no member. Print it raw instead of dropping it.
     vec![format!(
@@ -170,7 +170,7 @@ fn lines(message: &Message, look: Look) -> Vec<String> {
     )]
 }
 
-fn event_line(event: &Event, look: Look) -> String {
+fn event_line(event: &Event, style: Style) -> String {
     let kind = format!("{:<19}", event.kind);
     let agreed = match event.view {
         0 => String::new(),
@@ -178,26 +178,26 @@ fn event_line(event: &Event, look: Look) -> String {
     };
     format!(
         "{} {} {} {}{agreed}{} {}",
-        look.paint(&event.time, Tone::Faint),
-        look.paint(&kind, tone_of(event.kind.trim_start_matches("member-"))),
-        look.paint(&printable(&event.member.name), Tone::Strong),
+        style.paint(&event.time, Tone::Faint),
+        style.paint(&kind, tone_of(event.kind.trim_start_matches("member-"))),
+        style.paint(&printable(&event.member.name), Tone::Strong),
         event.member.addr,
         details(&event.details),
-        look.paint(&format!("cursor={}", event.cursor), Tone::Faint),
+        style.paint(&format!("cursor={}", event.cursor), Tone::Faint),
     )
 }
 
-fn reset_lines(reset: &Reset, look: Look) -> Vec<String> {
+fn reset_lines(reset: &Reset, style: Style) -> Vec<String> {
     let mut lines = vec![format!(
         "{} {} events were lost ({}); {} members now: {}",
-        look.paint(&reset.time, Tone::Faint),
-        look.paint(&format!("{RESET:<19}"), Tone::Warning),
+        style.paint(&reset.time, Tone::Faint),
+        style.paint(&format!("{RESET:<19}"), Tone::Warning),
         reset.reason,
         reset.members.len(),
-        look.paint(&format!("cursor={}", reset.cursor), Tone::Faint),
+        style.paint(&format!("cursor={}", reset.cursor), Tone::Faint),
     )];
     lines.extend(reset.members.iter().map(|member| {
-        let state = look.paint(&member.state, tone_of(&member.state));
+        let state = style.paint(&member.state, tone_of(&member.state));
         format!("  {} {} {state}", printable(&member.name), member.addr)
     }));
     lines

@@ -7,7 +7,7 @@ use std::rc::Rc;
 use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender, bounded};
 
-use super::{DaemonError, live};
+use super::{DaemonError, run_member};
 use crate::agent::{AgentError, Rest, Signal, system};
 use crate::api;
 use crate::settings::Settings;
@@ -62,7 +62,7 @@ pub fn run_embedded(
     let executor = Rc::new(LocalExecutor::new());
     let rest = Rest::new().map_err(system("wait for datagrams"))?;
     let signals = orders.arriving.clone();
-    let life = live(
+    let member = run_member(
         settings,
         Rc::clone(&executor),
         &rest,
@@ -78,5 +78,5 @@ pub fn run_embedded(
             code: 137,
         }))
     };
-    rest.block_on(api::in_turns(&executor, smol::future::or(ended, life)))
+    rest.block_on(api::in_turns(&executor, smol::future::or(ended, member)))
 }

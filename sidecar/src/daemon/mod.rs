@@ -62,12 +62,12 @@ pub fn run(settings: Settings) -> Result<(), DaemonError> {
     process::raise_descriptor_limit();
     let executor = Rc::new(LocalExecutor::new());
     let rest = Rest::new().map_err(system("wait for datagrams"))?;
-    let life = async {
+    let member = async {
         let signals = process::signals(&executor).map_err(system("install signal handlers"))?;
         let (log, executor) = (Some(log.clone()), Rc::clone(&executor));
-        live(settings, executor, &rest, signals, log, drop).await
+        run_member(settings, executor, &rest, signals, log, drop).await
     };
-    let result = rest.block_on(api::in_turns(&executor, life));
+    let result = rest.block_on(api::in_turns(&executor, member));
     log.flush();
     result
 }
@@ -77,7 +77,7 @@ pub fn run(settings: Settings) -> Result<(), DaemonError> {
 /// The caller drives `executor` and `rest` on this thread. `serving` is called with the path of the
 /// local socket once it accepts connections. `log` is set if the agent owns the process, in which
 /// case it also notifies systemd.
-async fn live(
+async fn run_member(
     mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
     rest: &Rest,
@@ -85,7 +85,7 @@ async fn live(
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
 ) -> Result<(), DaemonError> {
-    let (mut place, mut serving) = (Place::Asked, Some(serving));
+    let (mut claim, mut serving) = (NameClaim::New, Some(serving));
     loop {
         let (executor, signals, log) = (Rc::clone(&executor), signals.clone(), log.clone());
         let serving = |path| {
@@ -93,16 +93,16 @@ async fn live(
                 serving(path);
             }
         };
-        let life = live_once(
+        let member = run_instance(
             settings.clone(),
             executor,
             rest,
             signals,
             log,
             serving,
-            place,
+            claim,
         );
-        match life.await? {
+        match member.await? {
             End::Left => return Ok(()),
             End::NameFree { voters, tags } => {
                 tracing::info!(name = %settings.name, "name-free");
@@ -112,7 +112,7 @@ async fn live(
                 settings.seeds.extend(more);
                 settings.seeds.truncate(limits::SEEDS);
                 settings.tags = tags;
-                place = Place::Insisted;
+                claim = NameClaim::Held;
             }
         }
     }
@@ -120,22 +120,22 @@ async fn live(
 
 /// What a member does if another member has its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Place {
+enum NameClaim {
     /// It exits, unless it held the name before.
-    Asked,
+    New,
     /// An earlier instance held the name, so it waits for the name to become free.
-    Insisted,
+    Held,
 }
 
 /// Runs one instance of the member.
-async fn live_once(
+async fn run_instance(
     settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
     rest: &Rest,
     signals: Receiver<Signal>,
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
-    place: Place,
+    claim: NameClaim,
 ) -> Result<End, DaemonError> {
     let clock = Clock::start();
     let sockets = Sockets::open(settings.bind, rest).map_err(AgentError::from)?;
@@ -143,7 +143,7 @@ async fn live_once(
         let identity = agent::identify(&settings, sockets.addr).await?;
         Ok((identity, agent::read_keys_of(&settings, &clock).await?))
     };
-    let Some(((identity, (keeper, ring)), missed)) = unless_ended(begun, &signals).await? else {
+    let Some(((identity, (keeper, ring)), missed)) = unless_stopped(begun, &signals).await? else {
         tracing::info!("ended-before-start");
         return Ok(End::Left);
     };
@@ -157,8 +157,8 @@ async fn live_once(
     };
     // A standalone agent on a network gets a default data directory. On loopback or when embedded,
     // it has one only if that is configured.
-    let remembers = log.is_some() && !sockets.addr.ip().is_loopback();
-    let usual = remembers.then(|| settings::usual_data_directories(&settings.name));
+    let has_default_data_dir = log.is_some() && !sockets.addr.ip().is_loopback();
+    let usual = has_default_data_dir.then(|| settings::usual_data_directories(&settings.name));
     let (memory, store) = {
         let _slow =
             report::tell_if_slow("the data directory is not responding; its disk may be hung");
@@ -176,7 +176,7 @@ async fn live_once(
     node.set_keys(ring, settings.plaintext.unwrap_or_default(), clock.now());
     let (ipv4, ipv6) = sockets.kinds();
     node.set_socket(ipv4, ipv6);
-    if place == Place::Insisted {
+    if claim == NameClaim::Held {
         node.insist();
     }
     agent::announce(&node, &sockets, &socket);
@@ -231,7 +231,7 @@ async fn live_once(
 /// Runs the startup step `begun`, and returns its result with any reload signal received meanwhile.
 /// Returns `None` if a signal stopped the agent first. It has not joined yet, so it sends no leave
 /// message.
-async fn unless_ended<T>(
+async fn unless_stopped<T>(
     begun: impl Future<Output = Result<T, AgentError>>,
     signals: &Receiver<Signal>,
 ) -> Result<Option<(T, Option<Signal>)>, AgentError> {

@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::settings::Flags;
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Agents on one executor, with their sockets in a temporary directory.
 struct Agents {
@@ -28,11 +28,11 @@ struct Agents {
 struct Agent {
     socket: PathBuf,
     signals: Sender<Signal>,
-    life: Task<Result<(), DaemonError>>,
+    task: Task<Result<(), DaemonError>>,
 }
 
 impl Agents {
-    fn run(story: impl AsyncFnOnce(&Agents)) {
+    fn run(test: impl AsyncFnOnce(&Agents)) {
         let executor = Rc::new(LocalExecutor::new());
         let folder = TempDir::new().expect("a temporary directory");
         let rest = Rc::new(Rest::new().expect("descriptors are available"));
@@ -41,7 +41,7 @@ impl Agents {
             rest: Rc::clone(&rest),
             folder,
         };
-        rest.block_on(executor.run(story(&agents)));
+        rest.block_on(executor.run(test(&agents)));
     }
 
     fn start(&self, socket: &str, arguments: &[&str]) -> Agent {
@@ -58,18 +58,18 @@ impl Agents {
         let settings = Settings::load_with(flags, |_| None).expect("valid settings");
         let (signals, receiver) = bounded(8);
         let (executor, rest) = (Rc::clone(&self.executor), Rc::clone(&self.rest));
-        let life = async move { live(settings, executor, &rest, receiver, None, drop).await };
+        let task = async move { run_member(settings, executor, &rest, receiver, None, drop).await };
         Agent {
             socket,
             signals,
-            life: self.executor.spawn(life),
+            task: self.executor.spawn(task),
         }
     }
 }
 
 impl Agent {
     async fn get(&self, path: &str) -> Option<Value> {
-        ask(&self.socket, "GET", path, "").await
+        request(&self.socket, "GET", path, "").await
     }
 
     async fn addr(&self) -> String {
@@ -100,18 +100,18 @@ impl Agent {
 
 /// Waits until `condition` returns a value.
 async fn wait<T>(condition: impl AsyncFn() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(found) = condition().await {
             return found;
         }
-        assert!(Instant::now() < deadline, "timed out after {PATIENCE:?}");
+        assert!(Instant::now() < deadline, "timed out after {TIMEOUT:?}");
         Timer::after(Duration::from_millis(10)).await;
     }
 }
 
 /// Sends a request, and returns the body of a successful response.
-async fn ask(socket: &Path, method: &str, path: &str, body: &str) -> Option<Value> {
+async fn request(socket: &Path, method: &str, path: &str, body: &str) -> Option<Value> {
     let mut stream = Async::<UnixStream>::connect(socket).await.ok()?;
     let length = body.len();
     let head = format!(
@@ -127,7 +127,7 @@ async fn ask(socket: &Path, method: &str, path: &str, body: &str) -> Option<Valu
 }
 
 #[test]
-fn two_agents_find_each_other_and_hear_of_tags_and_goodbyes() {
+fn two_agents_exchange_tags_and_leave_messages() {
     Agents::run(async |agents| {
         let file = agents.folder.path().join("b.toml");
         std::fs::write(&file, "[tags]\nzone = \"x\"\n").expect("written");
@@ -141,7 +141,7 @@ fn two_agents_find_each_other_and_hear_of_tags_and_goodbyes() {
         assert_eq!(a.sees("b", "alive").await["tags"]["zone"], "x");
         assert_eq!(b.sees("a", "alive").await["addr"], *seed);
 
-        ask(&b.socket, "PUT", "/v1/tags/role", "{\"value\":\"db\"}").await;
+        request(&b.socket, "PUT", "/v1/tags/role", "{\"value\":\"db\"}").await;
         std::fs::write(&file, "[tags]\nzone = \"y\"\n").expect("written");
         b.signal(Signal::Reload).await;
         wait(async || {
@@ -151,20 +151,20 @@ fn two_agents_find_each_other_and_hear_of_tags_and_goodbyes() {
         .await;
 
         b.signal(Signal::Terminate).await;
-        b.life.await.expect("it left");
+        b.task.await.expect("it left");
         a.sees("b", "left").await;
         assert!(!b.socket.exists(), "the socket file is removed");
-        let left = ask(&a.socket, "POST", "/v1/leave", "").await;
+        let left = request(&a.socket, "POST", "/v1/leave", "").await;
         assert!(
             left.is_some(),
             "the response is sent before the agent exits"
         );
-        a.life.await.expect("it left");
+        a.task.await.expect("it left");
     });
 }
 
 #[test]
-fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
+fn reload_applies_new_keys_and_ignores_an_invalid_file() {
     Agents::run(async |agents| {
         let key = |number: u8| muster_swim::Key::new([number; 32]).reveal().to_string();
         let (keys, config) = (
@@ -209,7 +209,7 @@ fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
         // Reads and writes of the key file are serialized, so it has been read when this request
         // returns. The request fails, because the agent does not overwrite a file that it rejected.
         let id = muster_swim::Key::new([1; 32]).id();
-        let used = ask(&a.socket, "PUT", &format!("/v1/keys/{id}/primary"), "").await;
+        let used = request(&a.socket, "PUT", &format!("/v1/keys/{id}/primary"), "").await;
         let left = std::fs::read_to_string(&keys).expect("it exists");
         assert_eq!((used, left.as_str()), (None, "no key at all"));
         assert_eq!(a.sees("a", "alive").await["tags"]["zone"], "3");
@@ -241,7 +241,7 @@ fn keys_are_read_again_and_a_file_that_is_none_changes_nothing() {
 }
 
 #[test]
-fn a_second_signal_ends_at_once() {
+fn second_signal_terminates_immediately() {
     Agents::run(async |agents| {
         let a = agents.start("a.sock", &["--name", "a"]);
         let b = agents.start("b.sock", &["--name", "b", "--join", &a.addr().await]);
@@ -249,13 +249,13 @@ fn a_second_signal_ends_at_once() {
         a.sees("b", "alive").await;
         b.signal(Signal::Interrupt).await;
         b.signal(Signal::Terminate).await;
-        let error = b.life.await.expect_err("interrupted");
+        let error = b.task.await.expect_err("interrupted");
         assert_eq!(error.exit_code(), 143);
     });
 }
 
 #[test]
-fn a_leave_that_is_ordered_twice_is_one() {
+fn repeated_leave_is_still_graceful() {
     Agents::run(async |agents| {
         let a = agents.start("a.sock", &["--name", "a"]);
         let b = agents.start("b.sock", &["--name", "b", "--join", &a.addr().await]);
@@ -263,13 +263,13 @@ fn a_leave_that_is_ordered_twice_is_one() {
         a.sees("b", "alive").await;
         b.signal(Signal::Leave).await;
         b.signal(Signal::Leave).await;
-        b.life.await.expect("it left gracefully");
+        b.task.await.expect("it left gracefully");
         a.sees("b", "left").await;
     });
 }
 
 #[test]
-fn the_newer_of_two_with_one_name_stops_and_says_who_has_it() {
+fn newer_agent_with_a_duplicate_name_exits_and_names_the_holder() {
     Agents::run(async |agents| {
         let a = agents.start("a.sock", &["--name", "a"]);
         let seed = a.addr().await;
@@ -277,7 +277,7 @@ fn the_newer_of_two_with_one_name_stops_and_says_who_has_it() {
         a.sees("twin", "alive").await;
         let old_addr = old.addr().await;
         let new = agents.start("new.sock", &["--name", "twin", "--join", &seed]);
-        let error = new.life.await.expect_err("its name is taken");
+        let error = new.task.await.expect_err("its name is taken");
         assert_eq!(error.exit_code(), 3);
         let text = error.to_string();
         assert!(
@@ -289,13 +289,13 @@ fn the_newer_of_two_with_one_name_stops_and_says_who_has_it() {
 }
 
 #[test]
-fn a_place_that_is_taken_is_an_error_that_says_where() {
+fn address_or_socket_in_use_is_an_error() {
     Agents::run(async |agents| {
         let a = agents.start("a.sock", &["--name", "a"]);
         let addr = a.addr().await;
         let error = agents
             .start("b.sock", &["--bind", &addr])
-            .life
+            .task
             .await
             .expect_err("in use");
         assert_eq!(error.exit_code(), 1);
@@ -305,7 +305,7 @@ fn a_place_that_is_taken_is_an_error_that_says_where() {
                 .starts_with(&format!("{addr} (UDP) is in use")),
             "{error}"
         );
-        let error = agents.start("a.sock", &[]).life.await.expect_err("in use");
+        let error = agents.start("a.sock", &[]).task.await.expect_err("in use");
         assert!(
             matches!(error, DaemonError::LocalSocket(SocketError::InUse { .. })),
             "{error}"
@@ -318,7 +318,7 @@ fn a_place_that_is_taken_is_an_error_that_says_where() {
 }
 
 #[test]
-fn a_signal_ends_the_wait_for_a_seed_that_shows_no_address() {
+fn signal_interrupts_the_wait_for_a_seed_address() {
     Agents::run(async |agents| {
         for signal in [Signal::Terminate, Signal::Interrupt] {
             // An IPv4 socket cannot reach an IPv6 address, so this acts like a name that does not
@@ -334,7 +334,7 @@ fn a_signal_ends_the_wait_for_a_seed_that_shows_no_address() {
             let a = agents.start("a.sock", &arguments);
             a.signal(Signal::Reload).await;
             a.signal(signal).await;
-            a.life
+            a.task
                 .await
                 .expect("it has not joined, so stopping is not an error");
             assert!(!a.socket.exists(), "it was not started");
@@ -343,7 +343,7 @@ fn a_signal_ends_the_wait_for_a_seed_that_shows_no_address() {
 }
 
 #[test]
-fn noise_from_the_network_is_counted_and_nothing_else() {
+fn garbage_datagrams_are_only_counted() {
     Agents::run(async |agents| {
         let a = agents.start("a.sock", &["--name", "a"]);
         let addr = a.addr().await;

@@ -2,8 +2,8 @@ use std::sync::Mutex;
 
 use super::*;
 
-/// Returns the lines that are logged while `speak` runs.
-pub(crate) fn written(level: LevelFilter, format: LogFormat, speak: impl FnOnce()) -> Vec<String> {
+/// Returns the lines that are logged while `emit` runs.
+pub(crate) fn written(level: LevelFilter, format: LogFormat, emit: impl FnOnce()) -> Vec<String> {
     let written = Arc::new(Mutex::new(Vec::new()));
     let into = Arc::clone(&written);
     let sink = move |line| into.lock().expect("no writer panics").push(line);
@@ -14,7 +14,7 @@ pub(crate) fn written(level: LevelFilter, format: LogFormat, speak: impl FnOnce(
             format,
             sink,
         },
-        speak,
+        emit,
     );
     let lines = written.lock().expect("no writer panics");
     lines.clone()
@@ -41,7 +41,7 @@ fn a_text_line_has_time_level_type_and_fields_in_order() {
 }
 
 #[test]
-fn values_are_quoted_where_they_would_be_mistaken() {
+fn ambiguous_values_are_quoted() {
     let lines = written(LevelFilter::INFO, LogFormat::Text, || {
         tracing::info!(
             a = "two words",
@@ -58,14 +58,14 @@ fn values_are_quoted_where_they_would_be_mistaken() {
 }
 
 #[test]
-fn what_turns_text_around_is_escaped() {
+fn invisible_characters_are_escaped() {
     // Right-to-left override, a C1 control sequence, a tag beyond the first plane.
     let value = "a\u{202e}b\u{9b}31m\u{e0041}";
-    let say = || tracing::info!(value, "t");
-    let text = written(LevelFilter::INFO, LogFormat::Text, say).concat();
+    let emit = || tracing::info!(value, "t");
+    let text = written(LevelFilter::INFO, LogFormat::Text, emit).concat();
     let expected = r#"INFO t value="a\u{202e}b\u{9b}31m\u{e0041}""#;
     assert_eq!(without_time(&text).trim_end(), expected);
-    let json = written(LevelFilter::INFO, LogFormat::Json, say).concat();
+    let json = written(LevelFilter::INFO, LogFormat::Json, emit).concat();
     assert!(
         json.contains(r#""value":"a\u202eb\u009b31m\udb40\udc41""#),
         "{json}"
@@ -83,7 +83,7 @@ fn absent_values_leave_no_field() {
 }
 
 #[test]
-fn json_has_the_same_fields_and_is_json() {
+fn json_line_has_the_same_fields() {
     let lines = written(LevelFilter::INFO, LogFormat::Json, || {
         let time = "2026-01-02T03:04:05.678Z";
         tracing::warn!(
@@ -104,7 +104,7 @@ fn json_has_the_same_fields_and_is_json() {
 }
 
 #[test]
-fn less_important_lines_and_the_talk_of_libraries_are_left_out() {
+fn lines_below_the_level_and_library_info_are_discarded() {
     let lines = written(LevelFilter::INFO, LogFormat::Text, || {
         tracing::debug!("hidden");
         tracing::info!("shown");
@@ -117,7 +117,7 @@ fn less_important_lines_and_the_talk_of_libraries_are_left_out() {
 }
 
 #[test]
-fn the_level_can_change_while_it_runs() {
+fn level_can_change_at_run_time() {
     let (writer, _orders) = sync_channel(1);
     let log = Log {
         level: Arc::new(AtomicU8::new(rank(LevelFilter::INFO))),
@@ -134,12 +134,12 @@ fn the_level_can_change_while_it_runs() {
             sink,
         },
         || {
-            let speak = || tracing::debug!("detail");
-            speak();
+            let emit = || tracing::debug!("detail");
+            emit();
             log.set_level(LevelFilter::DEBUG);
-            speak();
+            emit();
             log.set_level(LevelFilter::OFF);
-            speak();
+            emit();
         },
     );
     assert_eq!(lines.lock().expect("no writer panics").len(), 1);

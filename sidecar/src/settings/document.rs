@@ -14,7 +14,7 @@ use super::problem::{Place, Problem};
 const FILE_BYTES: u64 = 1024 * 1024;
 
 /// The maximum number of characters of a value that an error message quotes.
-const SHOWN: usize = 60;
+const MAX_QUOTED_CHARS: usize = 60;
 
 /// Reads a file of at most [`FILE_BYTES`].
 pub(crate) fn read_text(path: &Path) -> std::io::Result<String> {
@@ -72,8 +72,12 @@ impl<'a> Document<'a> {
     pub(crate) fn shown(&self, at: &Range<usize>) -> String {
         let source = self.text.get(at.clone()).unwrap_or_default();
         let mut shown: String = source.lines().next().unwrap_or_default().to_owned();
-        if shown.chars().count() > SHOWN || source.lines().count() > 1 {
-            shown = shown.chars().take(SHOWN).chain("...".chars()).collect();
+        if shown.chars().count() > MAX_QUOTED_CHARS || source.lines().count() > 1 {
+            shown = shown
+                .chars()
+                .take(MAX_QUOTED_CHARS)
+                .chain("...".chars())
+                .collect();
         }
         shown
     }
@@ -86,8 +90,8 @@ impl<'a> Document<'a> {
     /// Like [`Document::has_key`], for a value.
     pub(crate) fn has_value(&self, at: &Range<usize>) -> bool {
         // The placeholder for a value that does not parse has an empty span.
-        let is_made_up = at.is_empty() && !self.broken.is_empty();
-        !is_made_up && self.has_key(at)
+        let is_placeholder = at.is_empty() && !self.broken.is_empty();
+        !is_placeholder && self.has_key(at)
     }
 
     /// The line and column of a byte offset, both starting at 1.

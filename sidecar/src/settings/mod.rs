@@ -100,8 +100,8 @@ pub struct Settings {
     pub swim: Config,
     /// The parent process whose exit terminates the agent.
     pub parent: Option<Parent>,
-    /// Whether one of the [`MISTAKEN`] variables is set, and so may expose a key.
-    key_in_sight: bool,
+    /// Whether one of the [`KEY_VARIABLES`] variables is set, and so may expose a key.
+    has_key_variable: bool,
     /// Warnings about unknown `MUSTER_*` variables.
     unread: Vec<Problem>,
     /// Whether the settings are for the simulator, which also allows the presets of the papers.
@@ -177,10 +177,10 @@ impl Layers {
                 )
             }));
         }
-        let falling = [&self.flags, &self.variables, &self.file];
-        let tags = falling.into_iter().flat_map(misplaced::in_layer);
+        let highest_first = [&self.flags, &self.variables, &self.file];
+        let tags = highest_first.into_iter().flat_map(misplaced::in_layer);
         doubts.extend(tags.map(|problem| problem.to_string()));
-        let counts = falling.map(|layer| layer.values("join").len());
+        let counts = highest_first.map(|layer| layer.values("join").len());
         let (most, seeds) = (limits::SEEDS, counts.into_iter().find(|count| *count > 0));
         if let Some(seeds) = seeds.filter(|count| *count > most) {
             doubts.push(format!(
@@ -305,8 +305,8 @@ impl Settings {
         let mut settings = merge(layers, &mut problems);
         settings.parent = flags.parent;
         let is_set = |name: &&str| variable(name).is_some_and(|value| !value.is_empty());
-        settings.key_in_sight = MISTAKEN.iter().any(is_set);
-        problem::none_of(problems).map(|()| settings)
+        settings.has_key_variable = KEY_VARIABLES.iter().any(is_set);
+        problem::into_result(problems).map(|()| settings)
     }
 
     /// Parses the text of a settings file, ignoring flags and variables. Error messages use `name`
@@ -318,7 +318,7 @@ impl Settings {
             ..Layers::default()
         };
         let settings = merge(layers, &mut problems);
-        problem::none_of(problems).map(|()| settings)
+        problem::into_result(problems).map(|()| settings)
     }
 
     /// Reads the file again, and merges it with the original flags and variables.
@@ -330,7 +330,7 @@ impl Settings {
         }
         let mut settings = merge(layers, &mut problems);
         settings.parent = self.parent;
-        problem::none_of(problems).map(|()| settings)
+        problem::into_result(problems).map(|()| settings)
     }
 
     /// The settings that have changed in the file but take effect only after a restart.
@@ -342,13 +342,13 @@ impl Settings {
                 .eq(reloaded.given.file.texts(name))
         };
         let fixed = TABLE.iter().map(|setting| setting.name);
-        let is_read_again = |name: &str| {
+        let is_reloadable = |name: &str| {
             matches!(
                 name,
                 "log_level" | "tags" | "key_file" | "key_grace" | "plaintext" | "restart_grace"
             )
         };
-        let fixed = fixed.filter(|name| !is_read_again(name));
+        let fixed = fixed.filter(|name| !is_reloadable(name));
         fixed.filter(|name| !same(name)).collect()
     }
 
@@ -401,7 +401,7 @@ impl Settings {
                  start the agent with --bind 0.0.0.0",
             ),
             (
-                self.key_in_sight,
+                self.has_key_variable,
                 "MUSTER_KEY, MUSTER_KEYS, MUSTER_SECRET or MUSTER_ENCRYPT is set, but the agent \
                  ignores these variables and reads keys only from key_file. If the variable \
                  contains a key, other users may have seen it: unset it, and generate a new key",
@@ -443,7 +443,7 @@ impl Settings {
             preset,
             swim: preset.config(),
             parent: None,
-            key_in_sight: false,
+            has_key_variable: false,
             unread: Vec::new(),
             simulated: false,
             given,
@@ -453,10 +453,10 @@ impl Settings {
 
 /// Applies the file, the variables and the flags, in this order, to the preset that they select.
 fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
-    let rising = [&layers.file, &layers.variables, &layers.flags].map(Clone::clone);
-    let rising: Vec<&Layer> = rising.iter().collect();
-    let mut settings = Settings::of_preset(preset_of(&rising, Preset::named), layers);
-    let origins = apply(&rising, TABLE.iter(), &mut settings, problems);
+    let lowest_first = [&layers.file, &layers.variables, &layers.flags].map(Clone::clone);
+    let lowest_first: Vec<&Layer> = lowest_first.iter().collect();
+    let mut settings = Settings::of_preset(preset_of(&lowest_first, Preset::named), layers);
+    let origins = apply(&lowest_first, TABLE.iter(), &mut settings, problems);
     if !origins.contains_key("name") {
         let host = rustix::system::uname();
         match Name::new(&host.nodename().to_string_lossy()) {
@@ -514,12 +514,12 @@ pub(crate) fn socket_of_file(path: &Path) -> Option<PathBuf> {
 }
 
 /// The error for a key given in place of a path. It must not repeat the key.
-const IN_SIGHT: &str = "key_file must be a path, but the value is a secret key. Other users can \
+const KEY_INSTEAD_OF_PATH: &str = "key_file must be a path, but the value is a secret key. Other users can \
     see the arguments and environment of a process, so discard this key. Run `muster keys \
     generate FILE` to write a new one to a file with mode 0600, and use that path";
 
 /// Variables that the agent ignores, but that a user might put a key into.
-const MISTAKEN: [&str; 4] = [
+const KEY_VARIABLES: [&str; 4] = [
     "MUSTER_KEY",
     "MUSTER_KEYS",
     "MUSTER_SECRET",
@@ -535,29 +535,29 @@ fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     // A key with quotes or spaces around it is still a secret.
     let bare = text.trim_matches(['"', '\'', ' ', '\r']);
     match setting.name {
-        "key_file" if values::is_secret(bare) => Some(IN_SIGHT),
+        "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH),
         "bind" | "advertise" | "http" if text.contains('%') => Some(ZONED),
         _ => None,
     }
 }
 
-/// The preset of the highest layer that has a valid one. `rising` is ordered lowest first.
-fn preset_of(rising: &[&Layer], named: fn(&str) -> Option<Preset>) -> Preset {
-    let mut falling = rising.iter().rev();
-    let chosen = falling.find_map(|layer| layer.texts("preset").find_map(named));
+/// The preset of the highest layer that has a valid one. `lowest_first` is ordered lowest first.
+fn preset_of(lowest_first: &[&Layer], named: fn(&str) -> Option<Preset>) -> Preset {
+    let mut highest_first = lowest_first.iter().rev();
+    let chosen = highest_first.find_map(|layer| layer.texts("preset").find_map(named));
     chosen.unwrap_or(Preset::Lan)
 }
 
 /// Applies the layers to `settings`, lowest first, and checks the ranges. Returns the origin of
 /// each setting that some layer sets.
 fn apply<'a>(
-    rising: &[&Layer],
+    lowest_first: &[&Layer],
     table: impl Iterator<Item = &'a Setting>,
     settings: &mut Settings,
     problems: &mut Vec<Problem>,
 ) -> BTreeMap<&'static str, Given> {
     let mut origins: BTreeMap<&'static str, Given> = BTreeMap::new();
-    for (setting, layer) in table.flat_map(|s| rising.iter().map(move |l| (s, l))) {
+    for (setting, layer) in table.flat_map(|s| lowest_first.iter().map(move |l| (s, l))) {
         let values = layer.values(setting.name);
         setting.begin(settings, !values.is_empty());
         for given in values {

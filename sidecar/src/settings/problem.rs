@@ -156,7 +156,7 @@ impl Problem {
 }
 
 /// Fails if there are any problems, sorted by [`Problem::position`].
-pub(super) fn none_of(mut problems: Vec<Problem>) -> Result<(), SettingsError> {
+pub(super) fn into_result(mut problems: Vec<Problem>) -> Result<(), SettingsError> {
     problems.sort_by_key(Problem::position);
     if problems.is_empty() {
         Ok(())

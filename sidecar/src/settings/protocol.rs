@@ -21,11 +21,11 @@ pub(crate) fn protocol_of_flags(flags: &ProtocolFlags) -> Layer {
 }
 
 /// Applies the layers, lowest first, to the preset that they select.
-pub(crate) fn merge_protocol(rising: &[&Layer], problems: &mut Vec<Problem>) -> Config {
-    let preset = preset_of(rising, Preset::simulated);
+pub(crate) fn merge_protocol(lowest_first: &[&Layer], problems: &mut Vec<Problem>) -> Config {
+    let preset = preset_of(lowest_first, Preset::simulated);
     let mut settings = Settings::of_preset(preset, Layers::default());
     settings.simulated = true;
     let protocol = TABLE.iter().filter(|setting| setting.is_protocol());
-    apply(rising, protocol, &mut settings, problems);
+    apply(lowest_first, protocol, &mut settings, problems);
     settings.swim
 }

@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_folder_for_state() {
+    fn state_directory_follows_systemd_root_and_xdg() {
         for (variables, is_root, expected) in [
             (&[][..], true, Some("/var/lib/muster")),
             (&[], false, None),
@@ -76,7 +76,7 @@ mod tests {
     }
 
     #[test]
-    fn a_name_is_one_folder() {
+    fn member_name_becomes_a_single_path_component() {
         let name = Name::new("a/../b").expect("a name");
         let [usual, own] = places(Path::new("/s"), &name);
         assert_eq!(usual, Path::new("/s/data"));

@@ -7,10 +7,10 @@ use super::{LogFormat, Preset, Settings, values};
 const NAME: &str = "1 to 128 bytes of printable characters, without leading or trailing space";
 
 /// The maximum length of a list of users or groups.
-const ACCOUNTS: usize = 1024;
+const MAX_ACCOUNTS: usize = 1024;
 
 /// The maximum length of `http_hosts`.
-const HOSTS: usize = 64;
+const MAX_HOSTS: usize = 64;
 
 /// One setting: the flag `--name`, the variable `MUSTER_NAME` and the key `name` in the file.
 pub struct Setting {
@@ -264,7 +264,7 @@ pub static TABLE: &[Setting] = &[
         value_name: "USER",
         form: Form::List(|s| &mut s.access.read_users),
         allowed: Allowed::Words("user ids or names in /etc/passwd"),
-        take: |s, text| push(&mut s.access.read_users, ACCOUNTS, values::user(text)),
+        take: |s, text| push(&mut s.access.read_users, MAX_ACCOUNTS, values::user(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -273,7 +273,7 @@ pub static TABLE: &[Setting] = &[
         value_name: "GROUP",
         form: Form::List(|s| &mut s.access.read_groups),
         allowed: Allowed::Words("group ids or names in /etc/group"),
-        take: |s, text| push(&mut s.access.read_groups, ACCOUNTS, values::group(text)),
+        take: |s, text| push(&mut s.access.read_groups, MAX_ACCOUNTS, values::group(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -282,7 +282,7 @@ pub static TABLE: &[Setting] = &[
         value_name: "USER",
         form: Form::List(|s| &mut s.access.allow_users),
         allowed: Allowed::Words("user ids or names in /etc/passwd"),
-        take: |s, text| push(&mut s.access.allow_users, ACCOUNTS, values::user(text)),
+        take: |s, text| push(&mut s.access.allow_users, MAX_ACCOUNTS, values::user(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -291,7 +291,13 @@ pub static TABLE: &[Setting] = &[
         value_name: "GROUP",
         form: Form::List(|s| &mut s.access.allow_groups),
         allowed: Allowed::Words("group ids or names in /etc/group"),
-        take: |s, text| push(&mut s.access.allow_groups, ACCOUNTS, values::group(text)),
+        take: |s, text| {
+            push(
+                &mut s.access.allow_groups,
+                MAX_ACCOUNTS,
+                values::group(text),
+            )
+        },
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -312,7 +318,7 @@ pub static TABLE: &[Setting] = &[
         value_name: "NAME",
         form: Form::List(|s| &mut s.http_hosts),
         allowed: Allowed::Words("up to 64 host names without a port"),
-        take: |s, text| push(&mut s.http_hosts, HOSTS, values::host(text)),
+        take: |s, text| push(&mut s.http_hosts, MAX_HOSTS, values::host(text)),
         show: |_| "none".to_owned(),
     },
     Setting {
@@ -476,7 +482,7 @@ impl Setting {
     pub fn allowed(&self) -> String {
         match self.allowed {
             Allowed::Words(words) | Allowed::CoreWords(words) => words.to_owned(),
-            Allowed::Core => self.ask_the_core(),
+            Allowed::Core => self.range_from_core(),
         }
     }
 
@@ -534,7 +540,7 @@ impl Setting {
     }
 
     /// Finds the valid range by applying a huge value and reading the error from `muster_swim`.
-    fn ask_the_core(&self) -> String {
+    fn range_from_core(&self) -> String {
         let mut settings = Settings::of_preset(Preset::Lan, super::Layers::default());
         let huge = match self.form {
             Form::Duration => "1000years",
@@ -580,7 +586,7 @@ pub(super) fn nearest(key: &str, known: impl Fn(&Setting) -> bool) -> Option<&'s
 /// The one of `names` that is most similar to `key`. The names that other programs use for a
 /// setting, such as `seeds` for `join`, also match.
 pub(super) fn nearest_of<'a>(key: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    const OTHERS: [(&str, &str); 5] = [
+    const SYNONYMS: [(&str, &str); 5] = [
         ("seeds", "join"),
         ("peers", "join"),
         ("retry_join", "join"),
@@ -588,7 +594,7 @@ pub(super) fn nearest_of<'a>(key: &str, names: impl Iterator<Item = &'a str>) ->
         ("node_name", "name"),
     ];
     let names: Vec<&str> = names.collect();
-    let meant = OTHERS.iter().filter(|(_, name)| names.contains(name));
+    let meant = SYNONYMS.iter().filter(|(_, name)| names.contains(name));
     let words = names
         .iter()
         .copied()

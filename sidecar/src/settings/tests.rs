@@ -9,9 +9,9 @@ use tempfile::NamedTempFile;
 
 use super::*;
 
+mod encryption;
 mod protocol;
-mod sealing;
-mod written;
+mod variations;
 
 /// Parses command-line arguments.
 fn flags(arguments: &[&str]) -> Flags {
@@ -54,7 +54,7 @@ fn refused(problems: &[&str]) -> String {
 }
 
 #[test]
-fn what_is_not_given_has_its_default() {
+fn unset_settings_have_their_defaults() {
     let settings = load(&[], &[]).expect("valid settings");
     assert_eq!(settings.cluster.as_str(), "muster");
     let host = rustix::system::uname()
@@ -72,7 +72,7 @@ fn what_is_not_given_has_its_default() {
 }
 
 #[test]
-fn a_file_gives_every_kind_of_value() {
+fn file_accepts_every_kind_of_value() {
     let text = r#"
 cluster = "prod"
 name = "db-1"
@@ -134,7 +134,7 @@ note = "a=b, c"
 }
 
 #[test]
-fn a_flag_goes_before_a_variable_before_the_file_before_the_preset() {
+fn flags_override_variables_file_and_preset() {
     let file = file_of("preset = \"local\"\nperiod = \"2s\"\nrings = 2\nconfirmations = 2\n");
     let path = file.path().display().to_string();
     let variables = [
@@ -169,7 +169,7 @@ fn a_switch_needs_no_value_and_can_be_turned_off_again() {
 }
 
 #[test]
-fn who_never_votes_and_joins_nobody_is_warned() {
+fn non_voting_without_join_or_with_expect_warns() {
     let doubts = |flags: &[&str]| load(flags, &[]).expect("valid settings").doubts();
     let joins = ["--join", "127.0.0.1:1"];
     assert!(doubts(&[]).is_empty() && doubts(&["--expect", "3"]).is_empty());
@@ -181,7 +181,7 @@ fn who_never_votes_and_joins_nobody_is_warned() {
 }
 
 #[test]
-fn lists_replace_each_other_and_tags_are_settings_each() {
+fn lists_replace_each_other_and_tags_merge_by_key() {
     let file = file_of("join = [\"a:1\", \"b:1\"]\n[tags]\nzone = \"x\"\nrole = \"db\"\n");
     let path = file.path().display().to_string();
     let variables = [
@@ -358,7 +358,7 @@ fn bad_files_are_refused_with_line_column_field_and_range() {
 }
 
 #[test]
-fn what_is_no_toml_is_told_with_its_place_beside_the_rest() {
+fn syntax_errors_are_reported_with_other_errors() {
     let text = "name = \"\nä = 1\nrings = 9\n";
     let error = load_file(text).expect_err("three mistakes");
     let places: Vec<&str> = error
@@ -374,7 +374,7 @@ fn what_is_no_toml_is_told_with_its_place_beside_the_rest() {
 }
 
 #[test]
-fn what_does_not_parse_is_not_judged_as_a_value_too() {
+fn syntax_error_is_not_also_reported_as_an_invalid_value() {
     for text in [
         "[tags]\njunk\n",
         "[tags]\njunk =\n",
@@ -394,7 +394,7 @@ fn what_does_not_parse_is_not_judged_as_a_value_too() {
 }
 
 #[test]
-fn all_problems_are_told_at_once_in_the_order_of_the_lines() {
+fn all_errors_are_reported_in_line_order() {
     let text = "rings = \"x\"\nnope = 1\nlog_format = \"xml\"\nperiod = \"1us\"\nperiods = 1\n";
     assert_eq!(
         load_file(text).expect_err("five mistakes"),
@@ -409,7 +409,7 @@ fn all_problems_are_told_at_once_in_the_order_of_the_lines() {
 }
 
 #[test]
-fn users_and_groups_that_do_not_exist_are_told_beside_the_rest() {
+fn unknown_users_and_groups_are_reported_with_other_errors() {
     let text =
         "rings = 9\nallow_users = [\"root\", \"no such\", \"\"]\nsocket_group = \"nor this\"\n";
     let users = "but must be a list of user ids or names in /etc/passwd";
@@ -459,7 +459,7 @@ fn flags_and_variables_are_named_in_their_problems() {
 }
 
 #[test]
-fn a_file_that_is_not_there_is_named() {
+fn missing_file_is_named() {
     let error = load(&["--config", "/nowhere/muster.toml"], &[]).expect_err("no such file");
     let text = error.to_string();
     assert!(
@@ -553,7 +553,7 @@ fn every_setting_of_the_core_is_in_the_table_once() {
 }
 
 #[test]
-fn a_reload_takes_level_and_tags_and_names_what_must_wait() {
+fn reload_applies_level_and_tags_and_lists_what_needs_a_restart() {
     let file = file_of("log_level = \"info\"\nrings = 3\n[tags]\nzone = \"a\"\nold = \"1\"\n");
     let path = file.path().display().to_string();
     let before = load(&["--config", &path, "--tag", "fixed=1"], &[]).expect("valid settings");
@@ -582,7 +582,7 @@ fn a_reload_takes_level_and_tags_and_names_what_must_wait() {
 }
 
 #[test]
-fn the_usual_places_end_with_the_users_own() {
+fn socket_candidates_end_with_the_users_private_directory() {
     let candidates = socket_candidates();
     let own = format!(
         "/tmp/muster-{}/muster.sock",

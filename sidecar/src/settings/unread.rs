@@ -3,7 +3,7 @@
 use std::ffi::OsString;
 
 use super::problem::{Place, Problem, SettingsError};
-use super::{MISTAKEN, Settings, TABLE, table};
+use super::{KEY_VARIABLES, Settings, TABLE, table};
 
 const PREFIX: &str = "MUSTER_";
 
@@ -66,7 +66,7 @@ pub(super) fn noted(
 fn is_known(name: &str) -> bool {
     TABLE.iter().any(|setting| setting.variable() == name)
         || OF_COMMANDS.contains(&name)
-        || MISTAKEN.contains(&name)
+        || KEY_VARIABLES.contains(&name)
         || is_of_kubernetes(name)
 }
 

@@ -100,12 +100,12 @@ pub(super) fn directory(text: &str) -> Option<PathBuf> {
 }
 
 /// The maximum of `key_grace`.
-const GRACE: Duration = Duration::from_secs(30 * 24 * 3600);
+const MAX_KEY_GRACE: Duration = Duration::from_secs(30 * 24 * 3600);
 
 /// Parses how long a removed key is still accepted.
 pub(crate) fn key_grace(text: &str) -> Option<Duration> {
     let grace = humantime::parse_duration(text).ok()?;
-    (grace <= GRACE).then_some(grace)
+    (grace <= MAX_KEY_GRACE).then_some(grace)
 }
 
 pub(super) fn restart_grace(text: &str) -> Option<Duration> {
@@ -198,14 +198,16 @@ pub(super) fn log_level(text: &str) -> Option<LevelFilter> {
     text.parse().ok().filter(|_| is_word)
 }
 
-/// The word that is most similar to `given`, if any is close. `joint` is the separator that the
+/// The word that is most similar to `given`, if any is close. `separator` is the separator that the
 /// words use, which replaces `-` and `_` in `given`.
 pub(crate) fn nearest<'a>(
     given: &str,
     words: impl Iterator<Item = &'a str>,
-    joint: char,
+    separator: char,
 ) -> Option<&'a str> {
-    let given = given.replace(['-', '_'], &joint.to_string()).to_lowercase();
+    let given = given
+        .replace(['-', '_'], &separator.to_string())
+        .to_lowercase();
     let distance = |word: &str| strsim::damerau_levenshtein(&given, word);
     let (distance, word) = words.map(|word| (distance(word), word)).min()?;
     (distance <= 1.max(word.len() / 3)).then_some(word)

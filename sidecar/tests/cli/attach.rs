@@ -6,7 +6,7 @@ use std::process::Command;
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 impl Agent {
     /// A `muster attach` command for this agent.
@@ -43,12 +43,12 @@ fn attach(socket: &Path, arguments: &[&str]) -> Command {
 
 /// A script that prints `runs`, and loops until it gets a signal or its parent exits, so that no
 /// test leaves it behind.
-const GOES_ON: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
+const RUN_FOREVER: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
 #[test]
-fn the_status_of_the_command_is_told_and_given_back() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn exit_status_is_reported_and_returned() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let ended = output(&mut agent.attach(&["--name", "web", "--", "sh", "-c", "exit 3"]));
     assert_eq!(ended.status.code(), Some(3), "{ended:?}");
     assert_eq!(
@@ -77,11 +77,12 @@ fn the_status_of_the_command_is_told_and_given_back() {
 }
 
 #[test]
-fn the_command_has_its_terminal_and_knows_its_agent() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let says = "read line; echo \"$line of $MUSTER_APP at $MUSTER_SOCKET\"";
-    let mut running = Running::start(&mut agent.attach(&["--name", "a b", "--", "sh", "-c", says]));
+fn command_inherits_stdin_and_gets_its_environment() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let script = "read line; echo \"$line of $MUSTER_APP at $MUSTER_SOCKET\"";
+    let mut running =
+        Running::start(&mut agent.attach(&["--name", "a b", "--", "sh", "-c", script]));
     running.type_line("input");
     assert!(running.wait().success());
     let expected = format!("input of a b at {}", agent.socket.display());
@@ -90,15 +91,15 @@ fn the_command_has_its_terminal_and_knows_its_agent() {
 
 #[test]
 fn signals_go_to_the_command() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let number = [
         (Signal::TERM, "TERM"),
         (Signal::HUP, "HUP"),
         (Signal::USR1, "USR1"),
     ];
     for (sent, word) in number {
-        let traps = format!("trap 'exit 7' {word}; {GOES_ON}");
+        let traps = format!("trap 'exit 7' {word}; {RUN_FOREVER}");
         let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &traps]));
         running
             .stdout
@@ -109,11 +110,11 @@ fn signals_go_to_the_command() {
 }
 
 #[test]
-fn a_command_that_cannot_be_run_is_told_as_a_shell_does() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let folder = place.path().display().to_string();
-    let script = place.script("job", "#!/no/such/shell\necho\n");
+fn command_that_cannot_run_exits_as_in_a_shell() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let folder = dir.path().display().to_string();
+    let script = dir.script("job", "#!/no/such/shell\necho\n");
     for (command, code, words) in [
         ("no-such-command-here", 127, "there is no command"),
         (folder.as_str(), 126, "cannot be run"),
@@ -131,19 +132,19 @@ fn a_command_that_cannot_be_run_is_told_as_a_shell_does() {
 }
 
 #[test]
-fn a_script_without_a_first_line_runs_as_from_a_shell() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let script = place.script("job", "exit $1\n");
+fn script_without_a_shebang_runs_as_in_a_shell() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let script = dir.script("job", "exit $1\n");
     let ended = output(&mut agent.attach(&["--", &script, "7"]));
     assert_eq!(ended.status.code(), Some(7), "{ended:?}");
     assert_eq!(agent.apps()["job"]["status"], 7);
 }
 
 #[test]
-fn without_an_agent_nothing_is_started_unless_it_is_waited_for() {
-    let place = Place::new();
-    let (socket, trace) = (place.path().join("n1.sock"), place.join("trace"));
+fn missing_agent_fails_unless_wait_is_given() {
+    let dir = TestDir::new();
+    let (socket, trace) = (dir.path().join("n1.sock"), dir.join("trace"));
     let touch = format!("touch {trace}; exit 5");
     let ended = output(&mut attach(&socket, &["--", "sh", "-c", &touch]));
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
@@ -153,7 +154,7 @@ fn without_an_agent_nothing_is_started_unless_it_is_waited_for() {
     assert!(!Path::new(&trace).exists());
     let waits = ["--wait", "60s", "--", "sh", "-c", &touch];
     let mut waiting = Running::start(&mut attach(&socket, &waits));
-    let agent = Agent::start(&place, "n1");
+    let agent = Agent::start(&dir, "n1");
     assert_eq!(waiting.wait().code(), Some(5));
     assert!(Path::new(&trace).exists());
     assert_eq!(agent.apps()["sh"]["status"], 5);
@@ -161,9 +162,10 @@ fn without_an_agent_nothing_is_started_unless_it_is_waited_for() {
 
 #[test]
 fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let first = Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", GOES_ON]));
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let first =
+        Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", RUN_FOREVER]));
     first.stdout.line("the first output", |line| line == "runs");
     let ended = output(&mut agent.attach(&["--name", "web", "--", "sh", "-c", "echo started"]));
     let stderr = String::from_utf8_lossy(&ended.stderr).into_owned();
@@ -181,11 +183,11 @@ fn a_name_that_is_taken_is_an_error_before_the_command_is_started() {
 
 #[test]
 fn the_command_outlives_its_agent_and_is_attached_again() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let goes_on = format!("trap 'exit 9' TERM; {GOES_ON}");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let script = format!("trap 'exit 9' TERM; {RUN_FOREVER}");
     let mut running =
-        Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &goes_on]));
+        Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &script]));
     running
         .stdout
         .line("the first output", |line| line == "runs");
@@ -194,7 +196,7 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
     running.stderr.line("the message", |line| {
         line.contains("dropped the attachment of \"web\"; the command keeps running")
     });
-    let agent = Agent::start(&place, "n1");
+    let agent = Agent::start(&dir, "n1");
     running.stderr.line("the reattach message", |line| {
         line.contains("attached again") && !line.contains("dropped")
     });
@@ -211,11 +213,11 @@ fn the_command_outlives_its_agent_and_is_attached_again() {
 }
 
 #[test]
-fn an_app_without_an_agent_ends_with_its_own_status() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let goes_on = format!("trap 'exit 9' TERM; {GOES_ON}");
-    let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &goes_on]));
+fn exit_status_is_returned_after_the_agent_is_gone() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let script = format!("trap 'exit 9' TERM; {RUN_FOREVER}");
+    let mut running = Running::start(&mut agent.attach(&["--", "sh", "-c", &script]));
     running
         .stdout
         .line("the first output", |line| line == "runs");
@@ -232,8 +234,8 @@ fn an_app_without_an_agent_ends_with_its_own_status() {
 
 #[test]
 fn the_member_leaves_with_its_app() {
-    let place = Place::new();
-    let mut agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let mut agent = Agent::start(&dir, "n1");
     let arguments = ["--leave-on-exit", "--", "sh", "-c", "exit 4"];
     let ended = output(&mut agent.attach(&arguments));
     assert_eq!(ended.status.code(), Some(4), "{ended:?}");
@@ -244,9 +246,9 @@ fn the_member_leaves_with_its_app() {
 }
 
 #[test]
-fn a_member_takes_part_only_while_the_app_that_it_requires_runs() {
-    let place = Place::new();
-    let mut agent = Agent::start_with(&place, "n1", &["--require", "web"]);
+fn member_is_in_the_cluster_only_while_its_required_app_runs() {
+    let dir = TestDir::new();
+    let mut agent = Agent::start_with(&dir, "n1", &["--require", "web"]);
     let status = stdout(&mut agent.ask(&["status"]));
     assert!(status.contains("for the app \"web\""), "{status}");
     let refused = output(&mut agent.ask(&["tag", "set", "a=b"]));
@@ -257,8 +259,8 @@ fn a_member_takes_part_only_while_the_app_that_it_requires_runs() {
     assert!(other.status.success(), "{other:?}");
     let log = agent.running.stdout.clone();
     assert!(!log.get().contains("member-up"), "{}", log.get());
-    let goes_on = format!("trap 'exit 3' TERM; {GOES_ON}");
-    let mut web = Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &goes_on]));
+    let script = format!("trap 'exit 3' TERM; {RUN_FOREVER}");
+    let mut web = Running::start(&mut agent.attach(&["--name", "web", "--", "sh", "-c", &script]));
     log.line("a member", |line| line.contains("member-up"));
     let status = stdout(&mut agent.ask(&["status"]));
     assert!(!status.contains("for the app"), "{status}");
@@ -272,10 +274,10 @@ fn a_member_takes_part_only_while_the_app_that_it_requires_runs() {
 }
 
 #[test]
-fn one_that_waits_for_its_app_ends_when_it_is_told_to() {
-    let place = Place::new();
+fn agent_waiting_for_its_app_can_be_stopped() {
+    let dir = TestDir::new();
     for by_signal in [true, false] {
-        let mut agent = Agent::start_with(&place, "n1", &["--require", "web"]);
+        let mut agent = Agent::start_with(&dir, "n1", &["--require", "web"]);
         if by_signal {
             signal(agent.running.pid(), Signal::TERM);
         } else {

@@ -5,28 +5,28 @@ use std::process::{Command, Output, Stdio};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// Two members. The consumers run on `callee`.
 struct Pair {
     callee: Agent,
     caller: Agent,
-    place: Place,
+    dir: TestDir,
 }
 
 impl Pair {
     fn start() -> Pair {
-        let place = Place::new();
-        let callee = Agent::start(&place, "n1");
+        let dir = TestDir::new();
+        let callee = Agent::start(&dir, "n1");
         let status: Value =
             serde_json::from_str(&stdout(&mut callee.ask(&["status", "--output", "json"])))
                 .expect("valid JSON");
         let seed = status["addr"].as_str().expect("an address").to_owned();
-        let caller = Agent::start_with(&place, "n2", &["--join", &seed]);
+        let caller = Agent::start_with(&dir, "n2", &["--join", &seed]);
         let pair = Pair {
             callee,
             caller,
-            place,
+            dir,
         };
         let is_there = || pair.call(&["n1", "hello"]).status.code() == Some(125);
         wait_for(
@@ -35,13 +35,13 @@ impl Pair {
             || {
                 is_there()
                     .then_some(())
-                    .filter(|()| !pair.said("hello").contains("no member"))
+                    .filter(|()| !pair.call_error("hello").contains("no member"))
             },
         );
         pair
     }
 
-    fn said(&self, topic: &str) -> String {
+    fn call_error(&self, topic: &str) -> String {
         text(&self.call(&["n1", topic]).stderr)
     }
 
@@ -55,8 +55,8 @@ impl Pair {
         let running = Running::start(command.env("MUSTER_SOCKET", &self.callee.socket));
         wait_for(
             "a consumer",
-            || self.said(topic),
-            || (!self.said(topic).contains("has no consumer")).then_some(()),
+            || self.call_error(topic),
+            || (!self.call_error(topic).contains("has no consumer")).then_some(()),
         );
         running
     }
@@ -90,7 +90,7 @@ fn the_answer_and_the_status_are_those_of_the_command() {
 }
 
 #[test]
-fn what_was_not_done_and_what_is_unknown_have_their_own_status() {
+fn not_done_and_unknown_have_their_own_exit_status() {
     let pair = Pair::start();
     let none = pair.call(&["n1", "job"]);
     assert_eq!(none.status.code(), Some(125));
@@ -112,20 +112,20 @@ fn what_was_not_done_and_what_is_unknown_have_their_own_status() {
 }
 
 #[test]
-fn a_body_comes_from_standard_input_and_may_be_no_text() {
+fn body_from_stdin_may_be_binary() {
     let pair = Pair::start();
     let _answers = pair.answer("echo", "cat");
     for length in [0, 1, 65_536] {
         let body = vec![0xff_u8; length];
-        std::fs::write(pair.place.join("body"), &body).expect("it is written");
-        let file = std::fs::File::open(pair.place.join("body")).expect("it exists");
+        std::fs::write(pair.dir.join("body"), &body).expect("it is written");
+        let file = std::fs::File::open(pair.dir.join("body")).expect("it exists");
         let mut call: Command = pair.caller.ask(&["call", "n1", "echo", "-"]);
         let answer = output(call.stdin(Stdio::from(file)));
         assert!(answer.status.success(), "{:?}", answer.status);
         assert!(answer.stdout == body, "{length} bytes");
     }
-    std::fs::write(pair.place.join("body"), vec![b'x'; 65_537]).expect("it is written");
-    let file = std::fs::File::open(pair.place.join("body")).expect("it exists");
+    std::fs::write(pair.dir.join("body"), vec![b'x'; 65_537]).expect("it is written");
+    let file = std::fs::File::open(pair.dir.join("body")).expect("it exists");
     let mut call: Command = pair.caller.ask(&["call", "n1", "echo", "-"]);
     let refused = output(call.stdin(Stdio::from(file)));
     assert_eq!(refused.status.code(), Some(2));
@@ -133,11 +133,11 @@ fn a_body_comes_from_standard_input_and_may_be_no_text() {
 }
 
 #[test]
-fn who_answers_ends_after_the_command_that_runs() {
+fn answer_lets_the_running_command_finish_on_term() {
     let pair = Pair::start();
-    let told = pair.place.join("told");
+    let marker = pair.dir.join("told");
     let waits = format!(
-        "read n; [ -z \"$n\" ] || {{ echo > {told}; while [ -e {told} ]; do sleep 0.02; done; }}; echo done"
+        "read n; [ -z \"$n\" ] || {{ echo > {marker}; while [ -e {marker} ]; do sleep 0.02; done; }}; echo done"
     );
     let mut answers = pair.answer("job", &waits);
     let called = Running::start(
@@ -145,32 +145,32 @@ fn who_answers_ends_after_the_command_that_runs() {
             .ask(&["call", "n1", "job", "x"])
             .stdin(Stdio::null()),
     );
-    let has_begun = || std::path::Path::new(&told).exists().then_some(());
+    let has_begun = || std::path::Path::new(&marker).exists().then_some(());
     wait_for("the command", String::new, has_begun);
     signal(answers.pid(), Signal::TERM);
-    std::fs::remove_file(&told).expect("it exists");
+    std::fs::remove_file(&marker).expect("it exists");
     called.stdout.line("the answer", |line| line == "done");
     assert!(answers.wait().success());
 }
 
 #[test]
-fn what_goes_on_in_the_background_keeps_nobody_waiting() {
+fn background_process_does_not_delay_the_answer() {
     let pair = Pair::start();
-    let told = pair.place.join("told");
-    std::fs::write(&told, "").expect("it is written");
-    let goes_on =
-        format!("read n; while [ -n \"$n\" -a -e {told} ]; do sleep 0.02; done & echo started");
-    let _answers = pair.answer("start", &goes_on);
+    let marker = pair.dir.join("told");
+    std::fs::write(&marker, "").expect("it is written");
+    let script =
+        format!("read n; while [ -n \"$n\" -a -e {marker} ]; do sleep 0.02; done & echo started");
+    let _answers = pair.answer("start", &script);
     let called = pair.call(&["n1", "start", "x", "--deadline", "50s"]);
     assert_eq!(
         (called.status.code(), text(&called.stdout)),
         (Some(0), "started\n".to_owned())
     );
-    std::fs::remove_file(&told).expect("it exists");
+    std::fs::remove_file(&marker).expect("it exists");
 }
 
 #[test]
-fn an_answer_that_is_too_long_is_refused_not_cut() {
+fn oversized_answer_is_an_error() {
     let pair = Pair::start();
     let _answers = pair.answer("much", "head -c ${n:-70000} /dev/zero");
     let called = pair.call(&["n1", "much"]);
@@ -183,9 +183,9 @@ fn an_answer_that_is_too_long_is_refused_not_cut() {
 
 /// The deadline counts from when the client sent the call, not from when the agent read it.
 #[test]
-fn a_stopped_agent_begins_nothing_late() {
+fn paused_agent_starts_no_call_after_its_deadline() {
     let pair = Pair::start();
-    let trace = pair.place.join("trace");
+    let trace = pair.dir.join("trace");
     let _answers = pair.answer("job", &format!("read n; [ -z \"$n\" ] || touch {trace}"));
     signal(pair.caller.running.pid(), Signal::STOP);
     let called = pair.call(&["n1", "job", "x", "--deadline", "100ms"]);

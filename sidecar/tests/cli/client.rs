@@ -6,14 +6,14 @@ use muster_client::shapes::{App, Ended, Event};
 use muster_client::{AsyncClient, Client, Error, Events, StreamData};
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Place, muster, signal, stdout};
+use crate::harness::{Agent, TestDir, muster, signal, stdout};
 
 /// A generous timeout, even for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn client(agent: &Agent) -> Client {
     let client = Client::find(Some(&agent.socket)).expect("it runs");
-    client.with_patience(PATIENCE)
+    client.with_patience(TIMEOUT)
 }
 
 /// The problem type of a rejected request.
@@ -32,11 +32,11 @@ fn next_event(events: &mut Events) -> Event {
 }
 
 #[test]
-fn a_client_reads_all_that_an_agent_says() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn client_reads_the_agents_state() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let client = client(&agent);
-    let coordinator = client.coordinator(Some(PATIENCE)).expect("a coordinator");
+    let coordinator = client.coordinator(Some(TIMEOUT)).expect("a coordinator");
     assert!(coordinator.is_self && coordinator.epoch > 0);
     let status = client.status().expect("it answers");
     assert_eq!((status.name.as_str(), &*status.quorum), ("n1", "held"));
@@ -57,13 +57,13 @@ fn a_client_reads_all_that_an_agent_says() {
 }
 
 #[test]
-fn a_client_changes_what_an_agent_does() {
-    let place = Place::new();
-    let file = place.join("keys");
+fn client_changes_the_agents_state() {
+    let dir = TestDir::new();
+    let file = dir.join("keys");
     stdout(&mut muster(&["keys", "generate", &file]));
-    let mut agent = Agent::start_with(&place, "n1", &["--key-file", &file]);
+    let mut agent = Agent::start_with(&dir, "n1", &["--key-file", &file]);
     let client = client(&agent);
-    client.coordinator(Some(PATIENCE)).expect("a coordinator");
+    client.coordinator(Some(TIMEOUT)).expect("a coordinator");
     let has = client.set_tag("role", "wörker").expect("the tag fits");
     let member = client.member_since("n1", &has.expect("an incarnation"));
     assert_eq!(member.expect("it is known").tags["role"], "wörker");
@@ -92,9 +92,9 @@ fn a_client_changes_what_an_agent_does() {
 }
 
 #[test]
-fn a_client_attaches_an_app_and_says_how_it_is_and_how_it_ended() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn client_attaches_an_app_and_reports_its_health_and_exit() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let client = client(&agent);
     let now = client.members(&[]).expect("it answers").cursor;
     let types = ["app-up", "app-health", "app-down"];
@@ -127,26 +127,26 @@ fn a_client_attaches_an_app_and_says_how_it_is_and_how_it_ended() {
 }
 
 #[test]
-fn a_stream_of_events_outlives_its_agent_in_a_task_too() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn async_event_stream_survives_a_restart_of_the_agent() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let socket = agent.socket.clone();
     let task = AsyncClient::find(Some(&socket)).expect("it runs");
-    let task = task.with_patience(PATIENCE);
+    let task = task.with_patience(TIMEOUT);
     let set = async |value: &str| task.set_tag("n", value).await.expect("the tag fits");
     smol::block_on(async {
         let now = task.members(&[]).await.expect("it answers").cursor;
         let types = ["member-updated", "reset"];
         let mut events = task.watch(Some(&now), &types).expect("it exists");
         set("1").await;
-        let told = events.next().await.expect("it is connected");
-        assert!(matches!(told, StreamData::Event(told) if told.member.tags["n"] == "1"));
+        let item = events.next().await.expect("it is connected");
+        assert!(matches!(item, StreamData::Event(item) if item.member.tags["n"] == "1"));
         signal(agent.running.pid(), Signal::KILL);
-        let _agent = Agent::start(&place, "n1");
-        let told = events.next().await.expect("it is connected again");
-        assert!(matches!(told, StreamData::Reset(told) if told.reason == "other-origin"));
+        let _agent = Agent::start(&dir, "n1");
+        let item = events.next().await.expect("it is connected again");
+        assert!(matches!(item, StreamData::Reset(item) if item.reason == "other-origin"));
         set("2").await;
-        let told = events.next().await.expect("it is connected");
-        assert!(matches!(told, StreamData::Event(told) if told.member.tags["n"] == "2"));
+        let item = events.next().await.expect("it is connected");
+        assert!(matches!(item, StreamData::Event(item) if item.member.tags["n"] == "2"));
     });
 }

@@ -4,12 +4,12 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::process::Stdio;
 
-use crate::harness::{Agent, Place, muster, output, stdout, wait_for};
+use crate::harness::{Agent, TestDir, muster, output, stdout, wait_for};
 
 #[test]
-fn without_an_agent_every_command_says_where_it_looked() {
-    let place = Place::new();
-    let nowhere = place.join("nobody.sock");
+fn without_an_agent_every_command_names_the_socket() {
+    let dir = TestDir::new();
+    let nowhere = dir.join("nobody.sock");
     for line in [
         "members",
         "status",
@@ -41,9 +41,9 @@ fn without_an_agent_every_command_says_where_it_looked() {
 }
 
 #[test]
-fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
-    let place = Place::new();
-    let socket = place.join("n1.sock");
+fn doctor_works_with_and_without_an_agent() {
+    let dir = TestDir::new();
+    let socket = dir.join("n1.sock");
     let mut doctor = muster(&["doctor", "--socket", &socket]);
     let missing = output(doctor.env("MUSTER_DATADIR", "/data"));
     let text = String::from_utf8_lossy(&missing.stdout);
@@ -62,8 +62,8 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
         "{text}"
     );
 
-    let data = place.join("data");
-    let agent = Agent::start_with(&place, "n1", &["--data-dir", &data]);
+    let data = dir.join("data");
+    let agent = Agent::start_with(&dir, "n1", &["--data-dir", &data]);
     stdout(&mut agent.ask(&["coordinator", "--wait"]));
     let report = stdout(&mut agent.ask(&["doctor", "--output", "json"]));
     let report: serde_json::Value = serde_json::from_str(&report).expect("valid JSON");
@@ -79,7 +79,7 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
     );
     assert_eq!(of("agent").expect("it answers")["grade"], "ok");
 
-    let config = place.join("muster.toml");
+    let config = dir.join("muster.toml");
     std::fs::write(&config, "perod = \"1s\"\n").expect("the test owns the file");
     let doctor = || {
         let wrong = output(&mut muster(&[
@@ -89,20 +89,20 @@ fn the_doctor_also_works_without_an_agent_and_ends_as_it_found() {
         assert!(text.contains("did you mean \"period\"?"), "{text}");
         text
     };
-    let beside = doctor();
-    assert!(beside.contains(" answers at "), "{beside}");
+    let with_agent = doctor();
+    assert!(with_agent.contains(" answers at "), "{with_agent}");
     drop(agent);
     doctor();
 }
 
 #[test]
-fn the_doctor_asks_the_agent_whose_socket_the_file_names() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let (config, socket) = (place.join("muster.toml"), agent.socket.display());
+fn doctor_uses_the_socket_in_the_settings_file() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let (config, socket) = (dir.join("muster.toml"), agent.socket.display());
     std::fs::write(&config, format!("socket = \"{socket}\"\n")).expect("the test owns the file");
     for doctor in [
-        muster(&["doctor", "--config", &config]).env("XDG_RUNTIME_DIR", place.path()),
+        muster(&["doctor", "--config", &config]).env("XDG_RUNTIME_DIR", dir.path()),
         muster(&["doctor"]).env("MUSTER_CONFIG", &config),
     ] {
         let report = output(doctor);
@@ -112,9 +112,9 @@ fn the_doctor_asks_the_agent_whose_socket_the_file_names() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_not_an_error() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn closed_stdout_is_not_an_error() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     for mut command in [agent.ask(&["members"]), agent.ask(&["status"]), {
         muster(&["completions", "bash"])
     }] {
@@ -128,9 +128,9 @@ fn a_reader_that_goes_away_is_not_an_error() {
 }
 
 #[test]
-fn what_is_refused_is_told_in_the_words_of_the_commands() {
-    let place = Place::new();
-    let voter = Agent::start(&place, "n1");
+fn errors_name_commands_and_flags_instead_of_routes() {
+    let dir = TestDir::new();
+    let voter = Agent::start(&dir, "n1");
     stdout(&mut voter.ask(&["coordinator", "--wait"]));
     let refused = |agent: &Agent, arguments: &[&str]| {
         let output = output(agent.ask(arguments).stderr(Stdio::piped()));
@@ -153,7 +153,7 @@ fn what_is_refused_is_told_in_the_words_of_the_commands() {
         text.contains("within 50ms") && text.contains("`--timeout`"),
         "{text}"
     );
-    let alone = Agent::start_with(&place, "n2", &["--non-voting"]);
+    let alone = Agent::start_with(&dir, "n2", &["--non-voting"]);
     let text = refused(&alone, &["coordinator"]);
     assert!(
         text.contains("`muster coordinator --wait` waits for one"),
@@ -165,9 +165,9 @@ fn what_is_refused_is_told_in_the_words_of_the_commands() {
 }
 
 #[test]
-fn output_that_is_not_for_a_terminal_has_neither_colour_nor_cuts() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn piped_output_has_no_colour_and_is_not_truncated() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let long = format!("long={}", "x".repeat(300));
     stdout(&mut agent.ask(&["tag", "set", &long]));
     let text = stdout(&mut agent.ask(&["members"]));
@@ -176,8 +176,8 @@ fn output_that_is_not_for_a_terminal_has_neither_colour_nor_cuts() {
 
 #[test]
 fn tags_are_set_listed_and_removed() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     stdout(&mut agent.ask(&["tag", "set", "zone=a", "a b/ü=x=y", "empty="]));
     assert_eq!(
         stdout(&mut agent.ask(&["tag", "list", "--output", "json"]))
@@ -196,8 +196,8 @@ fn tags_are_set_listed_and_removed() {
 
 #[test]
 fn members_are_filtered_by_the_agent() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     stdout(&mut agent.ask(&["tag", "set", "zone=a"]));
     let count = |filter: &[&str]| {
         let text = stdout(&mut agent.ask(&[&["members"], filter].concat()));
@@ -222,8 +222,8 @@ fn members_are_filtered_by_the_agent() {
 
 #[test]
 fn two_agents_join_show_each_other_and_leave() {
-    let place = Place::new();
-    let (one, mut two) = (Agent::start(&place, "n1"), Agent::start(&place, "n2"));
+    let dir = TestDir::new();
+    let (one, mut two) = (Agent::start(&dir, "n1"), Agent::start(&dir, "n2"));
     let status = stdout(&mut one.ask(&["status", "--output", "json"]));
     let status: serde_json::Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address").to_owned();
@@ -246,9 +246,9 @@ fn two_agents_join_show_each_other_and_leave() {
 }
 
 #[test]
-fn a_seed_that_is_joined_through_needs_no_port() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn join_adds_the_default_port() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     // A loopback address on which nothing listens.
     let failed = output(&mut agent.ask(&["join", "--timeout", "0s", "127.77.0.1"]));
     assert_eq!(failed.status.code(), Some(1), "{failed:?}");
@@ -286,9 +286,9 @@ fn completions_offer_the_commands_and_nothing_hidden() {
 }
 
 #[test]
-fn the_manual_has_a_page_for_each_command_that_says_what_its_help_says() {
-    let place = Place::new();
-    let folder = place.join("man1");
+fn manual_has_a_page_for_each_command() {
+    let dir = TestDir::new();
+    let folder = dir.join("man1");
     stdout(&mut muster(&["manual", &folder]));
     let page = |name: &str| std::fs::read_to_string(format!("{folder}/{name}.1"));
     let program = page("muster").expect("a page of the program");
@@ -311,28 +311,28 @@ fn the_manual_has_a_page_for_each_command_that_says_what_its_help_says() {
 }
 
 #[test]
-fn a_quiet_status_says_by_its_exit_whether_the_member_is_ready() {
-    let place = Place::new();
+fn quiet_status_exits_with_the_readiness() {
+    let dir = TestDir::new();
     let quiet = ["status", "--quiet"];
-    let agent = Agent::start(&place, "ready");
+    let agent = Agent::start(&dir, "ready");
     wait_for("a member", String::new, || {
         let asked = output(&mut agent.ask(&quiet));
         asked.status.success().then_some(())
     });
     assert_eq!(stdout(&mut agent.ask(&quiet)), "");
 
-    let alone = Agent::start_with(&place, "alone", &["--expect", "3"]);
+    let alone = Agent::start_with(&dir, "alone", &["--expect", "3"]);
     let asked = output(&mut alone.ask(&quiet));
-    let told = String::from_utf8_lossy(&asked.stderr);
-    assert_eq!(asked.status.code(), Some(1), "{told}");
+    let stderr = String::from_utf8_lossy(&asked.stderr);
+    assert_eq!(asked.status.code(), Some(1), "{stderr}");
     assert!(
-        asked.stdout.is_empty() && told.contains("no cluster has formed"),
-        "{told}"
+        asked.stdout.is_empty() && stderr.contains("no cluster has formed"),
+        "{stderr}"
     );
 
     assert_eq!(stdout(&mut alone.ask(&["status", "--alive"])), "");
 
-    let nobody = place.join("nobody.sock");
+    let nobody = dir.join("nobody.sock");
     for question in ["--quiet", "--alive"] {
         let asked = output(&mut muster(&["status", question, "--socket", &nobody]));
         assert_eq!(asked.status.code(), Some(1), "{question}");

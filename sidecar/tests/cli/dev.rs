@@ -2,11 +2,11 @@
 
 use rustix::process::Signal;
 
-use crate::harness::{Place, Running, muster, output, signal, stdout, wait_for};
+use crate::harness::{Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// A local cluster with its own `TMPDIR`.
 struct Dev {
-    place: Place,
+    dir: TestDir,
     running: Running,
     members: usize,
 }
@@ -14,12 +14,12 @@ struct Dev {
 impl Dev {
     /// Starts the cluster and waits until every member sees all members.
     fn start(members: usize) -> Dev {
-        let place = Place::new();
+        let dir = TestDir::new();
         let count = members.to_string();
         let mut command = muster(&["dev", "--members", &count]);
-        let running = Running::start(command.env("TMPDIR", place.path()));
+        let running = Running::start(command.env("TMPDIR", dir.path()));
         let dev = Dev {
-            place,
+            dir,
             running,
             members,
         };
@@ -72,7 +72,7 @@ impl Dev {
 }
 
 #[test]
-fn a_killed_sidecar_is_noticed_restarted_and_nothing_is_left_at_the_end() {
+fn killed_agent_is_detected_and_restarted_and_quit_cleans_up() {
     let mut dev = Dev::start(3);
     // Only a member that is in the view can be declared dead.
     dev.running.stdout.line("n3 in the view", |line| {
@@ -97,11 +97,11 @@ fn a_killed_sidecar_is_noticed_restarted_and_nothing_is_left_at_the_end() {
 
     dev.running.type_line("quit");
     assert!(dev.running.wait().success());
-    dev.place.wait_until_empty();
+    dev.dir.wait_until_empty();
 }
 
 #[test]
-fn each_sidecar_can_be_asked_at_the_socket_that_is_shown() {
+fn each_agent_answers_at_the_socket_in_the_table() {
     let dev = Dev::start(2);
     let json = stdout(&mut muster(&[
         "members",
@@ -129,20 +129,20 @@ fn each_sidecar_can_be_asked_at_the_socket_that_is_shown() {
 }
 
 #[test]
-fn when_it_is_killed_itself_nothing_is_left_not_even_a_paused_sidecar() {
+fn killing_dev_removes_everything_including_a_paused_agent() {
     let mut dev = Dev::start(3);
     dev.running.type_line("pause n2");
     dev.wait_for_row("n2", "a paused agent", "paused");
-    assert!(!dev.place.files().is_empty());
+    assert!(!dev.dir.files().is_empty());
     // Three agents and the janitor.
-    assert_eq!(dev.place.processes().len(), 4);
+    assert_eq!(dev.dir.processes().len(), 4);
     signal(dev.running.pid(), Signal::KILL);
     dev.running.wait();
-    dev.place.wait_until_empty();
+    dev.dir.wait_until_empty();
 }
 
 #[test]
-fn a_paused_sidecar_is_noticed_and_comes_back() {
+fn paused_agent_is_detected_and_recovers() {
     let mut dev = Dev::start(3);
     signal(dev.pid("n2"), Signal::STOP);
     dev.running.stdout.line("all others noticing", |line| {
@@ -159,7 +159,7 @@ fn a_paused_sidecar_is_noticed_and_comes_back() {
 }
 
 #[test]
-fn one_may_leave_and_another_be_added() {
+fn agents_can_leave_and_be_added() {
     let mut dev = Dev::start(2);
     dev.running.type_line("leave n2");
     dev.wait_for_row("n2", "an agent that left", "exited (0) left");
@@ -172,7 +172,7 @@ fn one_may_leave_and_another_be_added() {
 }
 
 #[test]
-fn the_end_of_its_input_does_not_end_it_but_a_signal_does() {
+fn end_of_input_is_ignored_and_a_signal_quits() {
     for ending in [Signal::TERM, Signal::INT, Signal::HUP] {
         let mut dev = Dev::start(1);
         dev.running.close_stdin();
@@ -181,20 +181,20 @@ fn the_end_of_its_input_does_not_end_it_but_a_signal_does() {
         dev.wait_for_row("n1", "an update after the end of input", "killed (9)");
         signal(dev.running.pid(), ending);
         assert!(dev.running.wait().success());
-        dev.place.wait_until_empty();
+        dev.dir.wait_until_empty();
     }
 }
 
 #[test]
-fn a_sidecar_that_cannot_start_is_an_error_that_shows_why() {
-    let place = Place::new();
+fn agent_that_cannot_start_shows_its_error() {
+    let dir = TestDir::new();
     let mut command = muster(&["dev", "--", "--period", "never"]);
-    let output = output(command.env("TMPDIR", place.path()));
+    let output = output(command.env("TMPDIR", dir.path()));
     let text = String::from_utf8_lossy(&output.stderr);
     assert_eq!(output.status.code(), Some(1), "{text}");
     assert!(
         text.contains("the first agent") && text.contains("period"),
         "{text}"
     );
-    place.wait_until_empty();
+    dir.wait_until_empty();
 }

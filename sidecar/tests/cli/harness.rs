@@ -186,11 +186,11 @@ impl Drop for Running {
 }
 
 /// A temporary directory that can also list the files and processes left behind.
-pub(crate) struct Place(TempDir);
+pub(crate) struct TestDir(TempDir);
 
-impl Place {
-    pub(crate) fn new() -> Place {
-        Place(tempfile::tempdir().expect("a temporary directory"))
+impl TestDir {
+    pub(crate) fn new() -> TestDir {
+        TestDir(tempfile::tempdir().expect("a temporary directory"))
     }
 
     pub(crate) fn path(&self) -> &Path {
@@ -245,13 +245,13 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    pub(crate) fn start(place: &Place, name: &str) -> Agent {
-        Agent::start_with(place, name, &[])
+    pub(crate) fn start(dir: &TestDir, name: &str) -> Agent {
+        Agent::start_with(dir, name, &[])
     }
 
     /// Starts an agent with additional arguments, and waits until it responds.
-    pub(crate) fn start_with(place: &Place, name: &str, more: &[&str]) -> Agent {
-        let socket = place.path().join(format!("{name}.sock"));
+    pub(crate) fn start_with(dir: &TestDir, name: &str, more: &[&str]) -> Agent {
+        let socket = dir.path().join(format!("{name}.sock"));
         let path = socket.display().to_string();
         let arguments = [
             "agent",

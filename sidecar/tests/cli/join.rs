@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use serde_json::Value;
 
-use crate::harness::{Agent, Place, Running, muster, output, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 
 fn status(agent: &Agent) -> Value {
     let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
@@ -31,9 +31,9 @@ fn failure(agent: &Agent, seeds: &[&str], timeout: &str) -> String {
 }
 
 /// Starts a cluster of two and waits until both are in its view.
-fn pair(place: &Place, first: &str, second: &str) -> [Agent; 2] {
-    let first = Agent::start(place, first);
-    let second = Agent::start_with(place, second, &["--join", &address(&first)]);
+fn pair(dir: &TestDir, first: &str, second: &str) -> [Agent; 2] {
+    let first = Agent::start(dir, first);
+    let second = Agent::start_with(dir, second, &["--join", &address(&first)]);
     let is_ready = || {
         output(&mut second.ask(&["status", "--quiet"]))
             .status
@@ -46,15 +46,15 @@ fn pair(place: &Place, first: &str, second: &str) -> [Agent; 2] {
 
 #[test]
 fn a_failed_join_names_the_cause_for_each_seed() {
-    let place = Place::new();
-    let keys = ["a.keys", "b.keys"].map(|name| place.join(name));
+    let dir = TestDir::new();
+    let keys = ["a.keys", "b.keys"].map(|name| dir.join(name));
     for file in &keys {
         stdout(&mut muster(&["keys", "generate", file]));
     }
-    let plain = Agent::start(&place, "plain");
-    let other_cluster = Agent::start_with(&place, "other", &["--cluster", "other"]);
-    let encrypted = Agent::start_with(&place, "encrypted", &["--key-file", &keys[0]]);
-    let other_key = Agent::start_with(&place, "rekeyed", &["--key-file", &keys[1]]);
+    let plain = Agent::start(&dir, "plain");
+    let other_cluster = Agent::start_with(&dir, "other", &["--cluster", "other"]);
+    let encrypted = Agent::start_with(&dir, "encrypted", &["--key-file", &keys[0]]);
+    let other_key = Agent::start_with(&dir, "rekeyed", &["--key-file", &keys[1]]);
     for (agent, seed, cause) in [
         (&plain, unused_address("127.77.0.2"), "refuses connections"),
         (&plain, "nowhere.invalid:1".to_owned(), "does not resolve"),
@@ -74,8 +74,8 @@ fn a_failed_join_names_the_cause_for_each_seed() {
 
 #[test]
 fn a_seed_that_never_answers_fails_the_join() {
-    let place = Place::new();
-    let [agent, _other] = pair(&place, "n1", "n2");
+    let dir = TestDir::new();
+    let [agent, _other] = pair(&dir, "n1", "n2");
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let seed = silent.local_addr().expect("it is bound").to_string();
     // Neither the existing membership nor the agent's own address counts as success.
@@ -86,13 +86,13 @@ fn a_seed_that_never_answers_fails_the_join() {
 
 #[test]
 fn one_working_seed_is_enough_and_may_start_late() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let (dead, late) = (unused_address("127.77.0.3"), unused_address("127.77.0.4"));
     let mut join = Running::start(&mut agent.ask(&["join", "--timeout", "1m", &dead, &late]));
     let failed = |line: &str| line.contains("seed-failed") && line.contains(&late);
     agent.running.stdout.line("a failed attempt", failed);
-    let socket = place.join("n2.sock");
+    let socket = dir.join("n2.sock");
     let flags = [
         "agent", "--name", "n2", "--bind", &late, "--socket", &socket,
     ];
@@ -107,16 +107,16 @@ fn one_working_seed_is_enough_and_may_start_late() {
 
 #[test]
 fn clusters_that_cannot_merge_fail_the_join() {
-    let place = Place::new();
-    let (ours, theirs) = (pair(&place, "a1", "a2"), pair(&place, "b1", "b2"));
+    let dir = TestDir::new();
+    let (ours, theirs) = (pair(&dir, "a1", "a2"), pair(&dir, "b1", "b2"));
     let error = failure(&ours[1], &[&address(&theirs[0])], "1m");
     assert!(error.contains("cannot merge"), "{error}");
 }
 
 #[test]
 fn a_duplicate_member_name_fails_the_join() {
-    let (place, elsewhere) = (Place::new(), Place::new());
-    let cluster = pair(&place, "n1", "n2");
+    let (dir, elsewhere) = (TestDir::new(), TestDir::new());
+    let cluster = pair(&dir, "n1", "n2");
     let duplicate = Agent::start(&elsewhere, "n1");
     let error = failure(&duplicate, &[&address(&cluster[1])], "1m");
     assert!(error.contains("name"), "{error}");

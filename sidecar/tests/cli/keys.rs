@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 const SECRET: &str = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=";
 
@@ -18,11 +18,11 @@ fn generate(path: &str) {
 }
 
 /// A single agent whose key file is in a separate directory, which a test can move away.
-fn sealed(place: &Place) -> (Agent, String) {
-    fs::create_dir(place.join("etc")).expect("a temporary directory");
-    let file = place.join("etc/keys");
+fn encrypted_agent(dir: &TestDir) -> (Agent, String) {
+    fs::create_dir(dir.join("etc")).expect("a temporary directory");
+    let file = dir.join("etc/keys");
     generate(&file);
-    (Agent::start_with(place, "n1", &["--key-file", &file]), file)
+    (Agent::start_with(dir, "n1", &["--key-file", &file]), file)
 }
 
 fn list(agent: &Agent) -> Value {
@@ -57,14 +57,14 @@ fn with_input(command: &mut Command, text: &str) -> Output {
 }
 
 #[test]
-fn a_key_is_added_from_standard_input_used_and_removed_and_the_file_follows() {
-    let place = Place::new();
-    let (agent, file) = sealed(&place);
+fn add_use_and_remove_update_the_key_file() {
+    let dir = TestDir::new();
+    let (agent, file) = encrypted_agent(&dir);
     let before = fs::read_to_string(&file).expect("a key file");
     let added = with_input(&mut agent.ask(&["keys", "add", "-"]), SECRET);
-    let said = String::from_utf8_lossy(&added.stdout).into_owned();
+    let printed = String::from_utf8_lossy(&added.stdout).into_owned();
     assert!(
-        added.status.success() && said.contains("new      1 of 1"),
+        added.status.success() && printed.contains("new      1 of 1"),
         "{added:?}"
     );
     let keys = list(&agent);
@@ -94,17 +94,17 @@ fn a_key_is_added_from_standard_input_used_and_removed_and_the_file_follows() {
 }
 
 #[test]
-fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
-    let place = Place::new();
-    let (agent, _) = sealed(&place);
+fn rotation_replaces_the_key_and_resumes_after_an_interruption() {
+    let dir = TestDir::new();
+    let (agent, _) = encrypted_agent(&dir);
     let first = id(&list(&agent), 0);
-    let said = stdout(&mut agent.ask(&["keys", "rotate"]));
+    let printed = stdout(&mut agent.ask(&["keys", "rotate"]));
     for line in [
         "1/3 added: all 1",
         "2/3 used: all 1",
         "3/3 removed: members that are offline",
     ] {
-        assert!(said.contains(line), "{said}");
+        assert!(printed.contains(line), "{printed}");
     }
     let keys = list(&agent);
     assert_eq!(states(&keys), ["primary", "retired"]);
@@ -118,46 +118,46 @@ fn a_rotation_replaces_the_key_and_one_that_was_interrupted_goes_on() {
     } else {
         third
     };
-    let said = stdout(&mut agent.ask(&["keys", "rotate", "--grace", "2h"]));
+    let printed = stdout(&mut agent.ask(&["keys", "rotate", "--grace", "2h"]));
     assert!(
-        said.starts_with(&format!("Resuming the rotation to key {third}")),
-        "{said}"
+        printed.starts_with(&format!("Resuming the rotation to key {third}")),
+        "{printed}"
     );
     let keys = list(&agent);
     assert_eq!(id(&keys, 0), third);
     assert_eq!(states(&keys), ["primary", "retired", "retired"]);
     stdout(&mut agent.ask(&["keys", "use", &second]));
-    let said = stdout(&mut agent.ask(&["keys", "rotate"]));
+    let printed = stdout(&mut agent.ask(&["keys", "rotate"]));
     assert!(
-        said.starts_with(&format!("Resuming the rotation to key {second}")),
-        "{said}"
+        printed.starts_with(&format!("Resuming the rotation to key {second}")),
+        "{printed}"
     );
     assert_eq!(states(&list(&agent)), ["primary", "retired", "retired"]);
 }
 
 /// A cluster of two agents, each with its own copy of the key file.
-fn two_sealed(place: &Place) -> [Agent; 2] {
+fn two_encrypted_agents(dir: &TestDir) -> [Agent; 2] {
     let files = ["one", "two"].map(|name| {
-        fs::create_dir(place.join(name)).expect("a temporary directory");
-        place.join(&format!("{name}/keys"))
+        fs::create_dir(dir.join(name)).expect("a temporary directory");
+        dir.join(&format!("{name}/keys"))
     });
     generate(&files[0]);
     fs::copy(&files[0], &files[1]).expect("the test owns the directory");
-    let first = Agent::start_with(place, "n1", &["--key-file", &files[0]]);
+    let first = Agent::start_with(dir, "n1", &["--key-file", &files[0]]);
     let status = stdout(&mut first.ask(&["status", "--output", "json"]));
     let status: Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address");
     let more = ["--key-file", &files[1], "--join", seed];
-    let second = Agent::start_with(place, "n2", &more);
+    let second = Agent::start_with(dir, "n2", &more);
     let both = || list(&first)["members"].as_array().map(Vec::len) == Some(2);
     wait_for("a cluster of two", String::new, || both().then_some(()));
     [first, second]
 }
 
 #[test]
-fn of_two_rotations_at_once_one_is_gone_through_with_and_the_other_joins_it() {
-    let place = Place::new();
-    let agents = two_sealed(&place);
+fn concurrent_rotations_converge_on_one_key() {
+    let dir = TestDir::new();
+    let agents = two_encrypted_agents(&dir);
     for _ in 0..4 {
         let before = id(&list(&agents[0]), 0);
         let running = agents
@@ -165,8 +165,8 @@ fn of_two_rotations_at_once_one_is_gone_through_with_and_the_other_joins_it() {
             .map(|agent| Running::start(&mut agent.ask(&["keys", "rotate", "--grace", "0s"])));
         for mut rotation in running {
             let status = rotation.wait();
-            let said = rotation.stdout.get() + &rotation.stderr.get();
-            assert!(status.success() && said.contains("key"), "{said}");
+            let printed = rotation.stdout.get() + &rotation.stderr.get();
+            assert!(status.success() && printed.contains("key"), "{printed}");
         }
         let after = agents.each_ref().map(list);
         let ids = after.each_ref().map(|keys| id(keys, 0));
@@ -178,8 +178,8 @@ fn of_two_rotations_at_once_one_is_gone_through_with_and_the_other_joins_it() {
 
 #[test]
 fn a_file_that_an_operator_edits_is_not_overwritten() {
-    let place = Place::new();
-    let (agent, file) = sealed(&place);
+    let dir = TestDir::new();
+    let (agent, file) = encrypted_agent(&dir);
     let edited = fs::read_to_string(&file).expect("a key file") + SECRET;
     // The agent would load a finished edit by itself.
     let unfinished = &edited[..edited.len() - 8];
@@ -201,20 +201,20 @@ fn a_file_that_an_operator_edits_is_not_overwritten() {
     assert!(text.contains(SECRET), "the edited key still decrypts");
     // A named pipe in place of the file is reported, and does not block the agent.
     fs::remove_file(&file).expect("the test owns the file");
-    let rights = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
+    let mode = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
     let pipe = rustix::fs::FileType::Fifo;
-    rustix::fs::mknodat(rustix::fs::CWD, &file, pipe, rights, 0).expect("a pipe");
+    rustix::fs::mknodat(rustix::fs::CWD, &file, pipe, mode, 0).expect("a pipe");
     signal(agent.running.pid(), Signal::HUP);
     assert!(line("is a named pipe").contains("settings-refused"));
     stdout(&mut agent.ask(&["keys", "list"]));
 }
 
 #[test]
-fn an_agent_that_cannot_write_its_key_file_says_so_and_changes_nothing() {
-    let place = Place::new();
-    let (agent, file) = sealed(&place);
+fn unwritable_key_file_fails_and_changes_nothing() {
+    let dir = TestDir::new();
+    let (agent, file) = encrypted_agent(&dir);
     let before = list(&agent);
-    fs::rename(place.join("etc"), place.join("elsewhere")).expect("it can be moved");
+    fs::rename(dir.join("etc"), dir.join("elsewhere")).expect("it can be moved");
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
     assert!(
         refusal.contains("the key file could not be written"),
@@ -229,14 +229,14 @@ fn an_agent_that_cannot_write_its_key_file_says_so_and_changes_nothing() {
         line.contains(&file) && line.contains("let this agent write the file"),
         "{line}"
     );
-    fs::rename(place.join("elsewhere"), place.join("etc")).expect("it can be moved");
+    fs::rename(dir.join("elsewhere"), dir.join("etc")).expect("it can be moved");
     stdout(&mut agent.ask(&["keys", "rotate"]));
 }
 
 #[test]
-fn a_cluster_without_keys_is_told_how_to_get_some() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn cluster_without_keys_gets_instructions() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     assert!(stdout(&mut agent.ask(&["keys", "list"])).contains("plaintext = \"send\""));
     assert_eq!(list(&agent)["keys"], serde_json::json!([]));
     let refusal = refused(&output(&mut agent.ask(&["keys", "rotate"])));
@@ -249,8 +249,8 @@ fn a_cluster_without_keys_is_told_how_to_get_some() {
 }
 
 #[test]
-fn keys_in_arguments_and_in_wrong_files_are_refused_and_not_said_again() {
-    let place = Place::new();
+fn keys_in_arguments_and_bad_files_are_rejected_and_not_echoed() {
+    let dir = TestDir::new();
     for line in [
         "keys generate",
         "keys add",
@@ -268,7 +268,7 @@ fn keys_in_arguments_and_in_wrong_files_are_refused_and_not_said_again() {
             "{line}: {text}"
         );
     }
-    let open = place.join("open");
+    let open = dir.join("open");
     fs::write(&open, SECRET).expect("it can be written");
     fs::set_permissions(&open, fs::Permissions::from_mode(0o644)).expect("the test owns the file");
     let text = refused(&output(&mut muster(&["keys", "add", &open])));
@@ -276,7 +276,7 @@ fn keys_in_arguments_and_in_wrong_files_are_refused_and_not_said_again() {
         text.contains("chmod 600") && !text.contains(SECRET),
         "{text}"
     );
-    let (one, two) = (place.join("one"), place.join("two"));
+    let (one, two) = (dir.join("one"), dir.join("two"));
     generate(&one);
     let both = fs::read_to_string(&one).expect("a key") + SECRET;
     fs::write(&two, both).expect("it can be written");

@@ -9,7 +9,7 @@ use std::thread;
 
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Place, signal, stdout, wait_for};
+use crate::harness::{Agent, TestDir, signal, stdout, wait_for};
 
 /// The number of connections to the agent, which stand in for its links.
 const STREAMS: usize = 8;
@@ -20,10 +20,10 @@ const ESTABLISHED: &str = "01";
 /// A buddy that reconnects after its link closes must be refused immediately, instead of waiting
 /// for a response.
 #[test]
-fn who_sees_a_stream_of_a_killed_agent_end_is_refused_by_its_host() {
-    let place = Place::new();
+fn killed_agent_refuses_connections_as_soon_as_its_streams_close() {
+    let dir = TestDir::new();
     for number in 0..10 {
-        let mut agent = Agent::start(&place, &format!("n{number}"));
+        let mut agent = Agent::start(&dir, &format!("n{number}"));
         let status = stdout(&mut agent.ask(&["status", "--output", "json"]));
         let status: serde_json::Value = serde_json::from_str(&status).expect("valid JSON");
         let addr: SocketAddr = status["addr"]
@@ -66,21 +66,21 @@ fn who_sees_a_stream_of_a_killed_agent_end_is_refused_by_its_host() {
 
 /// The other member is paused, so it never acknowledges the leave message.
 #[test]
-fn a_second_signal_ends_an_agent_that_still_leaves_with_the_status_of_that_signal() {
-    let place = Place::new();
+fn second_signal_during_a_leave_exits_with_that_signals_status() {
+    let dir = TestDir::new();
     for (sent, status) in [(Signal::INT, 130), (Signal::TERM, 143)] {
-        let mut agent = Agent::start(&place, &format!("a{status}"));
-        let says = stdout(&mut agent.ask(&["status", "--output", "json"]));
-        let says: serde_json::Value = serde_json::from_str(&says).expect("valid JSON");
-        let addr = says["addr"].as_str().expect("an address");
-        let other = Agent::start_with(&place, &format!("b{status}"), &["--join", addr]);
+        let mut agent = Agent::start(&dir, &format!("a{status}"));
+        let report = stdout(&mut agent.ask(&["status", "--output", "json"]));
+        let report: serde_json::Value = serde_json::from_str(&report).expect("valid JSON");
+        let addr = report["addr"].as_str().expect("an address");
+        let other = Agent::start_with(&dir, &format!("b{status}"), &["--join", addr]);
         let log = (agent.running.stdout.clone(), agent.running.stderr.clone());
         let log = || log.0.get() + &log.1.get();
-        let says = |word: &str| wait_for(word, log, || log().contains(word).then_some(()));
-        says("member-reachable");
+        let wait_for_log = |word: &str| wait_for(word, log, || log().contains(word).then_some(()));
+        wait_for_log("member-reachable");
         signal(other.running.pid(), Signal::STOP);
         signal(agent.running.pid(), sent);
-        says("leaving");
+        wait_for_log("leaving");
         signal(agent.running.pid(), sent);
         assert_eq!(agent.running.wait().code(), Some(status));
     }

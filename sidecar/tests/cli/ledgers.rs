@@ -5,7 +5,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::harness::{Agent, Place, output, stdout, wait_for};
+use crate::harness::{Agent, TestDir, output, stdout, wait_for};
 
 fn ledger(agent: &Agent, arguments: &[&str]) -> Command {
     let mut command = agent.ask(&["ledger"]);
@@ -25,19 +25,19 @@ fn put(agent: &Agent, arguments: &[&str], body: &[u8]) -> Output {
     child.wait_with_output().expect("it ends")
 }
 
-fn said(output: &Output) -> String {
+fn stderr(output: &Output) -> String {
     String::from_utf8_lossy(&output.stderr).into_owned()
 }
 
 #[test]
-fn what_a_killed_member_had_in_hand_is_taken_over() {
-    let place = Place::new();
-    let mut agents = vec![Agent::start(&place, "n1")];
+fn ledger_of_a_killed_member_is_taken_over() {
+    let dir = TestDir::new();
+    let mut agents = vec![Agent::start(&dir, "n1")];
     let status = stdout(&mut agents[0].ask(&["status", "--output", "json"]));
     let status: Value = serde_json::from_str(&status).expect("valid JSON");
     let seed = status["addr"].as_str().expect("an address").to_owned();
     for name in ["n2", "n3", "n4"] {
-        agents.push(Agent::start_with(&place, name, &["--join", &seed]));
+        agents.push(Agent::start_with(&dir, name, &["--join", &seed]));
     }
     let reader = &agents[0];
     let all_up = ["members", "--output", "json"];
@@ -55,15 +55,15 @@ fn what_a_killed_member_had_in_hand_is_taken_over() {
     let reader = &agents[0];
     let body = b"jobs \0\xff 4711\n";
     let written = put(&writer, &["web"], body);
-    assert!(written.status.success(), "{}", said(&written));
+    assert!(written.status.success(), "{}", stderr(&written));
     assert_eq!(written.stdout, b"web: 2 other members hold it\n");
     let long = put(&writer, &["web"], &[0; 64 * 1024 + 1]);
     assert_eq!(long.status.code(), Some(1));
-    assert!(said(&long).contains("65536 bytes"), "{}", said(&long));
+    assert!(stderr(&long).contains("65536 bytes"), "{}", stderr(&long));
 
     drop(writer);
     let read = output(&mut ledger(reader, &["get", "n4", "web"]));
-    assert_eq!(read.stdout, body, "{}", said(&read));
+    assert_eq!(read.stdout, body, "{}", stderr(&read));
     let list = wait_for(
         "the ledger in the list",
         || stdout(&mut ledger(reader, &["list"])),
@@ -74,12 +74,16 @@ fn what_a_killed_member_had_in_hand_is_taken_over() {
     );
     assert!(list.starts_with("MEMBER  LEDGER"), "{list}");
     let done = output(&mut ledger(reader, &["done", "n4", "web"]));
-    assert!(done.status.success(), "{}", said(&done));
+    assert!(done.status.success(), "{}", stderr(&done));
     assert_eq!(
         stdout(&mut ledger(reader, &["list"])),
         "No ledgers were left behind.\n"
     );
     let gone = output(&mut ledger(reader, &["get", "n4", "web"]));
     assert_eq!(gone.status.code(), Some(1));
-    assert!(said(&gone).contains("no ledger \"web\""), "{}", said(&gone));
+    assert!(
+        stderr(&gone).contains("no ledger \"web\""),
+        "{}",
+        stderr(&gone)
+    );
 }

@@ -11,11 +11,11 @@ use rustix::process::Signal;
 use rustix::time::{ClockId, clock_gettime};
 use serde_json::json;
 
-use crate::harness::{Agent, Place, Running, muster, output, signal, stdout};
+use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout};
 use crate::terminal::Terminal;
 
 /// A script that prints `runs`, and loops until it gets a signal or its parent exits.
-const GOES_ON: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
+const RUN_FOREVER: &str = "echo runs; while kill -0 $PPID 2>/dev/null; do sleep 0.05; done";
 
 impl Agent {
     /// A `muster lock web` command for this agent.
@@ -27,31 +27,31 @@ impl Agent {
 }
 
 #[test]
-fn its_status_is_that_of_the_command_and_a_lock_that_is_let_go_is_not_lost() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let says = "echo $MUSTER_LOCK $(test $MUSTER_TOKEN -gt 0 && echo token); exit 3";
-    let ended = output(&mut agent.lock(&["--", "sh", "-c", says]));
+fn exit_status_is_the_commands_and_a_released_lock_is_not_lost() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let script = "echo $MUSTER_LOCK $(test $MUSTER_TOKEN -gt 0 && echo token); exit 3";
+    let ended = output(&mut agent.lock(&["--", "sh", "-c", script]));
     assert_eq!(ended.status.code(), Some(3), "{ended:?}");
     assert_eq!(ended.stdout, b"web token\n", "{ended:?}");
     assert_eq!(ended.stderr, b"", "{ended:?}");
 
-    let traps = format!("trap 'exit 7' TERM; {GOES_ON}");
+    let traps = format!("trap 'exit 7' TERM; {RUN_FOREVER}");
     let mut running = Running::start(&mut agent.lock(&["--", "sh", "-c", &traps]));
     running
         .stdout
         .line("the first output", |line| line == "runs");
     signal(running.pid(), Signal::TERM);
     assert_eq!(running.wait().code(), Some(7));
-    let told = running.stderr.get();
-    assert!(!told.contains("lost"), "{told}");
+    let stderr = running.stderr.get();
+    assert!(!stderr.contains("lost"), "{stderr}");
 }
 
 #[test]
-fn who_does_not_get_it_in_time_is_told_who_has_it() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let mut holder = Running::start(&mut agent.lock(&["--", "sh", "-c", GOES_ON]));
+fn timeout_names_the_holder() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let mut holder = Running::start(&mut agent.lock(&["--", "sh", "-c", RUN_FOREVER]));
     holder
         .stdout
         .line("the first output", |line| line == "runs");
@@ -70,14 +70,14 @@ fn who_does_not_get_it_in_time_is_told_who_has_it() {
 }
 
 #[test]
-fn what_cannot_be_run_takes_no_lock() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn missing_command_or_agent_takes_no_lock() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let none = output(&mut agent.lock(&["--", "no-such-command-here"]));
     assert_eq!(none.status.code(), Some(127), "{none:?}");
     let nowhere = output(
         muster(&["lock", "web", "--timeout", "0s", "--", "true"])
-            .env("MUSTER_SOCKET", place.join("no-socket")),
+            .env("MUSTER_SOCKET", dir.join("no-socket")),
     );
     assert_eq!(nowhere.status.code(), Some(125), "{nowhere:?}");
     let why = String::from_utf8_lossy(&nowhere.stderr);
@@ -86,14 +86,14 @@ fn what_cannot_be_run_takes_no_lock() {
 
 /// An agent that was killed may be restarted within a few seconds.
 #[test]
-fn an_agent_that_is_not_there_yet_is_waited_for() {
-    let place = Place::new();
+fn agent_that_starts_late_is_waited_for() {
+    let dir = TestDir::new();
     let mut early = muster(&["lock", "web", "--", "echo", "leads"]);
-    let mut early = Running::start(early.env("MUSTER_SOCKET", place.join("n1.sock")));
+    let mut early = Running::start(early.env("MUSTER_SOCKET", dir.join("n1.sock")));
     early.stderr.line("the waiting message", |line| {
         line.contains("waiting a few seconds")
     });
-    let _agent = Agent::start(&place, "n1");
+    let _agent = Agent::start(&dir, "n1");
     early
         .stdout
         .line("the command's output", |line| line == "leads");
@@ -102,43 +102,43 @@ fn an_agent_that_is_not_there_yet_is_waited_for() {
 
 /// `timeout` and `setsid` leave the process group.
 #[test]
-fn all_that_the_command_started_ends_with_the_lock() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn all_descendants_are_terminated_with_the_lock() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let starts = "
         setsid sh -c 'echo daemon $$; exec sleep 600' &
         timeout 600 sh -c 'echo slow $$; exec sleep 600'";
     let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", starts]));
     let started = ["daemon ", "slow "].map(|name| {
-        let said = first.stdout.line("its pid", |line| line.starts_with(name));
-        said.trim_start_matches(name).to_owned()
+        let printed = first.stdout.line("its pid", |line| line.starts_with(name));
+        printed.trim_start_matches(name).to_owned()
     });
     stdout(&mut agent.ask(&["locks", "--take", "web"]));
     let [daemon, slow] = started;
     // A zombie stays in /proc until it is reaped, but has no `exe`.
-    let looks = format!("test -e /proc/{daemon}/exe -o -e /proc/{slow}/exe || echo alone");
-    let next = output(&mut agent.lock(&["--", "sh", "-c", &looks]));
-    let said = String::from_utf8_lossy(&next.stdout);
-    assert_eq!(said, "alone\n", "{next:?}");
+    let check = format!("test -e /proc/{daemon}/exe -o -e /proc/{slow}/exe || echo alone");
+    let next = output(&mut agent.lock(&["--", "sh", "-c", &check]));
+    let printed = String::from_utf8_lossy(&next.stdout);
+    assert_eq!(printed, "alone\n", "{next:?}");
     assert!(!first.wait().success());
 }
 
 /// When the paused waiter resumes, its lease has expired and another waiter holds the lock.
 #[test]
-fn who_was_stopped_in_its_turn_waits_again() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
-    let start = |says: &str| {
-        let running = Running::start(&mut agent.lock(&["--", "sh", "-c", says]));
+fn waiter_paused_during_its_turn_queues_again() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let start = |script: &str| {
+        let running = Running::start(&mut agent.lock(&["--", "sh", "-c", script]));
         running
             .stderr
             .line("the first output", |line| line.contains("waiting for web"));
         running
     };
-    let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", GOES_ON]));
+    let mut first = Running::start(&mut agent.lock(&["--", "sh", "-c", RUN_FOREVER]));
     first.stdout.line("the first output", |line| line == "runs");
     let mut stopped = start("echo $MUSTER_TOKEN");
-    let mut third = start(&format!("echo $MUSTER_TOKEN; {GOES_ON}"));
+    let mut third = start(&format!("echo $MUSTER_TOKEN; {RUN_FOREVER}"));
     signal(stopped.pid(), Signal::STOP);
     first.kill();
     let token = third
@@ -155,9 +155,9 @@ fn who_was_stopped_in_its_turn_waits_again() {
 }
 
 /// A fake agent that only grants locks. Each request gets the next token and lease in `leases`.
-fn gives(leases: Vec<(u64, Duration)>) -> (Place, PathBuf) {
-    let place = Place::new();
-    let socket = place.path().join("gives.sock");
+fn fake_agent(leases: Vec<(u64, Duration)>) -> (TestDir, PathBuf) {
+    let dir = TestDir::new();
+    let socket = dir.path().join("gives.sock");
     let listener = UnixListener::bind(&socket).expect("a socket can be bound");
     thread::spawn(move || {
         let mut given = Vec::new();
@@ -180,15 +180,15 @@ fn gives(leases: Vec<(u64, Duration)>) -> (Place, PathBuf) {
         // Keep the connections open until the test process exits.
         let _ = listener.accept();
     });
-    (place, socket)
+    (dir, socket)
 }
 
 /// Two clusters that formed in the same second issue the same tokens.
 #[test]
-fn the_end_of_a_command_ends_none_of_another_cluster() {
-    let (_place, socket) = gives(vec![(7, Duration::from_secs(60)); 2]);
-    let lock = |says: &str| {
-        let mut command = muster(&["lock", "web", "--", "sh", "-c", says]);
+fn exit_does_not_affect_a_command_with_the_same_token() {
+    let (_dir, socket) = fake_agent(vec![(7, Duration::from_secs(60)); 2]);
+    let lock = |script: &str| {
+        let mut command = muster(&["lock", "web", "--", "sh", "-c", script]);
         Running::start(command.env("MUSTER_SOCKET", &socket))
     };
     let mut first = lock("echo runs; read -r line; echo $line");
@@ -201,31 +201,31 @@ fn the_end_of_a_command_ends_none_of_another_cluster() {
 
 /// The wrapper can be paused at any point, and may resume after another process has the lock.
 #[test]
-fn no_command_is_started_once_its_lease_is_over() {
+fn command_does_not_start_after_its_lease_has_expired() {
     // The last third of the lease is reserved for shutdown, so this one expires while the guard
     // starts.
     let soon = Duration::from_micros(1_000_150);
     let mut leases = vec![(7, soon); 20];
     leases.push((8, Duration::from_secs(60)));
-    let (_place, socket) = gives(leases);
+    let (_dir, socket) = fake_agent(leases);
     let mut command = muster(&["lock", "web", "--", "sh", "-c", "echo $MUSTER_TOKEN"]);
     assert_eq!(stdout(command.env("MUSTER_SOCKET", &socket)), "8\n");
 }
 
 /// The wrapper runs under a shell with job control, as in an interactive session.
 #[test]
-fn ctrl_z_stops_it_with_its_command_and_both_go_on_together() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn ctrl_z_suspends_and_resumes_wrapper_and_command_together() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let mut terminal = Terminal::open();
-    let asks = "echo runs; read -r line; echo read $line; exit 3";
-    let typed = agent.lock(&["--", "sh", "-c", asks]);
+    let prompt = "echo runs; read -r line; echo read $line; exit 3";
+    let typed = agent.lock(&["--", "sh", "-c", prompt]);
     let program = typed.get_program().to_str().expect("a path in UTF-8");
-    let says = format!(
-        "set -m; {program} lock web -- sh -c '{asks}'; echo stopped: $?; fg; echo ended: $?"
+    let script = format!(
+        "set -m; {program} lock web -- sh -c '{prompt}'; echo stopped: $?; fg; echo ended: $?"
     );
     let mut shell = Command::new("setsid");
-    shell.args(["--ctty", "--wait", "bash", "-c", &says]);
+    shell.args(["--ctty", "--wait", "bash", "-c", &script]);
     shell.env("MUSTER_SOCKET", &agent.socket);
     shell.stdin(terminal.end());
     shell.stdout(terminal.end()).stderr(terminal.end());

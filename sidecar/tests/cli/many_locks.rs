@@ -3,15 +3,15 @@
 use muster_client::{Client, LockLines, WantedLock};
 use rustix::process::{Resource, getrlimit, setrlimit};
 
-use crate::harness::{Agent, Place};
+use crate::harness::{Agent, TestDir};
 
 const MANY: usize = 1000;
 
-fn client(place: &Place) -> (Agent, Client) {
+fn client(dir: &TestDir) -> (Agent, Client) {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     setrlimit(Resource::Nofile, limit).expect("the soft limit can be raised");
-    let agent = Agent::start(place, "n1");
+    let agent = Agent::start(dir, "n1");
     let client = Client::at(&agent.socket);
     (agent, client)
 }
@@ -24,8 +24,8 @@ fn next_token(lines: &mut LockLines) -> u64 {
 
 #[test]
 fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
-    let place = Place::new();
-    let (_agent, client) = client(&place);
+    let dir = TestDir::new();
+    let (_agent, client) = client(&dir);
     let request = |_| {
         client
             .lock(&WantedLock::new("deploy"))
@@ -40,8 +40,8 @@ fn a_thousand_clients_wait_for_one_lock_and_get_it_in_order() {
 
 #[test]
 fn one_host_holds_a_thousand_locks() {
-    let place = Place::new();
-    let (_agent, client) = client(&place);
+    let dir = TestDir::new();
+    let (_agent, client) = client(&dir);
     let wanted = |number| WantedLock::new(format!("tenant-{number}"));
     let (lost, first_lost) = std::sync::mpsc::channel();
     for number in 0..MANY {

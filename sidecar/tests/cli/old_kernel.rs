@@ -14,7 +14,7 @@ use seccompiler::{
     SeccompRule,
 };
 
-use crate::harness::{Agent, Place, muster, stdout};
+use crate::harness::{Agent, TestDir, muster, stdout};
 
 /// What an old kernel returns for an unknown system call, and what old seccomp profiles return.
 const ERRORS: [i32; 2] = [libc::ENOSYS, libc::EPERM];
@@ -66,15 +66,15 @@ fn request(mut stream: UnixStream, line: &str, body: &str) -> (String, BufReader
 #[test]
 fn an_encrypted_cluster_with_data_directories_works() {
     for errno in ERRORS {
-        let place = Place::new();
-        let keys = ["n1.keys", "n2.keys"].map(|name| place.join(name));
+        let dir = TestDir::new();
+        let keys = ["n1.keys", "n2.keys"].map(|name| dir.join(name));
         let generate = || stdout(&mut muster(&["keys", "generate", &keys[0]]));
         on_old_kernel(errno, generate);
         fs::copy(&keys[0], &keys[1]).expect("the folder is writable");
         on_old_kernel(errno, || {
             let start = |name: &str| {
-                let (keys, data) = (place.join(&format!("{name}.keys")), place.join(name));
-                Agent::start_with(&place, name, &["--key-file", &keys, "--data-dir", &data])
+                let (keys, data) = (dir.join(&format!("{name}.keys")), dir.join(name));
+                Agent::start_with(&dir, name, &["--key-file", &keys, "--data-dir", &data])
             };
             let (one, two) = (start("n1"), start("n2"));
             let status = stdout(&mut one.ask(&["status", "--output", "json"]));
@@ -90,8 +90,8 @@ fn an_encrypted_cluster_with_data_directories_works() {
 #[test]
 fn an_app_is_down_when_its_process_exits() {
     for (errno, is_reaped) in ERRORS.into_iter().zip([true, false]) {
-        let place = Place::new();
-        let agent = on_old_kernel(errno, || Agent::start(&place, "n1"));
+        let dir = TestDir::new();
+        let agent = on_old_kernel(errno, || Agent::start(&dir, "n1"));
         let mut child = Command::new("sleep").arg("60").spawn().expect("a process");
         let body = format!(r#"{{"pid":{}}}"#, child.id());
         let attach = || {
@@ -117,11 +117,11 @@ fn an_app_is_down_when_its_process_exits() {
 /// Needs root, to connect as another user.
 #[test]
 fn supplementary_groups_grant_access() {
-    let place = Place::new();
+    let dir = TestDir::new();
     let open = fs::Permissions::from_mode(0o755);
-    fs::set_permissions(place.path(), open).expect("the test owns the directory");
+    fs::set_permissions(dir.path(), open).expect("the test owns the directory");
     let flags = ["--socket-mode", "0666", "--allow-groups", "4242"];
-    let agent = on_old_kernel(libc::ENOSYS, || Agent::start_with(&place, "n1", &flags));
+    let agent = on_old_kernel(libc::ENOSYS, || Agent::start_with(&dir, "n1", &flags));
     for (groups, expected) in [("4242", "tag was set"), ("4243", "tag was refused")] {
         let mut client = Command::new("setpriv");
         client.args(["--reuid=4000", "--regid=4000", "--groups", groups, "curl"]);
@@ -141,8 +141,8 @@ fn supplementary_groups_grant_access() {
 fn wrapped_commands_run_to_their_end() {
     for errno in ERRORS {
         on_old_kernel(errno, || {
-            let place = Place::new();
-            let agent = Agent::start(&place, "n1");
+            let dir = TestDir::new();
+            let agent = Agent::start(&dir, "n1");
             for wrapper in [&["lock", "job"][..], &["attach"]] {
                 let mut command = agent.ask(wrapper);
                 command.args(["--", "sh", "-c", "sleep 1; echo done"]);

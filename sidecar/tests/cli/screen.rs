@@ -4,41 +4,41 @@ use std::process::Child;
 
 use rustix::process::Signal;
 
-use crate::harness::{Place, muster, signal, wait_for};
+use crate::harness::{TestDir, muster, signal, wait_for};
 use crate::terminal::Terminal;
 
 /// A local cluster on a terminal.
 struct OnTerminal {
-    place: Place,
+    dir: TestDir,
     dev: Child,
     terminal: Terminal,
 }
 
 impl OnTerminal {
     fn start() -> OnTerminal {
-        let (place, terminal) = (Place::new(), Terminal::open());
+        let (dir, terminal) = (TestDir::new(), Terminal::open());
         let mut command = muster(&["dev", "--members", "2"]);
         command
-            .env("TMPDIR", place.path())
+            .env("TMPDIR", dir.path())
             .env("TERM", "xterm")
             .env_remove("NO_COLOR");
         command.stdin(terminal.end());
         command.stdout(terminal.end()).stderr(terminal.end());
         OnTerminal {
-            place,
+            dir,
             dev: command.spawn().expect("the built program can be started"),
             terminal,
         }
     }
 
-    fn wait_until_given_back(&self) {
-        self.place.wait_until_empty();
+    fn wait_until_restored(&self) {
+        self.dir.wait_until_empty();
         let terminal = &self.terminal;
-        let given_back = || terminal.is_as_before() && terminal.drawn().contains(LEAVE);
+        let is_restored = || terminal.is_as_before() && terminal.drawn().contains(LEAVE);
         wait_for(
             "the restored terminal",
             || terminal.drawn(),
-            || given_back().then_some(()),
+            || is_restored().then_some(()),
         );
     }
 }
@@ -54,7 +54,7 @@ impl Drop for OnTerminal {
 }
 
 #[test]
-fn keys_are_commands_and_the_terminal_is_given_back_at_the_end() {
+fn typed_commands_work_and_quit_restores_the_terminal() {
     let mut dev = OnTerminal::start();
     assert!(dev.terminal.is_as_before());
     dev.terminal.wait_until_drawn("2 of 2");
@@ -64,24 +64,24 @@ fn keys_are_commands_and_the_terminal_is_given_back_at_the_end() {
     dev.terminal.wait_until_drawn("after its exit: n1 ");
     dev.terminal.type_keys("quit\r");
     assert!(dev.dev.wait().expect("it is our child").success());
-    dev.wait_until_given_back();
+    dev.wait_until_restored();
     dev.terminal.wait_until_drawn("Stopped 2 agents");
 }
 
 #[test]
-fn the_terminal_is_given_back_also_when_it_is_killed() {
+fn terminal_is_restored_after_a_kill() {
     let mut dev = OnTerminal::start();
     dev.terminal.wait_until_drawn("2 of 2");
     signal(dev.dev.id(), Signal::KILL);
     assert!(!dev.dev.wait().expect("it is our child").success());
-    dev.wait_until_given_back();
+    dev.wait_until_restored();
 }
 
 #[test]
 fn commands_to_copy_are_complete_on_a_narrow_terminal() {
     let dev = OnTerminal::start();
     dev.terminal.wait_until_drawn("2 of 2");
-    let socket = format!("{}/n1.sock", dev.place.files()[0]);
+    let socket = format!("{}/n1.sock", dev.dir.files()[0]);
     let curl = format!("curl --unix-socket {socket} http://muster/v1/members");
     assert!(curl.len() > 80, "{curl}");
     dev.terminal.wait_until_drawn(&curl);

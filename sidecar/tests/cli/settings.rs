@@ -7,7 +7,7 @@ use muster_sidecar::settings::{Settings, TABLE};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
-use crate::harness::{Agent, Place, Running, muster, output, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, signal, stdout, wait_for};
 
 /// A value other than the default for each setting that is not a plain number or duration.
 const FILE: &str = r#"
@@ -59,8 +59,8 @@ fn findings(command: &mut std::process::Command, check: &str) -> Vec<String> {
 
 #[test]
 fn the_output_is_a_settings_file_with_the_same_effect() {
-    let place = Place::new();
-    let path = place.join("muster.toml");
+    let dir = TestDir::new();
+    let path = dir.join("muster.toml");
     for text in ["", FILE, "non_voting = true\n[tags]\nlease = \"1s\""] {
         fs::write(&path, text).expect("the folder is writable");
         let printed = stdout(&mut muster(&["settings", "--config", &path]));
@@ -75,8 +75,8 @@ fn the_output_is_a_settings_file_with_the_same_effect() {
 
 #[test]
 fn each_setting_is_printed_with_its_source() {
-    let place = Place::new();
-    let path = place.join("muster.toml");
+    let dir = TestDir::new();
+    let path = dir.join("muster.toml");
     let text = "rings = 2\nperiod = \"2s\"\njoin = [\"a\"]\ntags = { x = \"1\", y = \"1\" }\n";
     fs::write(&path, text).expect("the folder is writable");
     let settings = |format: &str| {
@@ -110,14 +110,14 @@ fn each_setting_is_printed_with_its_source() {
 
 #[test]
 fn a_setting_below_the_tags_table_is_reported_everywhere() {
-    let place = Place::new();
-    let path = place.join("muster.toml");
+    let dir = TestDir::new();
+    let path = dir.join("muster.toml");
     let text = "[tags]\nzone = \"a\"\nlease = \"10s\"\n";
     fs::write(&path, text).expect("the folder is writable");
     let expected = "muster.toml:3:9: lease is a tag";
     let printed = stdout(&mut muster(&["settings", "--config", &path]));
     assert!(printed.contains(expected), "{printed}");
-    let socket = place.join("none.sock");
+    let socket = dir.join("none.sock");
     let mut doctor = muster(&["doctor", "--config", &path, "--socket", &socket]);
     let found = findings(&mut doctor, "settings").join("\n");
     assert!(
@@ -125,7 +125,7 @@ fn a_setting_below_the_tags_table_is_reported_everywhere() {
         "{found}"
     );
 
-    let agent = Agent::start_with(&place, "n1", &["--config", &path, "--tag", "rings=2"]);
+    let agent = Agent::start_with(&dir, "n1", &["--config", &path, "--tag", "rings=2"]);
     let wait_for_warning = |text: &str| {
         let is_it = |line: &str| line.contains("WARN doubtful-settings") && line.contains(text);
         agent.running.stdout.line(text, is_it);
@@ -143,18 +143,18 @@ fn a_setting_below_the_tags_table_is_reported_everywhere() {
 
 #[test]
 fn doctor_tells_loopback_seeds_with_the_same_port_apart() {
-    let place = Place::new();
+    let dir = TestDir::new();
     let free = TcpListener::bind("127.77.1.1:0").expect("a free port");
     let port = free.local_addr().expect("it is bound").port();
     drop(free);
     let seeds = [1, 2, 3].map(|host| format!("127.77.1.{host}:{port}"));
     let start = |name: &str, bind: &str| {
         let mut command = muster(&["agent", "--name", name, "--bind", bind]);
-        command.args(["--socket", &place.join(name), "--join", &seeds.join(",")]);
+        command.args(["--socket", &dir.join(name), "--join", &seeds.join(",")]);
         Running::start(&mut command)
     };
     let _agents = [start("n1", &seeds[0]), start("n2", &seeds[1])];
-    let socket = place.join("n1");
+    let socket = dir.join("n1");
     let doctor = || findings(&mut muster(&["doctor", "--socket", &socket]), "seeds");
     let found = wait_for(
         "one working and one failed seed",

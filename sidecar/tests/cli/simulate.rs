@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::{Output, Stdio};
 
-use crate::harness::{Place, muster, output, stdout};
+use crate::harness::{TestDir, muster, output, stdout};
 
 /// A scenario that must violate `healing`: a permanent partition, and almost no time to recover.
 const HOPELESS: &str = "\
@@ -30,7 +30,7 @@ fn stderr(output: &Output) -> String {
 }
 
 #[test]
-fn alone_it_lists_every_scenario_with_a_sentence() {
+fn without_arguments_every_scenario_is_listed() {
     let text = stdout(&mut muster(&["simulate"]));
     for name in [
         "quiet",
@@ -56,7 +56,7 @@ fn alone_it_lists_every_scenario_with_a_sentence() {
 }
 
 #[test]
-fn a_run_gives_a_table_or_a_document_and_the_same_each_time() {
+fn output_is_a_table_or_json_and_is_deterministic() {
     let words = ["crash", "-n", "8", "--seeds", "2"];
     let first = simulate(&words);
     assert_eq!(first.status.code(), Some(0), "{}", stderr(&first));
@@ -72,7 +72,7 @@ fn a_run_gives_a_table_or_a_document_and_the_same_each_time() {
 }
 
 #[test]
-fn variables_of_an_agent_do_not_count() {
+fn agent_variables_are_ignored() {
     let plain = stdout(&mut muster(&[
         "simulate", "quiet", "-n", "3", "--seeds", "1",
     ]));
@@ -85,8 +85,8 @@ fn variables_of_an_agent_do_not_count() {
 
 #[test]
 fn settings_are_compared_over_the_same_seeds() {
-    let place = Place::new();
-    let path = place.join("fast.toml");
+    let dir = TestDir::new();
+    let path = dir.join("fast.toml");
     fs::write(&path, "name = \"db-1\"\nperiod = \"1s\"\n").expect("the file is writable");
     let text = stdout(&mut muster(&[
         "simulate",
@@ -107,8 +107,8 @@ fn settings_are_compared_over_the_same_seeds() {
 
 #[test]
 fn a_violated_property_has_its_status_and_can_be_replayed() {
-    let place = Place::new();
-    let path = place.join("hopeless.toml");
+    let dir = TestDir::new();
+    let path = dir.join("hopeless.toml");
     fs::write(&path, HOPELESS).expect("the file is writable");
     let failed = simulate(&[&path, "--seeds", "2"]);
     let text = stderr(&failed);
@@ -121,10 +121,10 @@ fn a_violated_property_has_its_status_and_can_be_replayed() {
         .and_then(|line| line.split("muster simulate ").nth(1));
     let command = command.expect("a replay command");
     let again = simulate(&command.split(' ').collect::<Vec<_>>());
-    let story = String::from_utf8_lossy(&again.stdout).into_owned();
-    assert_eq!(again.status.code(), Some(1), "{story}");
-    assert!(story.contains("violated: healing: "), "{story}");
-    assert!(story.contains("partition at n"), "{story}");
+    let timeline = String::from_utf8_lossy(&again.stdout).into_owned();
+    assert_eq!(again.status.code(), Some(1), "{timeline}");
+    assert!(timeline.contains("violated: healing: "), "{timeline}");
+    assert!(timeline.contains("partition at n"), "{timeline}");
     let (reader, writer) = std::io::pipe().expect("a pipe");
     drop(reader);
     let mut unread = muster(&["simulate", &path, "--seeds", "1"]);
@@ -137,9 +137,9 @@ fn a_violated_property_has_its_status_and_can_be_replayed() {
 }
 
 #[test]
-fn mistakes_are_told_before_anything_runs() {
-    let place = Place::new();
-    let path = place.join("bad.toml");
+fn errors_are_reported_before_anything_runs() {
+    let dir = TestDir::new();
+    let path = dir.join("bad.toml");
     fs::write(
         &path,
         "members = 5\n[[step]]\nat = \"1s\"\nwhom = \"all\"\nwhat = \"partition\"\n",
@@ -170,7 +170,7 @@ fn mistakes_are_told_before_anything_runs() {
 }
 
 #[test]
-fn a_reader_that_goes_away_is_not_an_error() {
+fn closed_stdout_is_not_an_error() {
     for words in [
         &["simulate"][..],
         &["simulate", "quiet", "-n", "3", "--seeds", "1"],
@@ -185,7 +185,7 @@ fn a_reader_that_goes_away_is_not_an_error() {
 }
 
 #[test]
-fn every_example_of_a_scenario_runs_and_all_that_must_hold_holds() {
+fn every_example_scenario_runs_without_violations() {
     let folder = Path::new("examples/scenarios");
     let entries = fs::read_dir(folder).expect("there are examples");
     let paths = entries.map(|entry| entry.expect("it can be read").path());
@@ -201,7 +201,7 @@ fn every_example_of_a_scenario_runs_and_all_that_must_hold_holds() {
 }
 
 #[test]
-fn the_example_of_the_manual_is_one_of_them() {
+fn example_in_the_manual_matches_its_file() {
     let text = |path| fs::read_to_string(path).expect("it exists");
     let example = text("examples/scenarios/rack.toml");
     let (comment, example) = example.split_once('\n').expect("it has lines");

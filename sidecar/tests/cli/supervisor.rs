@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use rustix::process::{Pid, Signal, kill_process_group};
 
-use crate::harness::{Agent, Place, Running, muster, output, program, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
 use crate::terminal::Terminal;
 
 /// Prints each signal that it receives, and exits when its input ends. The wakeup descriptor gets
@@ -27,21 +27,21 @@ while arrived in select.select([arrived, 0], [], [])[0]:
 /// An agent, and the command prefix of each wrapper.
 struct Host {
     agent: Agent,
-    place: Place,
+    dir: TestDir,
 }
 
 impl Host {
     fn new() -> Host {
-        let place = Place::new();
-        let agent = Agent::start(&place, "n1");
-        Host { agent, place }
+        let dir = TestDir::new();
+        let agent = Agent::start(&dir, "n1");
+        Host { agent, dir }
     }
 
     fn wrapper(&self, name: &str) -> String {
         let muster = program().into_string().expect("a path in UTF-8");
         let socket = self.agent.socket.display();
         match name {
-            "flock" => format!("flock {}", self.place.join("flock")),
+            "flock" => format!("flock {}", self.dir.join("flock")),
             "lock" => format!("{muster} lock --socket {socket} job --"),
             "attach" => format!("{muster} attach --socket {socket} --name job --"),
             other => format!("{muster} --socket {socket} {other}"),
@@ -52,7 +52,7 @@ impl Host {
         let mut shell = Command::new("sh");
         let line = format!("exec {} \"$@\"", self.wrapper(wrapper));
         shell.args(["-c", &line, "sh"]).args(command);
-        shell.current_dir(self.place.path()).stdin(Stdio::null());
+        shell.current_dir(self.dir.path()).stdin(Stdio::null());
         shell
     }
 
@@ -67,8 +67,8 @@ impl Host {
     fn alive_for_next_holder(&self, pids: &[u32]) -> String {
         let pids: Vec<String> = pids.iter().map(u32::to_string).collect();
         let pids = pids.join(" ");
-        let look = format!("for p in {pids}; do ! test -e /proc/$p/exe || echo $p; done");
-        stdout(&mut self.command("lock", &["sh", "-c", &look]))
+        let script = format!("for p in {pids}; do ! test -e /proc/$p/exe || echo $p; done");
+        stdout(&mut self.command("lock", &["sh", "-c", &script]))
     }
 
     fn revoke(&self) {
@@ -76,7 +76,7 @@ impl Host {
     }
 
     fn read_pid(&self, file: &str) -> u32 {
-        let read = || fs::read_to_string(self.place.join(file)).ok();
+        let read = || fs::read_to_string(self.dir.join(file)).ok();
         wait_for(file, String::new, || read()?.trim().parse().ok())
     }
 
@@ -86,7 +86,7 @@ impl Host {
         let mut shell = Command::new("setsid");
         shell.args(["--ctty", "--wait", "env", "--default-signal", "bash", "-c"]);
         shell.arg(format!("set -m; {script}"));
-        shell.current_dir(self.place.path()).stdin(terminal.end());
+        shell.current_dir(self.dir.path()).stdin(terminal.end());
         let shell = shell.stdout(terminal.end()).stderr(terminal.end()).spawn();
         (terminal, shell.expect("util-linux and bash are installed"))
     }
@@ -137,7 +137,7 @@ fn received(running: &Running, before: &mut usize) -> Vec<String> {
 #[test]
 fn a_signal_arrives_once_however_it_is_sent() {
     let host = Host::new();
-    let ways: [(&str, fn(u32, Signal)); 3] = [
+    let targets: [(&str, fn(u32, Signal)); 3] = [
         ("to the wrapper", signal),
         ("to its group", signal_group),
         ("to every process", |pid, sent| {
@@ -149,11 +149,15 @@ fn a_signal_arrives_once_however_it_is_sent() {
         let mut before = 0;
         assert_eq!(received(&running, &mut before), ["runs"]);
         for (sent, name) in [(Signal::TERM, "SIGTERM"), (Signal::HUP, "SIGHUP")] {
-            for (way, send) in ways {
+            for (target, send) in targets {
                 send(running.pid(), sent);
                 let since = || running.stdout.get().split_off(before);
                 wait_for(name, since, || since().contains(name).then_some(()));
-                assert_eq!(received(&running, &mut before), [name], "{wrapper} {way}");
+                assert_eq!(
+                    received(&running, &mut before),
+                    [name],
+                    "{wrapper} {target}"
+                );
             }
         }
         running.close_stdin();
@@ -208,13 +212,13 @@ fn a_service_finishes_its_clean_up_when_its_unit_is_stopped() {
 fn the_command_inherits_signals_and_descriptors_as_under_flock() {
     let host = Host::new();
     // Signals 1 to 28: libc reserves some of the others.
-    let look = "grep -E '^Sig(Ign|Blk)' /proc/self/status | cut -c1-7,18-; cat <&7";
+    let script = "grep -E '^Sig(Ign|Blk)' /proc/self/status | cut -c1-7,18-; cat <&7";
     let seen = |wrapper: &str, ignored: &str| {
         let line = format!(
             "trap '' {ignored}; {} sh -c \"$0\" 7<<<seven",
             host.wrapper(wrapper)
         );
-        stdout(Command::new("bash").args(["-c", &line, look]))
+        stdout(Command::new("bash").args(["-c", &line, script]))
     };
     for ignored in ["HUP INT PIPE", "USR1"] {
         let expected = seen("flock", ignored);
@@ -246,7 +250,7 @@ fn terminals_and_pipes_work_as_under_flock() {
         let prompt = "sh -c 'echo password; read word </dev/tty; echo $word $(cat)'";
         let pager = "sh -c 'echo page; cat pipe' | sh -c 'head -1; read key </dev/tty; echo >pipe'";
         let step = format!("{words} sh -c 'echo step $0; exec sleep 600'");
-        host.place
+        host.dir
             .script("steps", &format!("{step} one\necho next\n"));
         let (mut terminal, mut shell) = host.at_terminal(&format!(
             "echo data | {words} {prompt}; rm -f pipe; mkfifo pipe; {words} {pager}; \
@@ -299,18 +303,18 @@ os.setsid(); os.closerange(0, 256); os.execve(b"./a) \xff", ["daemon", "600"], {
 
 #[test]
 fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
-    let place = Place::new();
-    let data = place.join("data");
-    let start = |place: &Place| Agent::start_with(place, "n1", &["--data-dir", &data]);
-    let agent = start(&place);
-    let mut host = Host { agent, place };
+    let dir = TestDir::new();
+    let data = dir.join("data");
+    let start = |dir: &TestDir| Agent::start_with(dir, "n1", &["--data-dir", &data]);
+    let agent = start(&dir);
+    let mut host = Host { agent, dir };
     let script = format!("{STUBBORN_DAEMON} echo $MUSTER_TOKEN; echo runs; exec sleep 600");
     let running = host.start("lock", &["sh", "-c", &script]);
     let token = running.stdout.line("its token", |line| line != "runs");
     for stop in [Signal::TERM, Signal::KILL, Signal::TERM] {
         signal(host.agent.running.pid(), stop);
         host.agent.running.wait();
-        host.agent = start(&host.place);
+        host.agent = start(&host.dir);
         let locks = || output(&mut host.agent.ask(&["locks", "--output", "json"])).stdout;
         let is_held = || String::from_utf8_lossy(&locks()).contains(&token);
         wait_for(
@@ -353,9 +357,9 @@ fn no_descendant_outlives_the_lock_whatever_happens_to_the_supervisor() {
 #[test]
 fn real_daemons_are_terminated_and_named_unless_they_are_to_be_kept() {
     let host = Host::new();
-    let folder = host.place.path().display();
+    let folder = host.dir.path().display();
     let settings = "pid nginx.pid; error_log stderr; events {}";
-    fs::write(host.place.join("nginx.conf"), settings).expect("it is written");
+    fs::write(host.dir.join("nginx.conf"), settings).expect("it is written");
     let start = format!(
         "exec >/dev/null 2>&1; rm -f *.pid; PATH=$PATH:/usr/sbin nginx -e stderr -p {folder} -c nginx.conf && \
          redis-server --port 0 --unixsocket redis.sock --pidfile redis.pid --daemonize yes && \
@@ -432,7 +436,7 @@ fn unshare(namespaces: &str) -> Command {
 fn as_process_1_every_command_reaps_orphans_and_obeys_term_and_int() {
     let host = Host::new();
     let _holder = host.start("lock", &["sh", "-c", "echo runs; cat"]);
-    let (muster, absent) = (host.wrapper(""), host.place.join("absent.sock"));
+    let (muster, absent) = (host.wrapper(""), host.dir.join("absent.sock"));
     let own = muster.replace("n1.sock", "own.sock");
     let nobody = muster.replace(&host.agent.socket.display().to_string(), &absent);
     for (command, is_graceful) in [
@@ -520,7 +524,7 @@ fn a_server_that_an_answer_started_keeps_running_and_printing() {
     assert_eq!(answer.stdout, b"started\n");
     signal(consumer.pid(), Signal::TERM);
     assert!(consumer.wait().success());
-    fs::write(host.place.join("go"), "").expect("the server reads it");
+    fs::write(host.dir.join("go"), "").expect("the server reads it");
     host.read_pid("alive.pid");
     consumer.stderr.line("its output", |line| line == "serving");
 }

@@ -5,12 +5,12 @@ use std::os::unix::net::UnixListener;
 
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Place, Running, muster, signal, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, signal, stdout, wait_for};
 
 #[test]
-fn events_are_lines_for_people_or_documents() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn events_are_printed_as_text_or_json() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let cursor = cursor(&agent);
     let watch = |arguments: &[&str]| {
         let since = ["watch", "--since", &cursor];
@@ -31,9 +31,9 @@ fn events_are_lines_for_people_or_documents() {
 }
 
 #[test]
-fn without_a_cursor_it_starts_with_what_comes_next() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn without_a_cursor_only_new_events_are_shown() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     stdout(&mut agent.ask(&["tag", "set", "before=1"]));
     let watch = Running::start(&mut agent.ask(&["watch", "--output", "json"]));
     // There is no way to know when it has connected, so repeat the change until it is seen.
@@ -49,18 +49,18 @@ fn without_a_cursor_it_starts_with_what_comes_next() {
 }
 
 #[test]
-fn it_ends_when_its_reader_does_without_another_event() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn closed_stdout_exits_without_another_event() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     // No app exits in this test, so the command never has anything to write.
     let mut watch = Running::start_unread(&mut agent.ask(&["watch", "--types", "app-down"]));
     assert!(watch.wait().success());
 }
 
 #[test]
-fn it_waits_for_an_agent_and_ends_after_so_many_events() {
-    let place = Place::new();
-    let socket = place.join("n1.sock");
+fn waits_for_an_agent_and_exits_after_count_events() {
+    let dir = TestDir::new();
+    let socket = dir.join("n1.sock");
     let watch = [
         "watch",
         "--wait",
@@ -73,7 +73,7 @@ fn it_waits_for_an_agent_and_ends_after_so_many_events() {
     watch
         .stderr
         .line("the message", |line| line == "muster: waiting for an agent");
-    let agent = Agent::start(&place, "n1");
+    let agent = Agent::start(&dir, "n1");
     // There is no way to know when it has connected, so change tags until it has seen two events.
     let mut number = 0;
     let state = || watch.stderr.get();
@@ -87,9 +87,9 @@ fn it_waits_for_an_agent_and_ends_after_so_many_events() {
 }
 
 #[test]
-fn it_goes_on_after_a_restart_of_the_agent_and_says_what_was_lost() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn reconnects_after_a_restart_and_prints_a_reset() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let watch = Running::start(&mut agent.ask(&["watch", "--since", &cursor(&agent)]));
     stdout(&mut agent.ask(&["tag", "set", "zone=a"]));
     watch
@@ -99,7 +99,7 @@ fn it_goes_on_after_a_restart_of_the_agent_and_says_what_was_lost() {
     watch
         .stderr
         .line("the message", |line| line.contains("waiting to reconnect"));
-    let agent = Agent::start(&place, "n1");
+    let agent = Agent::start(&dir, "n1");
     watch
         .stderr
         .line("the message", |line| line.contains("reconnected"));
@@ -116,9 +116,9 @@ fn it_goes_on_after_a_restart_of_the_agent_and_says_what_was_lost() {
 }
 
 #[test]
-fn it_asks_again_for_what_comes_after_the_last_event() {
-    let place = Place::new();
-    let socket = place.join("a.sock");
+fn reconnects_with_the_last_cursor() {
+    let dir = TestDir::new();
+    let socket = dir.join("a.sock");
     let listener = UnixListener::bind(&socket).expect("a socket can be bound");
     let watch = Running::start(&mut muster(&[
         "watch", "--since", "7.0", "--socket", &socket,
@@ -149,8 +149,8 @@ fn it_asks_again_for_what_comes_after_the_last_event() {
 
 #[test]
 fn a_command_runs_for_each_event_in_order() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let cursor = cursor(&agent);
     for number in 0..5 {
         stdout(&mut agent.ask(&["tag", "set", &format!("number={number}")]));
@@ -178,9 +178,9 @@ fn a_command_runs_for_each_event_in_order() {
 }
 
 #[test]
-fn a_cursor_that_is_none_is_refused() {
-    let place = Place::new();
-    let agent = Agent::start(&place, "n1");
+fn invalid_cursor_is_rejected() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
     let mut watch = Running::start(&mut agent.ask(&["watch", "--since", "yesterday"]));
     assert_eq!(watch.wait().code(), Some(1));
     watch

@@ -6,9 +6,9 @@ use std::time::Duration;
 use muster_client::{AsyncAttached, AsyncClient, AttachmentState};
 use smol::Timer;
 
+use crate::cli::messages;
 use crate::cli::output::notice;
-use crate::cli::waiting::may_pass;
-use crate::cli::words;
+use crate::cli::retry::is_transient;
 
 /// The initial and maximum delay between attempts to reattach.
 const RETRY_FIRST: Duration = Duration::from_millis(50);
@@ -73,8 +73,8 @@ impl Link {
         let (socket, app) = (self.client.socket().display(), &self.app);
         match (is_attached(self.state), is_attached(state)) {
             (true, false) => notice!(
-                "the agent at {socket} holds {app:?} no more; the command goes on, and is \
-                 attached again as soon as possible"
+                "the agent at {socket} has dropped the attachment of {app:?}; the command keeps \
+                 running, and will be attached again as soon as possible"
             ),
             (false, true) => notice!("{app:?} is attached again"),
             (true, true) | (false, false) => {}
@@ -98,9 +98,9 @@ impl Link {
                 self.refused = None;
                 self.enter(AttachmentState::Attached);
             }
-            Err(error) if may_pass(&error) => {}
+            Err(error) if is_transient(&error) => {}
             Err(error) => {
-                let text = words::of_error(&error);
+                let text = messages::describe(&error);
                 if self.refused.as_ref() != Some(&text) {
                     notice!("{text}; trying again");
                     self.refused = Some(text);

@@ -19,9 +19,9 @@ use smol::future::or;
 
 use self::link::Link;
 use super::output::notice;
+use super::retry::retry_transient;
 use super::supervisor::{End, Program, Role, Signals, Supervised};
-use super::waiting::once_there;
-use super::{Failure, words};
+use super::{Failure, messages};
 use crate::shapes;
 
 /// The exit status when `attach` itself failed, as with `timeout` and `env`.
@@ -103,7 +103,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
         }
         // An app that never started is not announced.
         Err(problem) => {
-            let client = once_there(args.wait, async || AsyncClient::find(socket));
+            let client = retry_transient(args.wait, async || AsyncClient::find(socket));
             let client = signals.unless_terminated(client).await;
             (client.map_err(Failure::Signalled)??, Err(problem.into()))
         }
@@ -111,7 +111,7 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
     if args.leave_on_exit
         && let Ok(Err(error)) = signals.unless_terminated(client.leave()).await
     {
-        let why = words::of_error(&error);
+        let why = messages::describe(&error);
         notice!("the member did not leave the cluster: {why}");
     }
     status
@@ -124,7 +124,7 @@ async fn connect(socket: Option<&Path>, app: &str, wait: Duration) -> Result<Lin
         let held = client.attach(app, None).await?;
         Ok(Link::new(client, app.to_owned(), held))
     };
-    once_there(wait, attach).await
+    retry_transient(wait, attach).await
 }
 
 /// Runs the command to its end and keeps it attached meanwhile.
@@ -176,7 +176,7 @@ async fn report_end(link: &Link, end: End) {
     };
     let patient = client.clone().with_patience(REPORT_TIMEOUT);
     if let Err(error) = patient.end_app(link.app(), &ended).await {
-        let why = words::of_error(&error);
+        let why = messages::describe(&error);
         notice!("cannot report how the command ended: {why}");
     }
 }

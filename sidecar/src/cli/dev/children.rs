@@ -11,7 +11,7 @@ use std::process::{Child as Process, Command, ExitStatus, Stdio};
 use rustix::process::{Pid, Signal, kill_process};
 
 /// How many log lines are shown when an agent exits during startup.
-const LAST_WORDS: usize = 4;
+const LOG_TAIL_LINES: usize = 4;
 
 /// The configuration that all agents share.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub(super) struct Child {
     /// The listen address, once the agent has reported it. A restart binds the same address.
     pub(super) addr: Option<SocketAddr>,
     /// How many times the agent has been started.
-    pub(super) life: u32,
+    pub(super) start_count: u32,
     pub(super) state: ProcessState,
     process: Option<Process>,
 }
@@ -88,7 +88,7 @@ impl Child {
             data: folder.join(format!("{name}.data")),
             name,
             addr: None,
-            life: 0,
+            start_count: 0,
             state: ProcessState::Waiting,
             process: None,
         }
@@ -109,7 +109,7 @@ impl Child {
             .arg("--socket")
             .arg(&self.socket)
             .arg(format!("--exit-with-parent={}", std::process::id()))
-            .args(self.memory(setup))
+            .args(self.data_dir_flag(setup))
             .args(&setup.arguments)
             .args(
                 seeds
@@ -127,13 +127,13 @@ impl Child {
             command.env_remove(name);
         }
         self.process = Some(command.spawn()?);
-        self.life += 1;
+        self.start_count += 1;
         self.state = ProcessState::Starting;
         Ok(())
     }
 
     /// The `--data-dir` flag, unless the user passed `--data-dir` or `--non-voting`.
-    fn memory(&self, setup: &Setup) -> Option<OsString> {
+    fn data_dir_flag(&self, setup: &Setup) -> Option<OsString> {
         let chosen = ["--non-voting", "--data-dir"];
         let is_chosen = |given: &String| chosen.iter().any(|flag| given.starts_with(flag));
         let mut flag = OsString::from("--data-dir=");
@@ -176,14 +176,14 @@ impl Child {
     }
 
     /// The last lines of the log.
-    pub(super) fn last_words(&self) -> Vec<String> {
+    pub(super) fn log_tail(&self) -> Vec<String> {
         let log = fs::read(&self.log).unwrap_or_default();
         let tail = String::from_utf8_lossy(&log[log.len().saturating_sub(4096)..]).into_owned();
         let lines: Vec<&str> = tail
             .lines()
             .filter(|line| !line.trim().is_empty())
             .collect();
-        lines[lines.len().saturating_sub(LAST_WORDS)..]
+        lines[lines.len().saturating_sub(LOG_TAIL_LINES)..]
             .iter()
             .map(|line| (*line).to_owned())
             .collect()

@@ -11,18 +11,18 @@ use rustix::process::Signal;
 use smol::channel::Sender;
 use smol::{LocalExecutor, Task};
 
+use super::super::messages::shell_quote;
 use super::super::output::tone_of;
 use super::super::table::{Cell, Table, Tone};
-use super::super::words::shell_quote;
 use super::children::{Child, ProcessState, Setup};
 use super::commands::{self, Act, Command, HELP};
-use super::story::{Deed, Story};
-use super::watchers::{self, Report, Sight, Source};
-use super::{DevError, Input, Picture};
+use super::event_log::{EventLog, ProcessChange};
+use super::watchers::{self, Report, Snapshot, Source};
+use super::{DevError, Frame, Input};
 use crate::shapes::{Event, Members, RESET};
 
 /// The maximum number of seeds that a starting agent gets.
-const SEEDS: usize = 3;
+const MAX_SEEDS: usize = 3;
 
 /// How long after a pause or resume the process state in `/proc` can be trusted.
 const SETTLED: Duration = Duration::from_millis(300);
@@ -32,7 +32,7 @@ pub(super) struct Cluster {
     setup: Setup,
     sidecars: Vec<Sidecar>,
     /// The event log that is shown to the user.
-    pub(super) story: Story,
+    pub(super) event_log: EventLog,
     executor: Rc<LocalExecutor<'static>>,
     inputs: Sender<Input>,
 }
@@ -40,7 +40,7 @@ pub(super) struct Cluster {
 struct Sidecar {
     child: Child,
     /// The result of the last poll, or `None` while the agent does not respond.
-    sees: Option<Box<Sight>>,
+    last_snapshot: Option<Box<Snapshot>>,
     restart_when_ended: bool,
     /// When it was last paused or resumed.
     signalled: SystemTime,
@@ -54,11 +54,11 @@ impl Cluster {
         executor: Rc<LocalExecutor<'static>>,
         inputs: Sender<Input>,
     ) -> Cluster {
-        let story = Story::new(SystemTime::now());
+        let event_log = EventLog::new(SystemTime::now());
         Cluster {
             setup,
             sidecars: Vec::new(),
-            story,
+            event_log,
             executor,
             inputs,
         }
@@ -70,7 +70,7 @@ impl Cluster {
         let child = Child::new(name, &self.setup.folder);
         self.sidecars.push(Sidecar {
             child,
-            sees: None,
+            last_snapshot: None,
             restart_when_ended: false,
             signalled: SystemTime::UNIX_EPOCH,
             watchers: Vec::new(),
@@ -104,29 +104,29 @@ impl Cluster {
     }
 
     /// Executes a line that the user typed. Returns true for `quit`.
-    pub(super) fn obey(&mut self, line: &str) -> bool {
+    pub(super) fn execute(&mut self, line: &str) -> bool {
         let now = SystemTime::now();
         match commands::parse(line) {
             Ok(None) => {}
             Ok(Some(Command::Quit)) => return true,
             Ok(Some(Command::Help)) => {
                 HELP.iter()
-                    .for_each(|line| self.story.note(now, *line, Tone::Plain));
+                    .for_each(|line| self.event_log.note(now, *line, Tone::Plain));
             }
             Ok(Some(Command::Add)) => {
                 self.add();
                 if let Err(error) = self.start_waiting() {
-                    self.story.note(now, error.to_string(), Tone::Bad);
+                    self.event_log.note(now, error.to_string(), Tone::Bad);
                 }
             }
             Ok(Some(Command::Act(act, names))) => {
                 for name in names {
                     if let Err(problem) = self.act(act, &name) {
-                        self.story.note(now, problem, Tone::Warning);
+                        self.event_log.note(now, problem, Tone::Warning);
                     }
                 }
             }
-            Err(problem) => self.story.note(now, problem, Tone::Warning),
+            Err(problem) => self.event_log.note(now, problem, Tone::Warning),
         }
         false
     }
@@ -136,21 +136,21 @@ impl Cluster {
         let Some(sidecar) = self.sidecars.get_mut(source.child) else {
             return Ok(());
         };
-        if sidecar.child.life != source.life {
+        if sidecar.child.start_count != source.start_count {
             return Ok(());
         }
         match report {
-            Report::Ended(at) => self.ended(source.child, at)?,
-            Report::Sees(sight) => {
-                if let Some(sight) = &sight {
-                    let mut members = sight.members.members.iter();
+            Report::Ended(at) => self.handle_exit(source.child, at)?,
+            Report::Polled(snapshot) => {
+                if let Some(snapshot) = &snapshot {
+                    let mut members = snapshot.members.members.iter();
                     let own = members.find(|member| member.is_self);
                     sidecar.child.addr = own.map(|member| member.addr);
                     if sidecar.child.state == ProcessState::Starting {
                         sidecar.child.state = ProcessState::Running;
                     }
                 }
-                sidecar.sees = sight;
+                sidecar.last_snapshot = snapshot;
             }
             Report::Event(message) => self.event(source.child, &message),
         }
@@ -159,10 +159,10 @@ impl Cluster {
 
     /// Polls for what no watcher reports: processes that were paused or resumed externally, and
     /// exits on kernels without pidfd.
-    pub(super) fn look_around(&mut self) -> Result<(), DevError> {
+    pub(super) fn poll_processes(&mut self) -> Result<(), DevError> {
         let now = SystemTime::now();
         for index in 0..self.sidecars.len() {
-            self.ended(index, now)?;
+            self.handle_exit(index, now)?;
             let Sidecar {
                 child, signalled, ..
             } = &self.sidecars[index];
@@ -171,9 +171,9 @@ impl Cluster {
                 continue;
             }
             if child.state == ProcessState::Running && child.is_stopped() {
-                self.paused_or_resumed(index, Deed::Paused, now);
+                self.paused_or_resumed(index, ProcessChange::Paused, now);
             } else if child.state == ProcessState::Paused && !child.is_stopped() {
-                self.paused_or_resumed(index, Deed::Resumed, now);
+                self.paused_or_resumed(index, ProcessChange::Resumed, now);
             }
         }
         Ok(())
@@ -187,13 +187,14 @@ impl Cluster {
         sidecar.child.start(&self.setup, &seeds)?;
         let source = Source {
             child: index,
-            life: sidecar.child.life,
+            start_count: sidecar.child.start_count,
         };
         sidecar.watchers =
             watchers::watch(&self.executor, source, &sidecar.child, count, &self.inputs);
-        self.story.deed(&sidecar.child.name, Deed::Started, now);
+        self.event_log
+            .record_change(&sidecar.child.name, ProcessChange::Started, now);
         let pid = sidecar.child.pid().unwrap_or_default();
-        self.story.note(
+        self.event_log.note(
             now,
             format!("{} started, pid {pid}", sidecar.child.name),
             Tone::Good,
@@ -211,7 +212,7 @@ impl Cluster {
         others
             .filter(|(_, sidecar)| sidecar.child.state.is_alive())
             .filter_map(|(_, sidecar)| sidecar.child.addr)
-            .take(SEEDS)
+            .take(MAX_SEEDS)
             .collect()
     }
 
@@ -224,7 +225,7 @@ impl Cluster {
         let now = SystemTime::now();
         let failed = |error: io::Error| format!("{name}: {error}");
         let sidecar = &mut self.sidecars[index];
-        let (signal, deed) = match (act, sidecar.child.state) {
+        let (signal, change) = match (act, sidecar.child.state) {
             (Act::Restart, ProcessState::Waiting | ProcessState::Ended(_)) => {
                 return self.start(index).map_err(failed);
             }
@@ -242,43 +243,43 @@ impl Cluster {
             }
             (Act::Kill | Act::Restart, _) => (Signal::KILL, None),
             (Act::Leave, _) => (Signal::TERM, None),
-            (Act::Pause, _) => (Signal::STOP, Some(Deed::Paused)),
-            (Act::Resume, _) => (Signal::CONT, Some(Deed::Resumed)),
+            (Act::Pause, _) => (Signal::STOP, Some(ProcessChange::Paused)),
+            (Act::Resume, _) => (Signal::CONT, Some(ProcessChange::Resumed)),
         };
         sidecar.child.signal(signal).map_err(failed)?;
         sidecar.restart_when_ended = act == Act::Restart;
-        if let Some(deed) = deed {
-            self.paused_or_resumed(index, deed, now);
+        if let Some(change) = change {
+            self.paused_or_resumed(index, change, now);
         }
         Ok(())
     }
 
-    fn paused_or_resumed(&mut self, index: usize, deed: Deed, at: SystemTime) {
+    fn paused_or_resumed(&mut self, index: usize, change: ProcessChange, at: SystemTime) {
         let sidecar = &mut self.sidecars[index];
         sidecar.signalled = at;
         let name = sidecar.child.name.clone();
-        let text = if deed == Deed::Paused {
+        let text = if change == ProcessChange::Paused {
             sidecar.child.state = ProcessState::Paused;
-            sidecar.sees = None;
+            sidecar.last_snapshot = None;
             format!("{name} paused")
         } else {
             sidecar.child.state = ProcessState::Running;
             format!("{name} resumed")
         };
-        self.story.deed(&name, deed, at);
-        self.story.note(at, text, Tone::Warning);
+        self.event_log.record_change(&name, change, at);
+        self.event_log.note(at, text, Tone::Warning);
     }
 
     /// Handles the exit of a process, if it has exited. Fails if the first agent could not start,
     /// because the others would wait for its address forever.
-    fn ended(&mut self, index: usize, at: SystemTime) -> Result<(), DevError> {
+    fn handle_exit(&mut self, index: usize, at: SystemTime) -> Result<(), DevError> {
         let sidecar = &mut self.sidecars[index];
         let before = sidecar.child.state;
         if !before.is_alive() || sidecar.child.reap().is_none() {
             return Ok(());
         }
         sidecar.watchers.clear();
-        sidecar.sees = None;
+        sidecar.last_snapshot = None;
         let name = sidecar.child.name.clone();
         let pid = sidecar.child.pid().unwrap_or_default();
         let mut text = format!(
@@ -286,21 +287,22 @@ impl Cluster {
             sidecar.child.state.describe()
         );
         if before == ProcessState::Starting {
-            let last_words = sidecar.child.last_words();
-            if index == 0 && sidecar.child.life == 1 {
-                let error = io::Error::other(format!("{text}:\n{}", last_words.join("\n")));
+            let log_tail = sidecar.child.log_tail();
+            if index == 0 && sidecar.child.start_count == 1 {
+                let error = io::Error::other(format!("{text}:\n{}", log_tail.join("\n")));
                 return Err(DevError::Start {
                     what: "the first agent".to_owned(),
                     error,
                 });
             }
-            text.push_str(&format!("; its log ends with: {}", last_words.join(" | ")));
+            text.push_str(&format!("; its log ends with: {}", log_tail.join(" | ")));
         }
         let restart = std::mem::take(&mut sidecar.restart_when_ended);
-        self.story.deed(&name, Deed::Ended, at);
-        self.story.note(at, text, Tone::Bad);
+        self.event_log
+            .record_change(&name, ProcessChange::Ended, at);
+        self.event_log.note(at, text, Tone::Bad);
         if restart && let Err(error) = self.start(index) {
-            self.story
+            self.event_log
                 .note(at, format!("cannot start {name}: {error}"), Tone::Bad);
         }
         Ok(())
@@ -310,29 +312,33 @@ impl Cluster {
         let observer = self.sidecars[index].child.name.clone();
         if message.event == RESET {
             let text = format!("{observer} missed events and sent the full member list (reset)");
-            return self.story.note(SystemTime::now(), text, Tone::Warning);
+            return self.event_log.note(SystemTime::now(), text, Tone::Warning);
         }
         // Skip an event that this release cannot parse.
         let Ok(event) = serde_json::from_str::<Event>(&message.data) else {
             return;
         };
-        let awake: BTreeSet<String> = self
+        let running_agents: BTreeSet<String> = self
             .sidecars
             .iter()
             .filter(|sidecar| sidecar.child.state == ProcessState::Running)
             .map(|sidecar| sidecar.child.name.clone())
             .collect();
-        self.story.sighting(&observer, &event, &awake);
+        self.event_log
+            .record_event(&observer, &event, &running_agents);
     }
 
     /// The current contents of the display.
-    pub(super) fn picture(&self) -> Picture<'_> {
-        let observer = self.sidecars.iter().find(|sidecar| sidecar.sees.is_some());
-        Picture {
+    pub(super) fn frame(&self) -> Frame<'_> {
+        let observer = self
+            .sidecars
+            .iter()
+            .find(|sidecar| sidecar.last_snapshot.is_some());
+        Frame {
             title: self.title(observer),
             table: self.table(observer),
             hints: self.hints(),
-            story: &self.story,
+            event_log: &self.event_log,
         }
     }
 
@@ -343,12 +349,14 @@ impl Cluster {
             Cell::new("muster dev", Tone::Strong),
             Cell::plain(format!(": {count} agents, ")),
         ];
-        let Some((observer, sight)) = observer.and_then(|o| Some((o, o.sees.as_ref()?))) else {
+        let Some((observer, snapshot)) =
+            observer.and_then(|o| Some((o, o.last_snapshot.as_ref()?)))
+        else {
             title.push(Cell::plain(format!("in {folder}")));
             return title;
         };
-        let (view, epoch) = (sight.members.view, sight.members.epoch);
-        title.push(match &sight.coordinator {
+        let (view, epoch) = (snapshot.members.view, snapshot.members.epoch);
+        title.push(match &snapshot.coordinator {
             Some(name) => Cell::new(
                 format!("coordinator {name} (epoch {epoch}), view {view}"),
                 Tone::Good,
@@ -364,11 +372,16 @@ impl Cluster {
     fn table(&self, observer: Option<&Sidecar>) -> Table {
         let mut table = Table::new(&["NAME", ">PID", "PROCESS", "STATE", "SEES", "~SOCKET"]);
         let count = self.sidecars.len();
-        for Sidecar { child, sees, .. } in &self.sidecars {
-            let believed = observer
-                .and_then(|observer| observer.sees.as_ref())
-                .and_then(|sight| {
-                    let mut members = sight.members.members.iter();
+        for Sidecar {
+            child,
+            last_snapshot,
+            ..
+        } in &self.sidecars
+        {
+            let state = observer
+                .and_then(|observer| observer.last_snapshot.as_ref())
+                .and_then(|snapshot| {
+                    let mut members = snapshot.members.members.iter();
                     members.find(|member| member.name == child.name)
                 })
                 .map_or("-", |member| &*member.state);
@@ -377,8 +390,11 @@ impl Cluster {
                 Cell::new(&child.name, Tone::Strong),
                 Cell::plain(child.pid().map_or_else(dash, |pid| pid.to_string())),
                 Cell::new(child.state.describe(), process_tone(child.state)),
-                Cell::new(believed, tone_of(believed)),
-                sees_cell(sees.as_deref().map(|sight| &sight.members), count),
+                Cell::new(state, tone_of(state)),
+                alive_count_cell(
+                    last_snapshot.as_deref().map(|snapshot| &snapshot.members),
+                    count,
+                ),
                 Cell::plain(child.socket.display().to_string()),
             ]);
         }
@@ -442,11 +458,11 @@ fn process_tone(state: ProcessState) -> Tone {
     }
 }
 
-fn sees_cell(sees: Option<&Members>, count: usize) -> Cell {
-    let Some(sees) = sees else {
+fn alive_count_cell(last_snapshot: Option<&Members>, count: usize) -> Cell {
+    let Some(last_snapshot) = last_snapshot else {
         return Cell::plain("-");
     };
-    let alive = sees
+    let alive = last_snapshot
         .members
         .iter()
         .filter(|member| member.state == "alive")

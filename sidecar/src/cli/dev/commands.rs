@@ -53,7 +53,9 @@ pub(super) fn parse(line: &str) -> Result<Option<Command>, String> {
         "pause" => Act::Pause,
         "resume" | "continue" => Act::Resume,
         "restart" | "start" => Act::Restart,
-        "add" | "help" | "?" | "quit" | "exit" | "q" => return alone(verb, &names).map(Some),
+        "add" | "help" | "?" | "quit" | "exit" | "q" => {
+            return without_arguments(verb, &names).map(Some);
+        }
         other => return Err(format!("unknown command `{other}`; type help for a list")),
     };
     if names.is_empty() {
@@ -64,7 +66,7 @@ pub(super) fn parse(line: &str) -> Result<Option<Command>, String> {
     Ok(Some(Command::Act(act, names)))
 }
 
-fn alone(verb: &str, names: &[String]) -> Result<Command, String> {
+fn without_arguments(verb: &str, names: &[String]) -> Result<Command, String> {
     if !names.is_empty() {
         return Err(format!("`{verb}` takes no arguments"));
     }

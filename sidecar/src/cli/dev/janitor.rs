@@ -21,7 +21,7 @@ pub(in crate::cli) const JANITOR: &str = "dev-janitor";
 
 /// How long to retry the removal. The agents exit shortly after `muster dev`, and may create files
 /// until then.
-const TRIES_FOR: Duration = Duration::from_secs(10);
+const RETRY_FOR: Duration = Duration::from_secs(10);
 
 /// The byte that the janitor sends when it is ready.
 const READY: &[u8] = b"r";
@@ -36,7 +36,7 @@ pub(in crate::cli) struct JanitorArgs {
 pub(in crate::cli) fn clean_up(args: &JanitorArgs) {
     // This fails only for a process group leader, which a child of `muster dev` is not.
     let _ = rustix::process::setsid();
-    let terminal = Terminal::remember();
+    let terminal = Terminal::save();
     let _ = rustix::io::write(io::stdin(), READY);
     // A read error means the same as the end of the file.
     let _ = io::copy(&mut io::stdin(), &mut io::sink());
@@ -44,9 +44,9 @@ pub(in crate::cli) fn clean_up(args: &JanitorArgs) {
         return;
     }
     if let Some(terminal) = terminal {
-        terminal.give_back();
+        terminal.restore();
     }
-    let until = Instant::now() + TRIES_FOR;
+    let until = Instant::now() + RETRY_FOR;
     while remove(&args.folder).is_err() && Instant::now() < until {
         std::thread::sleep(Duration::from_millis(50));
     }
@@ -64,7 +64,7 @@ fn remove(folder: &Path) -> io::Result<()> {
 struct Terminal(Termios);
 
 impl Terminal {
-    fn remember() -> Option<Terminal> {
+    fn save() -> Option<Terminal> {
         let out = io::stdout();
         if out.is_terminal() {
             termios::tcgetattr(&out).ok().map(Terminal)
@@ -75,7 +75,7 @@ impl Terminal {
 
     /// Restores the settings if the terminal is still in raw mode. Otherwise the shell has already
     /// reconfigured it, and it is left alone.
-    fn give_back(self) {
+    fn restore(self) {
         let mut out = io::stdout();
         let raw = termios::tcgetattr(&out)
             .is_ok_and(|now| !now.output_modes.contains(OutputModes::OPOST));
@@ -97,7 +97,7 @@ impl Janitor {
     /// Starts the janitor for `folder` and waits until it is ready, because it must save the
     /// terminal settings before they change. `program` is the path of this executable.
     pub(super) fn start(program: &Path, folder: &Path) -> io::Result<Janitor> {
-        let (mut alive, its) = UnixStream::pair()?;
+        let (mut alive, peer) = UnixStream::pair()?;
         let out = if io::stdout().is_terminal() {
             Stdio::inherit()
         } else {
@@ -106,7 +106,7 @@ impl Janitor {
         let process = Command::new(program)
             .arg(JANITOR)
             .arg(folder)
-            .stdin(OwnedFd::from(its))
+            .stdin(OwnedFd::from(peer))
             .stdout(out)
             .current_dir("/")
             .spawn()?;

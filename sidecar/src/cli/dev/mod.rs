@@ -6,11 +6,11 @@
 mod children;
 mod cluster;
 mod commands;
+mod event_log;
 mod janitor;
 mod plain;
 mod screen;
 mod signals;
-mod story;
 mod watchers;
 
 use std::io::{self, BufRead, IsTerminal};
@@ -27,12 +27,12 @@ use tempfile::TempDir;
 
 use self::children::Setup;
 use self::cluster::Cluster;
+use self::event_log::EventLog;
 use self::janitor::Janitor;
 use self::plain::Plain;
 use self::screen::{Screen, Typed};
-use self::story::Story;
 use self::watchers::{Report, Source};
-use super::table::{Cell, Look, Table};
+use super::table::{Cell, Style, Table};
 
 pub(super) use self::janitor::{JANITOR, JanitorArgs, clean_up};
 
@@ -40,10 +40,10 @@ pub(super) use self::janitor::{JANITOR, JanitorArgs, clean_up};
 const TICK: Duration = Duration::from_millis(100);
 
 /// The capacity of the input queue. Watchers wait while it is full.
-const INPUTS: usize = 1024;
+const INPUT_QUEUE: usize = 1024;
 
 /// The maximum length of a UNIX socket path without its terminating NUL; see unix(7).
-const SOCKET_PATH: usize = 107;
+const MAX_SOCKET_PATH: usize = 107;
 
 const EXAMPLES: &str = "\
 The agents listen on loopback and keep their files in one temporary directory. The agents and the
@@ -120,26 +120,29 @@ enum Input {
 
 /// The contents of the display, for both the terminal and plain output.
 #[derive(Debug)]
-struct Picture<'a> {
+struct Frame<'a> {
     title: Vec<Cell>,
     table: Table,
     hints: Vec<Vec<Cell>>,
-    story: &'a Story,
+    event_log: &'a EventLog,
 }
 
 /// Runs a local cluster until the user quits.
 pub(super) fn run(args: &DevArgs) -> Result<(), DevError> {
     let executor = Rc::new(LocalExecutor::new());
     // The agents must be spawned from this thread, which lives until the end: see `Child::start`.
-    smol::block_on(executor.run(play(&executor, args)))
+    smol::block_on(executor.run(run_cluster(&executor, args)))
 }
 
-async fn play(executor: &Rc<LocalExecutor<'static>>, args: &DevArgs) -> Result<(), DevError> {
+async fn run_cluster(
+    executor: &Rc<LocalExecutor<'static>>,
+    args: &DevArgs,
+) -> Result<(), DevError> {
     let program = std::env::current_exe().map_err(|error| DevError::Start {
         what: "an agent".to_owned(),
         error,
     })?;
-    let (inputs, incoming) = bounded(INPUTS);
+    let (inputs, incoming) = bounded(INPUT_QUEUE);
     signals::forward(executor, inputs.clone()).map_err(DevError::Signals)?;
     let folder = make_folder()?;
     let janitor = Janitor::start(&program, folder.path()).map_err(|error| DevError::Start {
@@ -161,9 +164,9 @@ async fn play(executor: &Rc<LocalExecutor<'static>>, args: &DevArgs) -> Result<(
     });
     janitor.dismiss();
     result.and(removed)?;
-    let last_word = format!("Stopped {count} agents and removed their directory.");
+    let summary = format!("Stopped {count} agents and removed their directory.");
     // The cleanup has succeeded, even if this line cannot be written.
-    super::output::say(last_word).or(Ok(()))
+    super::output::print_line(summary).or(Ok(()))
 }
 
 async fn show_until_end(
@@ -172,22 +175,22 @@ async fn show_until_end(
     inputs: Sender<Input>,
     incoming: Receiver<Input>,
 ) -> Result<(), DevError> {
-    let mut shown = Shown::begin(inputs).map_err(DevError::Output)?;
+    let mut display = Output::begin(inputs).map_err(DevError::Output)?;
     for _ in 0..members {
         cluster.add();
     }
     cluster.start_waiting()?;
     let mut ticks = Timer::interval(TICK);
     loop {
-        shown.refresh(cluster).map_err(DevError::Output)?;
+        display.refresh(cluster).map_err(DevError::Output)?;
         // Poll the tick first, so that a flood of reports cannot starve it.
         let tick = async { Ok(ticks.next().await.map_or(Input::Quit, |_| Input::Tick)) };
         let first = smol::future::or(tick, incoming.recv()).await;
         let mut next = first.ok();
         // Apply all queued inputs before drawing.
         while let Some(input) = next {
-            if shown.apply(input, cluster)? {
-                return shown.refresh(cluster).map_err(DevError::Output);
+            if display.apply(input, cluster)? {
+                return display.refresh(cluster).map_err(DevError::Output);
             }
             next = incoming.try_recv().ok();
         }
@@ -195,32 +198,32 @@ async fn show_until_end(
 }
 
 /// The display: full screen on a terminal, otherwise plain lines.
-enum Shown {
+enum Output {
     Screen(Screen),
     Plain(Plain),
 }
 
-impl Shown {
-    fn begin(inputs: Sender<Input>) -> io::Result<Shown> {
+impl Output {
+    fn begin(inputs: Sender<Input>) -> io::Result<Output> {
         if io::stdin().is_terminal() && io::stdout().is_terminal() {
             let screen = Screen::take()?;
             std::thread::spawn(move || read_terminal(&inputs));
-            return Ok(Shown::Screen(screen));
+            return Ok(Output::Screen(screen));
         }
         std::thread::spawn(move || read_lines(&inputs));
-        Ok(Shown::Plain(Plain::new()))
+        Ok(Output::Plain(Plain::new()))
     }
 
     fn refresh(&mut self, cluster: &mut Cluster) -> io::Result<()> {
         let news: Vec<String> = cluster
-            .story
+            .event_log
             .news()
             .iter()
-            .map(|line| Look::PLAIN.line(line))
+            .map(|line| Style::PLAIN.line(line))
             .collect();
         match self {
-            Shown::Screen(screen) => screen.draw(&cluster.picture()),
-            Shown::Plain(plain) => plain.show(&cluster.picture(), &news),
+            Output::Screen(screen) => screen.draw(&cluster.frame()),
+            Output::Plain(plain) => plain.show(&cluster.frame(), &news),
         }
     }
 
@@ -228,17 +231,17 @@ impl Shown {
     fn apply(&mut self, input: Input, cluster: &mut Cluster) -> Result<bool, DevError> {
         match input {
             Input::Quit => return Ok(true),
-            Input::Line(line) => return Ok(cluster.obey(&line)),
+            Input::Line(line) => return Ok(cluster.execute(&line)),
             Input::Report(source, report) => cluster.report(source, report)?,
-            Input::Tick => cluster.look_around()?,
+            Input::Tick => cluster.poll_processes()?,
             Input::Terminal(event) => {
-                let Shown::Screen(screen) = self else {
+                let Output::Screen(screen) = self else {
                     return Ok(false);
                 };
                 match screen.handle(&event) {
                     Typed::Nothing => {}
                     Typed::Quit => return Ok(true),
-                    Typed::Line(line) => return Ok(cluster.obey(&line)),
+                    Typed::Line(line) => return Ok(cluster.execute(&line)),
                 }
             }
         }
@@ -279,7 +282,7 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
 fn make_folder() -> Result<TempDir, DevError> {
     let wanted = std::env::temp_dir();
     let longest = "/muster-dev-123456/n9999.sock".len();
-    let fits = wanted.as_os_str().len() + longest <= SOCKET_PATH;
+    let fits = wanted.as_os_str().len() + longest <= MAX_SOCKET_PATH;
     let place = if fits {
         wanted.as_path()
     } else {

@@ -3,8 +3,8 @@
 use std::io::{self, Write};
 use std::time::{Duration, Instant};
 
-use super::super::table::Look;
-use super::Picture;
+use super::super::table::Style;
+use super::Frame;
 
 /// A table is printed once it has been unchanged for this long, so that related changes appear
 /// together.
@@ -30,10 +30,10 @@ impl Plain {
     }
 
     /// Prints the new lines, and the table if it has changed.
-    pub(super) fn show(&mut self, picture: &Picture<'_>, news: &[String]) -> io::Result<()> {
+    pub(super) fn show(&mut self, frame: &Frame<'_>, news: &[String]) -> io::Result<()> {
         let mut lines: Vec<String> = news.to_vec();
-        let mut table = vec![Look::PLAIN.line(&picture.title)];
-        table.extend(picture.table.lines(Look::PLAIN));
+        let mut table = vec![Style::PLAIN.line(&frame.title)];
+        table.extend(frame.table.lines(Style::PLAIN));
         if table != self.present {
             self.present = table;
             self.changed = Instant::now();
@@ -41,7 +41,7 @@ impl Plain {
         if self.present != self.shown && self.changed.elapsed() >= SETTLED {
             if self.shown.is_empty() {
                 lines.push(String::new());
-                lines.extend(picture.hints.iter().map(|hint| Look::PLAIN.line(hint)));
+                lines.extend(frame.hints.iter().map(|hint| Style::PLAIN.line(hint)));
             }
             self.shown.clone_from(&self.present);
             if !(lines.is_empty() && self.after_table) {

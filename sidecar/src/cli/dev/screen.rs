@@ -7,14 +7,14 @@ use crossterm::terminal::{self, ClearType};
 use crossterm::{cursor, execute, queue};
 use unicode_width::UnicodeWidthChar;
 
-use super::super::table::{Cell, Look, Tone, shorten};
-use super::Picture;
+use super::super::table::{Cell, Style, Tone, shorten};
+use super::Frame;
 
 /// The minimum number of event lines, however long the table is.
-const EVENTS_LEAST: usize = 5;
+const MIN_EVENT_ROWS: usize = 5;
 
 /// The maximum length of an input line.
-const TYPED: usize = 200;
+const MAX_LINE: usize = 200;
 
 /// The number of lines that the up key can recall.
 const HISTORY: usize = 50;
@@ -70,16 +70,16 @@ impl Screen {
     }
 
     /// Redraws the screen if its contents have changed.
-    pub(super) fn draw(&mut self, picture: &Picture<'_>) -> io::Result<()> {
+    pub(super) fn draw(&mut self, frame: &Frame<'_>) -> io::Result<()> {
         let (columns, rows) = terminal::size()?;
         let (columns, rows) = (usize::from(columns).max(1), usize::from(rows).max(1));
-        let look = Look {
+        let style = Style {
             width: Some(columns),
-            ..Look::of_stdout()
+            ..Style::of_stdout()
         };
-        let mut lines = layout(picture, look, rows - 1);
+        let mut lines = layout(frame, style, rows - 1);
         let typed = shorten(&self.prompt.line, columns.saturating_sub(PROMPT.len() + 1));
-        lines.push(format!("{}{typed}", look.paint(PROMPT, Tone::Strong)));
+        lines.push(format!("{}{typed}", style.paint(PROMPT, Tone::Strong)));
         if lines == self.drawn {
             return Ok(());
         }
@@ -110,30 +110,30 @@ impl Drop for Screen {
 ///
 /// Hints are commands to copy, so they are not truncated. The terminal wraps a long one, and copies
 /// it as a single line. An empty line stands for each row that it wraps into.
-fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
-    let mut table = picture.table.lines(look);
+fn layout(frame: &Frame<'_>, style: Style, rows: usize) -> Vec<String> {
+    let mut table = frame.table.lines(style);
     let height = |hint: &[Cell]| {
-        let columns = look.width.unwrap_or(usize::MAX);
-        wrapped_rows(&Look::PLAIN.line(hint), columns)
+        let columns = style.width.unwrap_or(usize::MAX);
+        wrapped_rows(&Style::PLAIN.line(hint), columns)
     };
-    let hint_rows: usize = picture.hints.iter().map(|hint| height(hint)).sum();
+    let hint_rows: usize = frame.hints.iter().map(|hint| height(hint)).sum();
     let around = hint_rows + 5;
-    let table_rows = rows.saturating_sub(around + EVENTS_LEAST).max(2);
+    let table_rows = rows.saturating_sub(around + MIN_EVENT_ROWS).max(2);
     if table.len() > table_rows {
         let hidden = table.len() - (table_rows - 1);
         table.truncate(table_rows - 1);
-        table.push(look.paint(&format!("… and {hidden} more"), Tone::Faint));
+        table.push(style.paint(&format!("… and {hidden} more"), Tone::Faint));
     }
-    let mut lines = vec![look.line(&picture.title), String::new()];
+    let mut lines = vec![style.line(&frame.title), String::new()];
     lines.extend(table);
     lines.push(String::new());
-    for hint in &picture.hints {
+    for hint in &frame.hints {
         let end = lines.len() + height(hint);
         if end <= rows {
             lines.push(
-                Look {
+                Style {
                     width: None,
-                    ..look
+                    ..style
                 }
                 .line(hint),
             );
@@ -143,11 +143,11 @@ fn layout(picture: &Picture<'_>, look: Look, rows: usize) -> Vec<String> {
     lines.push(String::new());
     let heading = shorten(
         "EVENTS (merged, with the time at which each agent saw them)",
-        look.width.unwrap_or(80),
+        style.width.unwrap_or(80),
     );
-    lines.push(look.paint(&heading, Tone::Strong));
+    lines.push(style.paint(&heading, Tone::Strong));
     let room = rows.saturating_sub(lines.len());
-    lines.extend(picture.story.last(room).map(|line| look.line(&line)));
+    lines.extend(frame.event_log.last(room).map(|line| style.line(&line)));
     lines.resize(rows, String::new());
     lines
 }
@@ -207,7 +207,7 @@ impl Prompt {
     }
 
     fn letter(&mut self, letter: char) -> Typed {
-        if self.line.len() < TYPED {
+        if self.line.len() < MAX_LINE {
             self.line.push(letter);
         }
         Typed::Nothing

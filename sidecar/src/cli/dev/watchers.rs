@@ -16,13 +16,13 @@ use super::children::{Child, as_pid};
 use crate::shapes::{Cursor, Members};
 
 /// The interval at which each agent's member list is polled, in a small cluster.
-const LOOK_EVERY: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The interval per agent in a large cluster, which limits the total to 40 polls a second.
-const LOOK_SHARE: Duration = Duration::from_millis(25);
+const POLL_INTERVAL_PER_AGENT: Duration = Duration::from_millis(25);
 
 /// The request timeout. A local agent that takes longer is not healthy.
-const PATIENCE: Duration = Duration::from_secs(1);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The interval between attempts to reach an agent that is starting.
 const RETRY: Duration = Duration::from_millis(20);
@@ -33,7 +33,7 @@ pub(super) struct Source {
     /// The index of the agent in the cluster.
     pub(super) child: usize,
     /// The agent's start count. Reports about earlier instances are stale.
-    pub(super) life: u32,
+    pub(super) start_count: u32,
 }
 
 /// An observation by a watcher.
@@ -42,14 +42,14 @@ pub(super) enum Report {
     /// The process exited.
     Ended(SystemTime),
     /// The result of a poll, or `None` if the agent did not respond.
-    Sees(Option<Box<Sight>>),
+    Polled(Option<Box<Snapshot>>),
     /// A message from the agent's event stream.
     Event(Box<Message>),
 }
 
 /// One agent's view of the cluster.
 #[derive(Debug)]
-pub(super) struct Sight {
+pub(super) struct Snapshot {
     /// The members, with the view and the epoch.
     pub(super) members: Members,
     /// The coordinator, if there is one.
@@ -64,11 +64,12 @@ pub(super) fn watch(
     count: usize,
     inputs: &Sender<Input>,
 ) -> Vec<Task<()>> {
-    let client = |patience| AsyncClient::at(child.socket.clone()).with_patience(patience);
-    let every = LOOK_EVERY.max(LOOK_SHARE * u32::try_from(count).unwrap_or(u32::MAX));
+    let client = |timeout| AsyncClient::at(child.socket.clone()).with_patience(timeout);
+    let every =
+        POLL_INTERVAL.max(POLL_INTERVAL_PER_AGENT * u32::try_from(count).unwrap_or(u32::MAX));
     vec![
         executor.spawn(await_end(source, child.pid(), inputs.clone())),
-        executor.spawn(look(source, client(PATIENCE), every, inputs.clone())),
+        executor.spawn(poll(source, client(REQUEST_TIMEOUT), every, inputs.clone())),
         executor.spawn(follow(source, child.socket.clone(), inputs.clone())),
     ]
 }
@@ -88,15 +89,15 @@ async fn await_end(source: Source, pid: Option<u32>, inputs: Sender<Input>) {
     }
 }
 
-async fn look(source: Source, client: AsyncClient, every: Duration, inputs: Sender<Input>) {
+async fn poll(source: Source, client: AsyncClient, every: Duration, inputs: Sender<Input>) {
     let mut answered = false;
     loop {
-        let sight = see(&client).await.map(Box::new);
+        let snapshot = fetch_snapshot(&client).await.map(Box::new);
         // Failures before the first response only mean that the agent is still starting.
-        answered |= sight.is_some();
+        answered |= snapshot.is_some();
         if answered
             && inputs
-                .send(Input::Report(source, Report::Sees(sight)))
+                .send(Input::Report(source, Report::Polled(snapshot)))
                 .await
                 .is_err()
         {
@@ -106,10 +107,10 @@ async fn look(source: Source, client: AsyncClient, every: Duration, inputs: Send
     }
 }
 
-async fn see(client: &AsyncClient) -> Option<Sight> {
+async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
     let members = client.members(&[]).await.ok()?;
     let coordinator = client.coordinator(None).await;
-    Some(Sight {
+    Some(Snapshot {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),
     })
@@ -118,7 +119,7 @@ async fn see(client: &AsyncClient) -> Option<Sight> {
 async fn follow(source: Source, socket: PathBuf, inputs: Sender<Input>) {
     let client = AsyncClient::at(socket);
     let mut events = loop {
-        if let Some(events) = from_the_first(&client).await {
+        if let Some(events) = watch_from_start(&client).await {
             break events;
         }
         Timer::after(RETRY).await;
@@ -134,7 +135,7 @@ async fn follow(source: Source, socket: PathBuf, inputs: Sender<Input>) {
 }
 
 /// Opens the agent's event stream from its first event. Returns `None` if it does not respond yet.
-async fn from_the_first(client: &AsyncClient) -> Option<AsyncEvents> {
+async fn watch_from_start(client: &AsyncClient) -> Option<AsyncEvents> {
     let now: Cursor = cursor_of(client).await.ok()?.parse().ok()?;
     let first = Cursor { seq: 0, ..now };
     client.watch(Some(&first.to_string()), &[]).ok()

@@ -6,9 +6,9 @@ use muster_client::Error;
 use muster_swim::{SeedError, limits};
 
 use super::finding::Finding;
+use crate::cli::messages;
 use crate::cli::output::ago;
 use crate::cli::status::FaultTolerance;
-use crate::cli::words;
 use crate::shapes::{Dropped, Member, Status};
 
 /// The local health score from which the `timers` check fails.
@@ -18,7 +18,7 @@ const STARVED: u8 = 4;
 pub(super) const GONE: &str = "unreachable,dead";
 
 /// The maximum number of missing members that are listed.
-const SHOWN: usize = 4;
+const MAX_LISTED: usize = 4;
 
 /// Reports the agent that responded, and warns if its version differs from this program's.
 pub(super) fn answers(status: &Status, socket: &str) -> Finding {
@@ -41,7 +41,7 @@ pub(super) fn answers(status: &Status, socket: &str) -> Finding {
 
 /// Reports that no agent responded.
 pub(super) fn silent(error: &Error) -> Finding {
-    let text = words::of_error(error);
+    let text = messages::describe(error);
     // Keep the list of sockets, but drop the advice on the last line.
     let lines: Vec<&str> = text.lines().collect();
     let (Error::NoAgent(_), [what, places @ .., _]) = (error, &lines[..]) else {
@@ -129,14 +129,14 @@ pub(super) fn members(gone: &[Member], now: SystemTime) -> Finding {
     let Some(first) = gone.first() else {
         return Finding::ok("members", "no member is unreachable or dead");
     };
-    let shown = gone.iter().take(SHOWN).map(|member| {
+    let shown = gone.iter().take(MAX_LISTED).map(|member| {
         let span = ago(&member.since, now);
         format!(
             "{} at {} has been {} for {span}",
             member.name, member.addr, member.state
         )
     });
-    let more = match gone.len().saturating_sub(SHOWN) {
+    let more = match gone.len().saturating_sub(MAX_LISTED) {
         0 => String::new(),
         more => format!(", and {more} more"),
     };
@@ -185,14 +185,14 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
     } = status.stats.dropped;
     let other = SeedError::OtherCluster.to_string();
     let seeds = status.seeds.iter();
-    let strangers: Vec<&str> = seeds
+    let foreign_seeds: Vec<&str> = seeds
         .filter(|seed| !seed.joined && seed.last_error.as_ref() == Some(&other))
         .map(|seed| seed.seed.as_str())
         .collect();
     let name = format!("cluster {:?}", status.cluster);
     let names = "give all members the same --cluster, or move the other cluster to another port \
         and out of the seed lists";
-    let names = match (&strangers[..], cluster) {
+    let names = match (&foreign_seeds[..], cluster) {
         ([], 0) => Finding::ok("name", format!("{name}: no traffic from another cluster")),
         ([], count) => {
             let found = format!("{name}: rejected {count} messages from another cluster");
@@ -207,7 +207,7 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
         0 => Finding::ok(check, format!("no {what}")),
         count => Finding::warn(check, format!("{count} {what} dropped"), advice),
     };
-    let sealed = counted(
+    let undecryptable = counted(
         "key",
         key + unsealed + forged,
         "messages that could not be decrypted",
@@ -231,7 +231,7 @@ pub(super) fn drops(status: &Status) -> Vec<Finding> {
             "another program is sending to this port; move that program or the agent (--bind) to \
              another port",
         ),
-        sealed,
+        undecryptable,
     ]
 }
 

@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 
 use rustix::process::{getegid, getgroups};
 
-use super::files::rights;
+use super::files::permissions;
 use super::finding::Finding;
 
 /// The file that an agent locks while it uses the directory. It must match the agent's store.
 const LOCK: &str = "lock";
 
 /// Free space below which the check warns. A store and its copies need less.
-const LITTLE: u64 = 256 * 1024 * 1024;
-const TOO_LITTLE: u64 = 16 * 1024 * 1024;
+const LOW_SPACE: u64 = 256 * 1024 * 1024;
+const CRITICAL_SPACE: u64 = 16 * 1024 * 1024;
 
 /// The fsync latency from which the check warns. Every vote waits for an fsync, within the
 /// coordinator's lease.
@@ -27,7 +27,7 @@ const SLOW: Duration = Duration::from_millis(100);
 const TOO_SLOW: Duration = Duration::from_secs(1);
 
 /// The time after which the disk counts as hung.
-const PATIENCE: Duration = Duration::from_secs(5);
+const HANG_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The number of timed writes. The median is reported.
 const WRITES: usize = 5;
@@ -40,7 +40,7 @@ pub(super) struct Agent {
 }
 
 /// Checks the data directory. `agent` is `None` if no agent is running.
-pub(super) fn look(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
+pub(super) fn check(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
     let Some(dir) = dir else {
         return vec![match agent {
             Some(Agent { votes: true, .. }) => Finding::warn(
@@ -60,39 +60,39 @@ pub(super) fn look(dir: Option<&Path>, agent: Option<Agent>) -> Vec<Finding> {
             "free disk space or repair the disk (see the agent's log), then restart the agent";
         return vec![Finding::fail("data", found, advice)];
     }
-    if !answers(dir) {
+    if !is_responsive(dir) {
         let found = format!("{}: a test write did not finish within 5 s", dir.display());
         let advice = "the disk is hung, the file system is frozen, or the network storage is \
             unreachable; fix that, then restart the agent";
         return vec![Finding::fail("data", found, advice)];
     }
     let directory = directory(dir, agent.is_some());
-    let is_there = dir.is_dir();
+    let exists = dir.is_dir();
     let mut findings = vec![directory];
-    if is_there {
-        findings.extend([room(dir), speed(dir)].into_iter().flatten());
+    if exists {
+        findings.extend([free_space(dir), fsync_latency(dir)].into_iter().flatten());
     }
     findings
 }
 
 /// Whether a test write to the directory finishes in time. A child process does the write, because
 /// a process that is blocked on a hung disk cannot exit, and would hang its caller too.
-fn answers(dir: &Path) -> bool {
+fn is_responsive(dir: &Path) -> bool {
     let Ok(program) = env::current_exe() else {
         return true;
     };
     let mut trial = Command::new(program);
     trial.args(["doctor", "--try-disk"]).arg(dir);
-    ends_within(PATIENCE, &mut trial)
+    ends_within(HANG_TIMEOUT, &mut trial)
 }
 
-fn ends_within(patience: Duration, trial: &mut Command) -> bool {
+fn ends_within(timeout: Duration, trial: &mut Command) -> bool {
     let trial = trial.stdin(Stdio::null()).stdout(Stdio::null());
     let Ok(mut trial) = trial.stderr(Stdio::null()).spawn() else {
         return true;
     };
     let began = Instant::now();
-    while began.elapsed() < patience {
+    while began.elapsed() < timeout {
         if !matches!(trial.try_wait(), Ok(None)) {
             return true;
         }
@@ -107,7 +107,7 @@ fn ends_within(patience: Duration, trial: &mut Command) -> bool {
 /// check.
 pub(super) fn attempt(dir: &Path) {
     if dir.is_dir() {
-        speed(dir);
+        fsync_latency(dir);
     }
 }
 
@@ -132,7 +132,7 @@ fn directory(dir: &Path, is_used: bool) -> Finding {
         let advice = "set --data-dir to a directory";
         return Finding::fail("data", format!("{shown} is not a directory"), advice);
     }
-    let text = format!("{shown}: {}", rights(&found));
+    let text = format!("{shown}: {}", permissions(&found));
     let forbidden = if is_fs_group(&found) { 0o002 } else { 0o022 };
     if found.mode() & forbidden != 0 {
         let found = format!("{text}: other users can write to it, and could forge votes");
@@ -202,20 +202,20 @@ fn pid_of<'a>(line: &'a str, inode: &str) -> Option<&'a str> {
     (of.rsplit(':').next()? == inode).then_some(pid)
 }
 
-fn room(dir: &Path) -> Option<Finding> {
+fn free_space(dir: &Path) -> Option<Finding> {
     let found = rustix::fs::statvfs(dir).ok()?;
     let free = found.f_bavail.saturating_mul(found.f_frsize);
     let text = format!("{} MiB free at {}", free / 1024 / 1024, dir.display());
     let advice = "free disk space: a voter that cannot write stops voting";
     Some(match free {
-        TOO_LITTLE.. if free >= LITTLE => Finding::ok("disk", text),
-        TOO_LITTLE.. => Finding::warn("disk", text, advice),
+        CRITICAL_SPACE.. if free >= LOW_SPACE => Finding::ok("disk", text),
+        CRITICAL_SPACE.. => Finding::warn("disk", text, advice),
         _ => Finding::fail("disk", text, advice),
     })
 }
 
 /// Measures the fsync latency, or warns if this process cannot write to the directory.
-fn speed(dir: &Path) -> Option<Finding> {
+fn fsync_latency(dir: &Path) -> Option<Finding> {
     let path = dir.join(format!("doctor.{}", std::process::id()));
     let mut options = OpenOptions::new();
     let opened = options.write(true).create_new(true).mode(0o600).open(&path);

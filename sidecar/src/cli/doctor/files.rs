@@ -8,8 +8,8 @@ use std::path::Path;
 use super::finding::Finding;
 use crate::settings::{Flags, Settings, SettingsError};
 
-const WRITE_OF_OTHERS: u32 = 0o002;
-const WRITE_OF_GROUP: u32 = 0o020;
+const OTHERS_WRITE: u32 = 0o002;
+const GROUP_WRITE: u32 = 0o020;
 const STICKY: u32 = 0o1000;
 
 /// Checks the socket that an agent serves or would create.
@@ -44,7 +44,7 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
     let Some(file) = file else {
         let found = format!(
             "{shown} does not exist yet; its directory has {}",
-            rights(&of_folder)
+            permissions(&of_folder)
         );
         return Finding::ok("socket", found);
     };
@@ -56,7 +56,7 @@ pub(super) fn socket(path: &Path, is_served: bool) -> Finding {
             "move it away, or choose another path with --socket",
         );
     }
-    let found = format!("{shown}: {}", rights(&file));
+    let found = format!("{shown}: {}", permissions(&file));
     if !is_served {
         let found = format!("{found}; the agent that created it is no longer running");
         return Finding::ok("socket", found);
@@ -79,16 +79,19 @@ fn folder_open_to_others(
 ) -> Option<Finding> {
     let (shown, mode) = (folder.display(), found.mode());
     let is_sticky = mode & STICKY != 0;
-    let text = format!("its directory {shown} is not protected: {}", rights(found));
-    let takes = "and could replace the agent's socket";
-    if mode & WRITE_OF_OTHERS != 0 && !is_sticky {
-        let found = format!("{text}; all users can write to it {takes}");
+    let text = format!(
+        "its directory {shown} is not protected: {}",
+        permissions(found)
+    );
+    let risk = "and could replace the agent's socket";
+    if mode & OTHERS_WRITE != 0 && !is_sticky {
+        let found = format!("{text}; all users can write to it {risk}");
         let advice = format!("chmod o-w {shown}");
         return Some(Finding::fail("socket", found, advice));
     }
-    if mode & WRITE_OF_GROUP != 0 && !is_sticky && found.gid() != 0 {
+    if mode & GROUP_WRITE != 0 && !is_sticky && found.gid() != 0 {
         let found = format!(
-            "{text}; the members of group {} can write to it {takes}",
+            "{text}; the members of group {} can write to it {risk}",
             found.gid()
         );
         let advice = format!("chmod g-w {shown}, unless you trust everyone in that group");
@@ -96,7 +99,7 @@ fn folder_open_to_others(
     }
     let owners = [Some(0), socket.map(MetadataExt::uid)];
     if socket.is_some() && !owners.contains(&Some(found.uid())) {
-        let found = format!("{text}; user {} owns it {takes}", found.uid());
+        let found = format!("{text}; user {} owns it {risk}", found.uid());
         let advice = format!("chown {shown} to the agent's user or to root");
         return Some(Finding::warn("socket", found, advice));
     }
@@ -104,7 +107,7 @@ fn folder_open_to_others(
 }
 
 /// Formats permissions as `mode 0660, user 0, group 0`.
-pub(super) fn rights(found: &Metadata) -> String {
+pub(super) fn permissions(found: &Metadata) -> String {
     format!(
         "mode {:04o}, user {}, group {}",
         found.mode() & 0o7777,
@@ -138,9 +141,9 @@ pub(super) fn config(path: Option<&Path>) -> Finding {
         return Finding::fail("config", problems(&error), advice);
     }
     match fs::metadata(path) {
-        Ok(found) if found.mode() & WRITE_OF_OTHERS != 0 => Finding::warn(
+        Ok(found) if found.mode() & OTHERS_WRITE != 0 => Finding::warn(
             "config",
-            format!("{shown} is writable by all users ({})", rights(&found)),
+            format!("{shown} is writable by all users ({})", permissions(&found)),
             format!("chmod o-w {shown}"),
         ),
         Ok(_) | Err(_) => Finding::ok("config", format!("{shown} is readable and valid")),

@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-use crate::cli::table::{Look, Tone, printable};
+use crate::cli::table::{Style, Tone, printable};
 
 /// The severity of a finding, in ascending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -68,7 +68,7 @@ impl Finding {
 }
 
 impl Grade {
-    fn word(self) -> (&'static str, Tone) {
+    fn label(self) -> (&'static str, Tone) {
         match self {
             Grade::Ok => ("ok", Tone::Good),
             Grade::Warn => ("warn", Tone::Warning),
@@ -87,13 +87,13 @@ impl Report {
     }
 
     /// Formats each finding as `fail  udp        n2: ...` with its advice below, then the totals.
-    pub(super) fn lines(&self, look: Look) -> Vec<String> {
+    pub(super) fn lines(&self, style: Style) -> Vec<String> {
         let mut lines = Vec::new();
         for finding in &self.findings {
-            let (word, tone) = finding.grade.word();
-            let word = look.paint(&format!("{word:<4}"), tone);
-            let check = look.paint(&format!("{:<9}", finding.check), Tone::Strong);
-            lines.push(format!("{word}  {check}  {}", printable(&finding.found)));
+            let (label, tone) = finding.grade.label();
+            let label = style.paint(&format!("{label:<4}"), tone);
+            let check = style.paint(&format!("{:<9}", finding.check), Tone::Strong);
+            lines.push(format!("{label}  {check}  {}", printable(&finding.found)));
             if let Some(advice) = &finding.advice {
                 lines.push(format!("{:17}-> {}", "", printable(advice)));
             }
@@ -119,17 +119,17 @@ impl Report {
 #[cfg(test)]
 mod tests {
     use super::{Finding, Grade, Report};
-    use crate::cli::table::Look;
+    use crate::cli::table::Style;
 
     #[test]
-    fn a_report_has_a_line_for_each_check_its_advice_below_and_the_worst_of_all() {
+    fn report_shows_findings_advice_totals_and_the_worst_grade() {
         let report = Report::new(vec![
             Finding::ok("clock", "fine"),
             Finding::warn("mtu", "n2: \u{1b}1000 bytes", "raise it"),
         ]);
         assert_eq!(report.grade, Grade::Warn);
         assert_eq!(
-            report.lines(Look::PLAIN),
+            report.lines(Style::PLAIN),
             [
                 "ok    clock      fine",
                 "warn  mtu        n2: \u{fffd}1000 bytes",

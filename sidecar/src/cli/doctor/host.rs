@@ -16,62 +16,65 @@ pub(super) const SPAN: Duration = Duration::from_secs(1);
 
 /// The difference in clock rate that leases tolerate between two voters, in parts per million
 /// (design: One decider).
-const ALLOWED: i64 = 10_000;
+const MAX_PPM: i64 = 10_000;
 
 /// The rate from which the check warns: twice the maximum correction of NTP.
-const DOUBTFUL: i64 = 1_000;
+const WARN_PPM: i64 = 1_000;
 
 /// The recommended file limit: the maximum number of streams to members, and 128 local clients.
-const WANTED: u64 = limits::STREAMS as u64 + 128 + OTHERS;
+const RECOMMENDED_FILES: u64 = limits::STREAMS as u64 + 128 + OTHER_FILES;
 
 /// Other descriptors: sockets, timers, the store, the log and streams that are closing.
-const OTHERS: u64 = 64;
+const OTHER_FILES: u64 = 64;
 
 /// The minimum file limit in a large cluster: links to and from six buddies, an occasional sync,
 /// and a few clients.
-const LEAST: u64 = 64 + limits::LINKS as u64 + OTHERS;
+const MIN_FILES: u64 = 64 + limits::LINKS as u64 + OTHER_FILES;
 
 /// Simultaneous readings of two clocks.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Moment {
+pub(super) struct ClockReading {
     /// `CLOCK_MONOTONIC`, whose rate NTP adjusts, as it does for the agent's clock.
-    steered: Duration,
+    adjusted: Duration,
     /// `CLOCK_MONOTONIC_RAW`, the unadjusted hardware clock.
     raw: Duration,
 }
 
-impl Moment {
-    pub(super) fn now() -> Moment {
+impl ClockReading {
+    pub(super) fn now() -> ClockReading {
         let read = |clock| {
             let time = clock_gettime(clock);
             let seconds = u64::try_from(time.tv_sec).unwrap_or_default();
             let nanos = u32::try_from(time.tv_nsec).unwrap_or_default();
             Duration::new(seconds, nanos)
         };
-        Moment {
-            steered: read(ClockId::Monotonic),
+        ClockReading {
+            adjusted: read(ClockId::Monotonic),
             raw: read(ClockId::MonotonicRaw),
         }
     }
 
     /// The time that remains of the measurement that started with this reading.
     pub(super) fn left(&self) -> Duration {
-        SPAN.saturating_sub(Moment::now().raw.saturating_sub(self.raw))
+        SPAN.saturating_sub(ClockReading::now().raw.saturating_sub(self.raw))
     }
 }
 
 /// Fails if this member advertises a loopback address although it has members on other hosts.
-pub(super) fn reach(told: IpAddr, mut others: impl Iterator<Item = IpAddr>) -> Option<Finding> {
-    let is_hidden = told.is_loopback() && others.any(|other| !other.is_loopback());
-    let found = format!("this member advertises {told}, which only this host can reach");
+pub(super) fn reach(
+    advertised: IpAddr,
+    mut others: impl Iterator<Item = IpAddr>,
+) -> Option<Finding> {
+    let is_hidden = advertised.is_loopback() && others.any(|other| !other.is_loopback());
+    let found = format!("this member advertises {advertised}, which only this host can reach");
     is_hidden.then(|| Finding::fail("address", found, "restart the agent with --bind 0.0.0.0"))
 }
 
 /// Checks that the host still has the advertised address. Behind NAT or in a container it may not,
 /// and still be reachable. So this fails only if `unheard` is set: buddies do not respond, or this
 /// member is not ready.
-pub(super) fn address(told: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Finding> {
-    if !unheard || own.contains(&told) {
+pub(super) fn address(advertised: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Finding> {
+    if !unheard || own.contains(&advertised) {
         return None;
     }
     let own: Vec<String> = own
@@ -82,7 +85,7 @@ pub(super) fn address(told: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Fin
     Some(Finding::fail(
         "address",
         format!(
-            "this member advertises {told}, but this host does not have that address (it has {})",
+            "this member advertises {advertised}, but this host does not have that address (it has {})",
             own.join(", ")
         ),
         "restart the agent with --bind or --advertise set to an address that other members can \
@@ -91,17 +94,17 @@ pub(super) fn address(told: IpAddr, own: &[IpAddr], unheard: bool) -> Option<Fin
 }
 
 /// Checks the clock rate between two readings.
-pub(super) fn clock(since: Moment, now: Moment) -> Finding {
-    let steered = now.steered.saturating_sub(since.steered);
+pub(super) fn clock(since: ClockReading, now: ClockReading) -> Finding {
+    let adjusted = now.adjusted.saturating_sub(since.adjusted);
     let raw = now.raw.saturating_sub(since.raw);
-    judge_clock(parts_per_million(steered, raw))
+    judge_clock(parts_per_million(adjusted, raw))
 }
 
 /// How much faster `steered` ran than `raw`.
-fn parts_per_million(steered: Duration, raw: Duration) -> i64 {
+fn parts_per_million(adjusted: Duration, raw: Duration) -> i64 {
     let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
-    let (steered, raw) = (nanos(steered), nanos(raw).max(1));
-    (steered - raw).saturating_mul(1_000_000) / raw
+    let (adjusted, raw) = (nanos(adjusted), nanos(raw).max(1));
+    (adjusted - raw).saturating_mul(1_000_000) / raw
 }
 
 fn judge_clock(rate: i64) -> Finding {
@@ -109,8 +112,8 @@ fn judge_clock(rate: i64) -> Finding {
     let advice = "check the time service (chronyc tracking, timedatectl): if the clock rates of \
         two voters differ by more than 1%, both may act as coordinator";
     match rate.abs() {
-        0..=DOUBTFUL => Finding::ok("clock", found),
-        rate if rate <= ALLOWED => Finding::warn("clock", found, advice),
+        0..=WARN_PPM => Finding::ok("clock", found),
+        rate if rate <= MAX_PPM => Finding::warn("clock", found, advice),
         _ => Finding::fail("clock", found, advice),
     }
 }
@@ -147,22 +150,23 @@ fn limit_in(text: &str) -> Option<Option<u64>> {
     }
 }
 
-fn judge_limit(limit: Option<u64>, open: Option<u64>, whose: &str) -> Finding {
+fn judge_limit(limit: Option<u64>, open: Option<u64>, subject: &str) -> Finding {
     let Some(limit) = limit else {
-        return Finding::ok("files", format!("{whose} any number of files"));
+        return Finding::ok("files", format!("{subject} any number of files"));
     };
     let used = open.map_or(String::new(), |open| format!(", {open} are open"));
     let found = format!(
-        "{whose} {limit} files{used}; the maximum number of streams and 128 local clients need \
-         {WANTED}"
+        "{subject} {limit} files{used}; the maximum number of streams and 128 local clients need \
+         {RECOMMENDED_FILES}"
     );
-    let advice =
-        format!("start the agent with a limit of {WANTED} or more (ulimit -Hn, LimitNOFILE=)");
+    let advice = format!(
+        "start the agent with a limit of {RECOMMENDED_FILES} or more (ulimit -Hn, LimitNOFILE=)"
+    );
     let is_nearly_used =
         open.is_some_and(|open| open.saturating_mul(10) >= limit.saturating_mul(9));
     match limit {
-        limit if limit < LEAST || is_nearly_used => Finding::fail("files", found, advice),
-        limit if limit < WANTED => Finding::warn("files", found, advice),
+        limit if limit < MIN_FILES || is_nearly_used => Finding::fail("files", found, advice),
+        limit if limit < RECOMMENDED_FILES => Finding::warn("files", found, advice),
         _ => Finding::ok("files", found),
     }
 }

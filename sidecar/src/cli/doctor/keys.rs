@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, StatVfsMountFlags, statvfs};
 
-use super::files::rights;
+use super::files::permissions;
 use super::finding::Finding;
 use crate::agent::{KeyFileError, read_keys};
 use crate::clock::Clock;
@@ -17,7 +17,7 @@ use crate::proc_status::ProcStatus;
 const CHECK: &str = "key-file";
 
 /// The maximum number of symbolic links that are followed.
-const LINKS: usize = 8;
+const MAX_SYMLINKS: usize = 8;
 
 /// The consequence of a key file that cannot be replaced.
 const CONSEQUENCE: &str = "`muster keys rotate` and other key changes will fail on this member";
@@ -68,7 +68,7 @@ impl Agent {
     /// Follows symbolic links within the agent's root directory.
     fn followed(&self, path: &Path) -> PathBuf {
         let mut path = path.to_owned();
-        for _ in 0..LINKS {
+        for _ in 0..MAX_SYMLINKS {
             let Ok(target) = fs::read_link(self.path(&path)) else {
                 break;
             };
@@ -91,7 +91,7 @@ impl Agent {
 }
 
 /// Checks the key file, if one is configured.
-pub(super) fn look(path: Option<&Path>, agent: &Agent) -> Option<Finding> {
+pub(super) fn check(path: Option<&Path>, agent: &Agent) -> Option<Finding> {
     let path = path?;
     let shown = path.display();
     Some(match read_keys(&agent.path(path), &Clock::start()) {
@@ -154,7 +154,7 @@ fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
             format!(
                 "the agent, user {}, cannot write to its directory {shown} ({})",
                 agent.user,
-                rights(&of_folder)
+                permissions(&of_folder)
             ),
             "chown the directory to the agent's user, or move the file to a directory that this \
              user owns",

@@ -20,12 +20,12 @@ use clap::{Args, ValueHint};
 use muster_client::{AsyncClient, Error, question};
 
 use self::finding::{Finding, Grade, Report};
-use self::host::Moment;
+use self::host::ClockReading;
 use self::reach::Buddy;
-use super::output::{Format, say_json, say_lines};
+use super::output::{Format, print_json, print_lines};
 use super::own_address::OwnAddress;
-use super::table::Look;
-use super::{Failure, OutputArgs, words};
+use super::table::Style;
+use super::{Failure, OutputArgs, messages};
 use crate::agent::own_addresses;
 use crate::settings::{self, Flags, Settings};
 use crate::shapes::{Member, Rings, Status};
@@ -76,7 +76,7 @@ pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
         disk::attempt(dir);
         return Ok(());
     }
-    let began = Moment::now();
+    let began = ClockReading::now();
     let variable = std::env::var_os("MUSTER_CONFIG").filter(|path| !path.is_empty());
     let config = args.config.clone().or(variable.map(PathBuf::from));
     let named = config.as_deref().and_then(settings::socket_of_file);
@@ -90,11 +90,11 @@ pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failur
         }
     };
     thread::sleep(began.left());
-    findings.push(host::clock(began, Moment::now()));
+    findings.push(host::clock(began, ClockReading::now()));
     let report = Report::new(findings);
     match args.output.output {
-        Format::Json => say_json(&report)?,
-        Format::Table => say_lines(&report.lines(Look::of_stdout()))?,
+        Format::Json => print_json(&report)?,
+        Format::Table => print_lines(&report.lines(Style::of_stdout()))?,
     }
     match report.grade {
         Grade::Ok | Grade::Warn => Ok(()),
@@ -110,7 +110,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
             gone: client.members(&[("state", agent::GONE)]).await?.members,
-            unready: client.ready().await.err().as_ref().map(words::of_error),
+            unready: client.ready().await.err().as_ref().map(messages::describe),
             socket: client.socket().to_owned(),
         })
     })
@@ -147,7 +147,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         last_error: seed.last_error.clone(),
     });
     let address = OwnAddress::of_agent(status, &agent.alive);
-    findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), &address));
+    findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &address));
     findings.push(files::socket(&agent.socket, true));
     let own = status.config.as_deref().map(Path::new);
     let named = config.filter(|file| own != Some(*file));
@@ -160,12 +160,12 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
         votes: status.role == "voter",
         failed: status.memory_failed,
     };
-    findings.extend(disk::look(
+    findings.extend(disk::check(
         status.data_dir.as_deref().map(Path::new),
         Some(of_disk),
     ));
     let path = status.key_file.as_deref().map(Path::new);
-    findings.extend(keys::look(path, &keys::Agent::of(Some(status.pid))));
+    findings.extend(keys::check(path, &keys::Agent::of(Some(status.pid))));
     findings.push(host::descriptors(Some(status)));
     findings
 }
@@ -194,13 +194,13 @@ fn misplaced_settings<'a>(
 /// Runs the checks that need no agent.
 fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding> {
     let mut findings = vec![files::config(config.as_deref())];
-    let is_right = findings.iter().all(|finding| finding.grade != Grade::Fail);
+    let is_valid = findings.iter().all(|finding| finding.grade != Grade::Fail);
     let flags = config.map(Flags::of_file).unwrap_or_default();
     match Settings::load(flags) {
         Ok(settings) => {
-            findings.extend(settings.doubts().into_iter().map(|doubt| {
+            findings.extend(settings.doubts().into_iter().map(|warning| {
                 let advice = "an agent would still start; correct this if it is not intended";
-                Finding::warn("settings", doubt, advice)
+                Finding::warn("settings", warning, advice)
             }));
             let place = settings
                 .socket
@@ -212,24 +212,24 @@ fn without_agent(socket: Option<&Path>, config: Option<PathBuf>) -> Vec<Finding>
                 joined: false,
                 last_error: None,
             });
-            let advertised = settings.advertise.map_or(settings.bind, |told| {
-                SocketAddr::new(told.ip, told.port.unwrap_or(settings.bind.port()))
+            let advertised = settings.advertise.map_or(settings.bind, |advertise| {
+                SocketAddr::new(advertise.ip, advertise.port.unwrap_or(settings.bind.port()))
             });
             let own = OwnAddress {
                 advertised,
                 bind: Some(settings.bind),
                 others: Vec::new(),
             };
-            findings.extend(seeds::look(&seeds.collect::<Vec<_>>(), &own));
+            findings.extend(seeds::check(&seeds.collect::<Vec<_>>(), &own));
             let usual = settings::usual_data_directories(&settings.name);
             let usual = usual.filter(|_| !settings.non_voting && !settings.bind.ip().is_loopback());
             let data = settings.data_dir.or_else(|| usual?.into_iter().next());
-            findings.extend(disk::look(data.as_deref(), None));
+            findings.extend(disk::check(data.as_deref(), None));
             let path = settings.key_file.as_deref();
-            findings.extend(keys::look(path, &keys::Agent::of(None)));
+            findings.extend(keys::check(path, &keys::Agent::of(None)));
         }
         // The `config` finding has already reported the error.
-        Err(_) if !is_right => {}
+        Err(_) if !is_valid => {}
         Err(error) => {
             let advice = "correct the settings; an agent cannot start with them";
             findings.push(Finding::fail("settings", files::problems(&error), advice));
@@ -248,22 +248,22 @@ fn buddies(rings: &Rings) -> Vec<Finding> {
         return vec![Finding::ok("buddies", found)];
     }
     let paths: Vec<path::Path> = thread::scope(|scope| {
-        let looks = buddies.iter().map(|buddy| {
+        let threads = buddies.iter().map(|buddy| {
             let addr = buddy.addr;
-            scope.spawn(move || path::look(addr))
+            scope.spawn(move || path::check(addr))
         });
-        let looks: Vec<_> = looks.collect();
-        let looked = looks.into_iter().map(|look| look.join());
-        looked
+        let threads: Vec<_> = threads.collect();
+        let results = threads.into_iter().map(|check| check.join());
+        results
             .map(|path| path.unwrap_or_else(|_| path::Path::unknown()))
             .collect()
     });
     let now = SystemTime::now();
     let all = || buddies.iter().zip(&paths);
     let mut findings: Vec<Finding> = all()
-        .filter_map(|(buddy, path)| reach::way(buddy, path))
+        .filter_map(|(buddy, path)| reach::route(buddy, path))
         .collect();
-    let pairs = || all().filter(|(_, path)| path.connected != path::Connected::NoWay);
+    let pairs = || all().filter(|(_, path)| path.connected != path::Connected::NoRoute);
     let datagrams = pairs().map(|(buddy, _)| (buddy, reach::datagrams(buddy, rings, now)));
     let streams = pairs().map(|(buddy, path)| (buddy, reach::streams(buddy, rings, path)));
     let sizes = pairs().map(|(buddy, path)| {
@@ -272,30 +272,30 @@ fn buddies(rings: &Rings) -> Vec<Finding> {
             path::size(&buddy.contact.name, buddy.addr.ip(), path),
         )
     });
-    let proved = paths
+    let confirmed = paths
         .iter()
         .filter(|path| path.large == path::Large::Arrives)
         .count();
-    findings.extend(together(
+    findings.extend(group_findings(
         "udp",
         datagrams,
         "datagrams pass in both directions",
     ));
-    findings.extend(together(
+    findings.extend(group_findings(
         "tcp",
         streams,
         "connections can be opened, and links are up",
     ));
-    let fit = format!("the largest datagrams fit into one packet (confirmed for {proved})");
-    findings.extend(together("mtu", sizes, &fit));
+    let fit = format!("the largest datagrams fit into one packet (confirmed for {confirmed})");
+    findings.extend(group_findings("mtu", sizes, &fit));
     findings
 }
 
 /// Collects the findings, preceded by one `ok` finding for all buddies that have none.
-fn together<'a>(
+fn group_findings<'a>(
     check: &'static str,
     each: impl Iterator<Item = (&'a Buddy<'a>, Option<Finding>)>,
-    well: &str,
+    ok_text: &str,
 ) -> Vec<Finding> {
     let (mut names, mut findings) = (Vec::new(), Vec::new());
     for (buddy, finding) in each {
@@ -307,7 +307,7 @@ fn together<'a>(
     if !names.is_empty() {
         findings.insert(
             0,
-            Finding::ok(check, format!("{}: {well}", names.join(", "))),
+            Finding::ok(check, format!("{}: {ok_text}", names.join(", "))),
         );
     }
     findings

@@ -15,14 +15,14 @@ use rustix::net::sockopt::{
 use super::finding::Finding;
 
 /// The connect timeout, long enough for another continent.
-const PATIENCE: Duration = Duration::from_secs(2);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for an ICMP response to a datagram.
-const WORD: Duration = Duration::from_millis(300);
+const ICMP_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// The discard port (RFC 863), which is normally closed. The ICMP port unreachable response proves
 /// that the datagram arrived.
-const NOBODY: u16 = 9;
+const DISCARD_PORT: u16 = 9;
 
 const UDP_HEADER: u32 = 8;
 
@@ -37,7 +37,7 @@ pub(super) enum Connected {
     /// The host refused the connection.
     Refused,
     /// This host has no address of that family, or no route.
-    NoWay,
+    NoRoute,
     /// Any other error.
     Failed(String),
 }
@@ -74,13 +74,14 @@ impl Path {
     }
 }
 
-/// Probes the path to an address. Takes at most [`PATIENCE`] plus three times [`WORD`].
-pub(super) fn look(to: SocketAddr) -> Path {
+/// Probes the path to an address. Takes at most [`CONNECT_TIMEOUT`] plus three times
+/// [`ICMP_TIMEOUT`].
+pub(super) fn check(to: SocketAddr) -> Path {
     let connected = connect(to);
     let (known, large) = discover(to.ip()).unwrap_or((None, Large::Unknown));
     let of_segments = match connected {
         Connected::Yes { segment } => segment.map(|bytes| bytes + TCP_HEADER + ip_header(to.ip())),
-        Connected::Refused | Connected::NoWay | Connected::Failed(_) => None,
+        Connected::Refused | Connected::NoRoute | Connected::Failed(_) => None,
     };
     Path {
         connected,
@@ -90,10 +91,10 @@ pub(super) fn look(to: SocketAddr) -> Path {
 }
 
 fn connect(to: SocketAddr) -> Connected {
-    if !has_way(to.ip()) {
-        return Connected::NoWay;
+    if !has_route(to.ip()) {
+        return Connected::NoRoute;
     }
-    match TcpStream::connect_timeout(&to, PATIENCE) {
+    match TcpStream::connect_timeout(&to, CONNECT_TIMEOUT) {
         Ok(stream) => Connected::Yes {
             segment: getsockopt(&stream, sockopt::TcpMaxSeg).ok(),
         },
@@ -103,9 +104,9 @@ fn connect(to: SocketAddr) -> Connected {
 }
 
 /// Whether the kernel has a route to `to`. No packet is sent.
-fn has_way(to: IpAddr) -> bool {
+fn has_route(to: IpAddr) -> bool {
     let lacks = [Errno::NETUNREACH, Errno::AFNOSUPPORT, Errno::ADDRNOTAVAIL];
-    let tried = UdpSocket::bind((any(to), 0)).and_then(|socket| socket.connect((to, NOBODY)));
+    let tried = UdpSocket::bind((any(to), 0)).and_then(|socket| socket.connect((to, DISCARD_PORT)));
     let error = tried.err().and_then(|error| Errno::from_io_error(&error));
     !error.is_some_and(|error| lacks.contains(&error))
 }
@@ -127,12 +128,12 @@ fn discover(to: IpAddr) -> io::Result<(Option<u32>, Large)> {
         IpAddr::V4(_) => set_ip_mtu_discover(&socket, Ipv4PathMtuDiscovery::DO)?,
         IpAddr::V6(_) => set_ipv6_mtu_discover(&socket, Ipv6PathMtuDiscovery::DO)?,
     }
-    socket.connect((to, NOBODY))?;
-    socket.set_read_timeout(Some(WORD))?;
+    socket.connect((to, DISCARD_PORT))?;
+    socket.set_read_timeout(Some(ICMP_TIMEOUT))?;
     let answered = |bytes: &[u8]| {
         let sent = socket.send(bytes).is_ok();
-        let heard = socket.recv(&mut [0]);
-        sent && heard.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
+        let response = socket.recv(&mut [0]);
+        sent && response.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
     };
     // An oversized datagram shows in the MTU below. Try twice, because any packet can be lost.
     let large = [0; limits::DATAGRAM_BYTES];

@@ -18,14 +18,14 @@ pub(super) struct Buddy<'a> {
     pub(super) contact: &'a Contact,
     pub(super) addr: SocketAddr,
     /// It is a successor: this member pings it, and opens a link to it.
-    pub(super) watched: bool,
+    pub(super) is_successor: bool,
     /// It is a predecessor: it pings this member, and opens a link to it.
-    pub(super) watches: bool,
+    pub(super) is_predecessor: bool,
 }
 
 /// Returns the buddies whose addresses are known.
 pub(super) fn buddies(rings: &Rings) -> Vec<Buddy<'_>> {
-    let stands = |contact: &Contact, successor: bool| {
+    let is_neighbour = |contact: &Contact, successor: bool| {
         let places = rings.rings.iter().map(|ring| match successor {
             true => &ring.successor,
             false => &ring.predecessor,
@@ -37,20 +37,20 @@ pub(super) fn buddies(rings: &Rings) -> Vec<Buddy<'_>> {
         Some(Buddy {
             contact,
             addr: contact.addr?,
-            watched: stands(contact, true),
-            watches: stands(contact, false),
+            is_successor: is_neighbour(contact, true),
+            is_predecessor: is_neighbour(contact, false),
         })
     };
     rings.contacts.iter().filter_map(buddy).collect()
 }
 
 /// How long a buddy may be silent. It sends one datagram per period, and two may be lost.
-fn patience(rings: &Rings) -> Duration {
+fn max_silence(rings: &Rings) -> Duration {
     3 * Duration::from_millis(rings.period_ms) + Duration::from_secs(2)
 }
 
 /// Fails if this host has no route to the buddy. The other checks are then skipped.
-pub(super) fn way(buddy: &Buddy<'_>, path: &Path) -> Option<Finding> {
+pub(super) fn route(buddy: &Buddy<'_>, path: &Path) -> Option<Finding> {
     let (name, addr) = (&buddy.contact.name, buddy.addr);
     let found = format!("{name} listens at {addr}, but this host has no route to it");
     let kind = if addr.is_ipv4() { "IPv4" } else { "IPv6" };
@@ -58,7 +58,7 @@ pub(super) fn way(buddy: &Buddy<'_>, path: &Path) -> Option<Finding> {
         "give this host an {kind} address and a route, or set --advertise on {name} to an address \
          that this host can reach"
     );
-    (path.connected == Connected::NoWay).then(|| Finding::fail("way", found, advice))
+    (path.connected == Connected::NoRoute).then(|| Finding::fail("way", found, advice))
 }
 
 /// Checks UDP in both directions.
@@ -73,7 +73,7 @@ pub(super) fn datagrams(buddy: &Buddy<'_>, rings: &Rings, now: SystemTime) -> Op
     let is_old = |time: &str| {
         let then = humantime::parse_rfc3339(time).ok();
         let age = then.and_then(|then| now.duration_since(then).ok());
-        age.unwrap_or_default() > patience(rings)
+        age.unwrap_or_default() > max_silence(rings)
     };
     let last = |time: &Option<String>| match time {
         Some(time) => format!("{} ago", ago(time, now)),
@@ -81,7 +81,7 @@ pub(super) fn datagrams(buddy: &Buddy<'_>, rings: &Rings, now: SystemTime) -> Op
     };
     let addr = buddy.addr;
     let hears = heard.as_deref().is_some_and(|heard| !is_old(heard));
-    let asked = unanswered_since.as_deref().filter(|_| buddy.watched);
+    let asked = unanswered_since.as_deref().filter(|_| buddy.is_successor);
     match asked.filter(|asked| is_old(asked)) {
         Some(asked) if hears => Some(Finding::fail(
             "udp",
@@ -109,7 +109,7 @@ pub(super) fn datagrams(buddy: &Buddy<'_>, rings: &Rings, now: SystemTime) -> Op
                  {name} checks the other direction"
             ),
         )),
-        None if buddy.watches && !hears => {
+        None if buddy.is_predecessor && !hears => {
             let found = format!(
                 "{name} should ping this member, but none of its datagrams arrive (last: {})",
                 last(heard)
@@ -152,7 +152,7 @@ pub(super) fn streams(buddy: &Buddy<'_>, rings: &Rings, path: &Path) -> Option<F
             let found = format!("cannot connect to {name} at {addr}: {error}");
             return Some(Finding::fail("tcp", found, to));
         }
-        Connected::Yes { .. } | Connected::NoWay => {}
+        Connected::Yes { .. } | Connected::NoRoute => {}
     }
     if let Some(down) = link(true).filter(|link| link.state == "down") {
         let found = format!(
@@ -163,7 +163,7 @@ pub(super) fn streams(buddy: &Buddy<'_>, rings: &Rings, path: &Path) -> Option<F
             or NAT on the path is closing idle connections";
         return Some(Finding::warn("tcp", found, advice));
     }
-    if buddy.watches && link(false).is_none() {
+    if buddy.is_predecessor && link(false).is_none() {
         let found = format!("{name} should have opened a link to this member, but has not");
         let advice = format!(
             "allow TCP from {} to this host; a broken link is reopened within 5 minutes",

@@ -12,13 +12,13 @@ use crate::cli::own_address::OwnAddress;
 use crate::settings::ZONED;
 
 /// The time allowed for name resolution. Resolvers themselves give up after ten seconds or more.
-const PATIENCE: Duration = Duration::from_secs(5);
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A resolver that takes longer delays every join.
 const SLOW: Duration = Duration::from_secs(1);
 
 /// The maximum number of addresses listed for a seed.
-const SHOWN: usize = 4;
+const MAX_LISTED: usize = 4;
 
 /// A seed, and the agent's result with it.
 #[derive(Clone, Debug)]
@@ -37,7 +37,7 @@ pub(super) struct Resolved {
 }
 
 /// Resolves all seeds in parallel, and checks each. `own` recognizes this member's addresses.
-pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
+pub(super) fn check(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
     if seeds.is_empty() {
         let found = "none configured: this member waits for others to join it";
         return vec![Finding::ok("seeds", found)];
@@ -57,7 +57,7 @@ pub(super) fn look(seeds: &[Seed], own: &OwnAddress) -> Vec<Finding> {
         });
     }
     let mut answers = vec![None; seeds.len()];
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + RESOLVE_TIMEOUT;
     while answers.iter().any(Option::is_none) {
         let left = until.saturating_duration_since(Instant::now());
         let Ok((number, resolved)) = receiver.recv_timeout(left) else {
@@ -76,7 +76,7 @@ fn judge_all(
     is_own: impl Fn(&SocketAddr) -> bool,
 ) -> Vec<Finding> {
     // A seed that the agent failed to join is not the agent itself.
-    let is_alone = |(seed, resolved): (&Seed, &Option<Resolved>)| {
+    let is_self = |(seed, resolved): (&Seed, &Option<Resolved>)| {
         let addresses = resolved
             .as_ref()
             .and_then(|known| known.outcome.as_ref().ok());
@@ -84,10 +84,9 @@ fn judge_all(
             && addresses.is_some_and(|known| !known.is_empty() && known.iter().all(&is_own))
     };
     let all = || seeds.iter().zip(answers);
-    let judge =
-        |(seed, resolved)| judge(seed, Option::as_ref(resolved), is_alone((seed, resolved)));
+    let judge = |(seed, resolved)| judge(seed, Option::as_ref(resolved), is_self((seed, resolved)));
     let mut findings: Vec<Finding> = all().map(judge).collect();
-    if all().all(is_alone) {
+    if all().all(is_self) {
         findings.push(Finding::warn(
             "seeds",
             "every seed is this member itself",
@@ -97,7 +96,7 @@ fn judge_all(
     findings
 }
 
-fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
+fn judge(seed: &Seed, resolved: Option<&Resolved>, is_self: bool) -> Finding {
     let name = &seed.name;
     let resolver =
         "check the seed for a typo (--join), then /etc/resolv.conf, /etc/hosts and the name server";
@@ -105,7 +104,7 @@ fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
         return Finding::fail("seeds", format!("{name} has an IPv6 zone"), ZONED);
     }
     let Some(Resolved { outcome, took }) = resolved else {
-        let found = format!("{name}: no response from the resolver within {PATIENCE:?}");
+        let found = format!("{name}: no response from the resolver within {RESOLVE_TIMEOUT:?}");
         return Finding::fail("seeds", found, resolver);
     };
     let addresses = match outcome {
@@ -121,10 +120,10 @@ fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
     };
     let shown: Vec<String> = addresses
         .iter()
-        .take(SHOWN)
+        .take(MAX_LISTED)
         .map(ToString::to_string)
         .collect();
-    let more = match addresses.len().saturating_sub(SHOWN) {
+    let more = match addresses.len().saturating_sub(MAX_LISTED) {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
@@ -133,7 +132,7 @@ fn judge(seed: &Seed, resolved: Option<&Resolved>, is_alone: bool) -> Finding {
         shown.join(", "),
         took.as_millis()
     );
-    if is_alone {
+    if is_self {
         return Finding::ok("seeds", format!("{found}: this member itself"));
     }
     if let (false, Some(error)) = (seed.joined, &seed.last_error) {

@@ -3,7 +3,7 @@ use super::{buddies, without_agent};
 use crate::shapes::Rings;
 
 #[test]
-fn one_that_is_alone_has_nobody_to_reach() {
+fn single_member_has_no_buddies_to_check() {
     let text = r#"{"rings": [], "buddies": [], "links": []}"#;
     let rings: Rings = serde_json::from_str(text).expect("rings of an older agent");
     let found = buddies(&rings);
@@ -12,7 +12,7 @@ fn one_that_is_alone_has_nobody_to_reach() {
 }
 
 #[test]
-fn buddies_with_which_nothing_is_wrong_share_a_line() {
+fn healthy_buddies_share_one_finding() {
     // Nothing listens on port 9.
     let text = r#"{"rings": [{"ring": 0, "predecessor": null, "successor": null}],
         "buddies": ["a", "b"], "links": [], "period_ms": 4000, "contacts": [
@@ -40,7 +40,7 @@ fn buddies_with_which_nothing_is_wrong_share_a_line() {
 }
 
 #[test]
-fn without_an_agent_its_settings_are_looked_at() {
+fn settings_are_checked_without_an_agent() {
     let folder = tempfile::TempDir::new().expect("a temporary directory");
     let file = folder.path().join("muster.toml");
     let text = "bind = \"127.0.0.1:7946\"\njoin = [\"nowhere.invalid:1\", \"127.0.0.1:7946\"]\n";

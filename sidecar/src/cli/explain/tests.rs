@@ -1,7 +1,7 @@
 use std::time::{Duration, SystemTime};
 
-use super::{TOO_FEW, story, undecided};
-use crate::cli::table::Look;
+use super::{TOO_FEW_OBSERVERS, evidence_lines, why_no_case};
+use crate::cli::table::Style;
 use crate::shapes::{Evidence, Member, Status};
 
 fn now() -> SystemTime {
@@ -51,7 +51,7 @@ fn status() -> Status {
 }
 
 #[test]
-fn a_removal_is_told_as_a_timeline() {
+fn removal_is_shown_as_a_timeline() {
     let testimonies = [
         testimony("n2", false, "unreached", "\"refused\"", 0),
         testimony("n4", true, "reached", "null", 130),
@@ -61,7 +61,7 @@ fn a_removal_is_told_as_a_timeline() {
     let known = evidence("null", &[case("unreached", true, &testimonies)]);
     let member = member("dead", "\"dead\"");
     assert_eq!(
-        story(&known, Some(&member), now(), Look::PLAIN),
+        evidence_lines(&known, Some(&member), now(), Style::PLAIN),
         [
             "n3 has been dead since 2026-01-02T03:04:05.678Z, 3m 12s ago; verdict dead in view 17.",
             "",
@@ -80,7 +80,7 @@ fn a_removal_is_told_as_a_timeline() {
 }
 
 /// Evidence with an open case that has these testimonies.
-fn heard(testimonies: &[String]) -> Evidence {
+fn with_open_case(testimonies: &[String]) -> Evidence {
     let json = format!(
         r#"{{"instance":5,"since":"2026-01-02T03:07:13.178Z","testimonies":[{}]}}"#,
         testimonies.join(",")
@@ -93,16 +93,16 @@ fn heard(testimonies: &[String]) -> Evidence {
 
 /// The observer that opened the case appears with its first and its last report, but counts once.
 #[test]
-fn a_process_that_stalls_is_told_as_such_while_it_may_come_back() {
+fn open_case_explains_a_stalled_process() {
     let testimonies = [
         testimony("n2", false, "unreached", "\"stalled\"", 0).replace("75}", "0}"),
         testimony("n4", true, "unreached", "\"stalled\"", 130),
         testimony("n2", false, "unreached", "\"stalled\"", 950),
     ];
-    let known = heard(&testimonies);
+    let known = with_open_case(&testimonies);
     let member = member("suspect", "\"up\"");
     assert_eq!(
-        story(&known, Some(&member), now(), Look::PLAIN)[1..],
+        evidence_lines(&known, Some(&member), now(), Style::PLAIN)[1..],
         [
             "",
             "INVESTIGATING n3 since 2026-01-02T03:07:13.178Z, 4s ago: no verdict yet",
@@ -118,37 +118,37 @@ fn a_process_that_stalls_is_told_as_such_while_it_may_come_back() {
 }
 
 #[test]
-fn a_case_with_too_few_observers_says_so_and_what_to_do() {
+fn case_with_too_few_observers_suggests_remove() {
     let alone = [testimony("n1", false, "unreached", "\"refused\"", 0)];
     let last = |state| {
         let member = member(state, "\"up\"");
-        let lines = story(&heard(&alone), Some(&member), now(), Look::PLAIN);
+        let lines = evidence_lines(&with_open_case(&alone), Some(&member), now(), Style::PLAIN);
         lines.last().expect("at least one line").clone()
     };
-    assert_eq!(last("unreachable"), format!("  {TOO_FEW}"));
+    assert_eq!(last("unreachable"), format!("  {TOO_FEW_OBSERVERS}"));
     assert!(
         last("suspect").contains("refused: host up"),
         "too early for the advice"
     );
-    let degraded = story(
-        &heard(&alone),
+    let degraded = evidence_lines(
+        &with_open_case(&alone),
         Some(&member("degraded", "\"degraded\"")),
         now(),
-        Look::PLAIN,
+        Style::PLAIN,
     );
     assert!(degraded[2].ends_with("it is probed repeatedly"));
     // An open case without reports is not shown.
-    let nothing = story(
-        &heard(&[]),
+    let nothing = evidence_lines(
+        &with_open_case(&[]),
         Some(&member("alive", "\"up\"")),
         now(),
-        Look::PLAIN,
+        Style::PLAIN,
     );
     assert_eq!(nothing.len(), 1);
 }
 
 #[test]
-fn what_is_undecided_comes_first() {
+fn current_suspicion_comes_before_past_cases() {
     let suspicion =
         r#"{"state":"suspect","since":"2026-01-02T03:07:05.678Z","accusers":["n1","n2"]}"#;
     let disputed = case(
@@ -157,11 +157,11 @@ fn what_is_undecided_comes_first() {
         &[testimony("n4", true, "reached", "null", 5)],
     );
     let known = evidence(suspicion, &[disputed]);
-    let lines = story(
+    let lines = evidence_lines(
         &known,
         Some(&member("suspect", "\"up\"")),
         now(),
-        Look::PLAIN,
+        Style::PLAIN,
     );
     assert_eq!(
         lines[..5],
@@ -181,10 +181,10 @@ fn what_is_undecided_comes_first() {
 }
 
 #[test]
-fn of_whom_nothing_is_known_that_is_said() {
+fn member_without_evidence_shows_only_its_state() {
     let known = evidence("null", &[]);
     assert_eq!(
-        story(&known, Some(&member("alive", "null")), now(), Look::PLAIN),
+        evidence_lines(&known, Some(&member("alive", "null")), now(), Style::PLAIN),
         [
             "n3 has been alive since 2026-01-02T03:04:05.678Z, 3m 12s ago; no verdict on this \
              instance yet.",
@@ -193,32 +193,32 @@ fn of_whom_nothing_is_known_that_is_said() {
 }
 
 #[test]
-fn without_a_case_it_is_said_whom_to_ask_or_why_there_is_none() {
-    let told = |state, quorum: &str, coordinator: Option<&str>| {
+fn missing_case_is_explained() {
+    let explain = |state, quorum: &str, coordinator: Option<&str>| {
         let mut status = status();
         status.quorum = quorum.to_owned().into();
         status.coordinator = coordinator.map(str::to_owned);
-        undecided(Some(&member(state, "\"up\"")), &status)
+        why_no_case(Some(&member(state, "\"up\"")), &status)
     };
     let known = "This agent has no record of a decided case about it";
     assert_eq!(
-        told("unreachable", "lost", None),
+        explain("unreachable", "lost", None),
         "No verdict: quorum is lost; see `muster status` and `muster recover`."
     );
     let asked = format!("{known}; run this command on the coordinator, n2.");
-    assert_eq!(told("unreachable", "held", Some("n2")), asked);
-    let subject = told("suspect", "held", Some("n3"));
+    assert_eq!(explain("unreachable", "held", Some("n2")), asked);
+    let subject = explain("suspect", "held", Some("n3"));
     assert!(subject.starts_with(&format!("{known}: it is the coordinator. If")));
     let itself = format!("{known}.");
-    assert_eq!(told("alive", "held", Some("n1")), itself);
-    assert_eq!(told("alive", "lost", None), itself);
+    assert_eq!(explain("alive", "held", Some("n1")), itself);
+    assert_eq!(explain("alive", "lost", None), itself);
 }
 
 #[test]
-fn who_was_removed_by_an_operator_was_not_judged() {
+fn removal_by_an_operator_has_no_timeline() {
     let operator = case("operator", true, &[]).replace("\"asked_at\":null", "\"asked_at\":\"n1\"");
     let known = evidence("null", &[operator]);
-    let lines = story(&known, None, now(), Look::PLAIN);
+    let lines = evidence_lines(&known, None, now(), Style::PLAIN);
     assert_eq!(
         lines[2..],
         [
@@ -230,22 +230,22 @@ fn who_was_removed_by_an_operator_was_not_judged() {
 }
 
 #[test]
-fn a_forgotten_member_is_explained_too() {
+fn forgotten_member_is_explained() {
     let known = evidence("null", &[case("degraded-too-long", true, &[])]);
-    let lines = story(&known, None, now() + Duration::from_secs(60), Look::PLAIN);
+    let lines = evidence_lines(&known, None, now() + Duration::from_secs(60), Style::PLAIN);
     assert_eq!(lines[0], "n3 is no longer in this agent's member list.");
     assert!(lines[3].contains("for too long"), "{lines:?}");
 }
 
 #[test]
-fn colours_are_for_terminals_alone_and_lines_fit_them() {
+fn terminal_output_is_coloured_and_fits_the_width() {
     let testimonies = [testimony("n2", false, "unreached", "\"refused\"", 0)];
     let known = evidence("null", &[case("unreached", true, &testimonies)]);
-    let look = Look {
+    let style = Style {
         colour: true,
         width: Some(60),
     };
-    let lines = story(&known, None, now(), look);
+    let lines = evidence_lines(&known, None, now(), style);
     assert!(
         lines.concat().contains("\x1b[31mREMOVED\x1b[0m"),
         "{lines:?}"

@@ -16,9 +16,9 @@ use muster_swim::{Key, KeyId};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use super::output::{Format, say, say_json, say_lines};
-use super::table::Look;
-use super::{Failure, OutputArgs, ask};
+use super::output::{Format, print_json, print_line, print_lines};
+use super::table::Style;
+use super::{Failure, OutputArgs, with_client};
 use crate::agent;
 use crate::clock::Clock;
 use crate::settings;
@@ -109,7 +109,7 @@ enum KeysCommand {
 #[derive(Debug, Args)]
 struct Grace {
     /// How long a removed key still decrypts, at most 30d [default: the agent's --key-grace]
-    #[arg(long, value_name = "DURATION", value_parser = how_long)]
+    #[arg(long, value_name = "DURATION", value_parser = parse_grace)]
     grace: Option<Duration>,
 }
 
@@ -128,15 +128,15 @@ pub(super) fn run(socket: Option<&Path>, args: &KeysArgs) -> Result<(), Failure>
             output,
         } => list_file(file, output.output),
         KeysCommand::List { file: None, output } => {
-            ask(socket, async |client| list(client, output.output).await)
+            with_client(socket, async |client| list(client, output.output).await)
         }
         KeysCommand::Add { file } => {
             let key = read_one(file)?;
-            ask(socket, async |client| add(client, &key).await)
+            with_client(socket, async |client| add(client, &key).await)
         }
         KeysCommand::Use { id: given } => {
             let id = id(given)?;
-            ask(socket, async |client| {
+            with_client(socket, async |client| {
                 show(&client.use_key(&id).await?, Format::Table)
             })
         }
@@ -146,7 +146,7 @@ pub(super) fn run(socket: Option<&Path>, args: &KeysArgs) -> Result<(), Failure>
             force,
         } => {
             let id = id(given)?;
-            ask(socket, async |client| {
+            with_client(socket, async |client| {
                 let keys = client.remove_key(&id, grace.grace, *force).await?;
                 show(&keys, Format::Table)
             })
@@ -162,7 +162,7 @@ pub(super) fn run(socket: Option<&Path>, args: &KeysArgs) -> Result<(), Failure>
                 grace: grace.grace,
                 timeout: *timeout,
             };
-            ask(socket, async |client| rotation.run(client).await)
+            with_client(socket, async |client| rotation.run(client).await)
         }
     }
 }
@@ -190,7 +190,7 @@ fn id(text: &str) -> Result<String, Failure> {
         .map_err(|error| Failure::Message(error.to_string()))
 }
 
-fn how_long(text: &str) -> Result<Duration, String> {
+fn parse_grace(text: &str) -> Result<Duration, String> {
     let grace = settings::key_grace(text);
     grace.ok_or_else(|| "expected a duration from 0s to 30d, such as 12h or 1d".to_owned())
 }
@@ -200,7 +200,7 @@ fn generate(file: Option<&PathBuf>) -> Result<(), Failure> {
     let key = agent::draw_key()
         .map_err(|error| Failure::Message(format!("cannot generate a key: {error}")))?;
     let Some(path) = file else {
-        return say(key.reveal().as_str());
+        return print_line(key.reveal().as_str());
     };
     let text = Zeroizing::new(format!("{}\n", *key.reveal()));
     let mut options = std::fs::OpenOptions::new();
@@ -215,7 +215,7 @@ fn generate(file: Option<&PathBuf>) -> Result<(), Failure> {
             "cannot create {path}: {error}; an existing file is never overwritten"
         ))
     })?;
-    say(format!("wrote key {} to {}", key.id(), path.display()))
+    print_line(format!("wrote key {} to {}", key.id(), path.display()))
 }
 
 /// Reads exactly one key from a file, or from standard input if `path` is `-`.
@@ -260,8 +260,8 @@ async fn add_key(client: &AsyncClient, key: Option<&Key>) -> Result<Keys, Error>
 
 fn show(keys: &Keys, format: Format) -> Result<(), Failure> {
     match format {
-        Format::Json => say_json(keys),
-        Format::Table => say_lines(&show::lines(keys, Look::of_stdout())),
+        Format::Json => print_json(keys),
+        Format::Table => print_lines(&show::lines(keys, Style::of_stdout())),
     }
 }
 
@@ -280,18 +280,18 @@ fn list_file(path: &Path, format: Format) -> Result<(), Failure> {
         })
         .collect();
     if format == Format::Json {
-        return say_json(&listed);
+        return print_json(&listed);
     }
     let lines = listed.iter().map(|key| {
-        let word = if key.primary {
+        let usage = if key.primary {
             "encrypts and decrypts"
         } else {
             "decrypts"
         };
         match key.forgotten_in_s {
-            Some(left) => format!("{}  {word}, expires in {left} s", key.id),
-            None => format!("{}  {word}", key.id),
+            Some(left) => format!("{}  {usage}, expires in {left} s", key.id),
+            None => format!("{}  {usage}", key.id),
         }
     });
-    say(lines.collect::<Vec<_>>().join("\n"))
+    print_line(lines.collect::<Vec<_>>().join("\n"))
 }

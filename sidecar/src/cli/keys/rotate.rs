@@ -17,18 +17,18 @@ use muster_swim::Key as Secret;
 use smol::Timer;
 
 use super::show::names;
-use crate::cli::output::say;
-use crate::cli::{Failure, words::of_error};
+use crate::cli::output::print_line;
+use crate::cli::{Failure, messages::describe};
 use crate::shapes::{Key, KeyMember, Keys};
 
 /// The interval at which the members are polled.
-const PAUSE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a rotation yields to a concurrent one whose key has a smaller id. After that, the other
 /// rotation is assumed to be abandoned.
 const YIELD: Duration = Duration::from_secs(5);
 
-const AGAIN: &str = "run `muster keys rotate` again to resume the rotation";
+const RESUME_ADVICE: &str = "run `muster keys rotate` again to resume the rotation";
 
 /// The options of a rotation.
 pub(super) struct Rotation {
@@ -94,7 +94,7 @@ enum Waited {
     /// All members have finished it.
     Done(Keys),
     /// These members had not finished it at the timeout.
-    Late(Vec<Laggard>),
+    TimedOut(Vec<Laggard>),
     /// A concurrent rotation has superseded this one.
     Overtaken(Keys),
 }
@@ -118,7 +118,7 @@ pub(super) fn is_split(keys: &Keys, is_done: impl Fn(&KeyMember) -> bool) -> boo
 }
 
 /// Whether a concurrent rotation has priority, because its key has a smaller id.
-pub(super) fn is_second(keys: &Keys, id: &str) -> bool {
+pub(super) fn must_yield(keys: &Keys, id: &str) -> bool {
     let is_used = |key: &Key| key.state != "primary" && !key.used_by.is_empty();
     let mut rivals = keys.keys.iter().filter(|key| key.id.as_str() < id);
     rivals.any(|key| key.state == "elsewhere" || is_used(key))
@@ -130,38 +130,38 @@ pub(super) enum Laggard {
     /// It did not respond.
     Silent(String),
     /// It responded, but has not applied the change.
-    Without(String),
+    NotApplied(String),
 }
 
 /// Returns the members that did not respond, or for which `is_done` is false.
 pub(super) fn laggards(keys: &Keys, is_done: impl Fn(&KeyMember) -> bool) -> Vec<Laggard> {
     let silent = keys.unanswered.iter().cloned().map(Laggard::Silent);
     let without = keys.members.iter().filter(|member| !is_done(member));
-    let without = without.map(|member| Laggard::Without(member.name.clone()));
+    let without = without.map(|member| Laggard::NotApplied(member.name.clone()));
     silent.chain(without).collect()
 }
 
-fn words(laggards: &[Laggard]) -> String {
+fn describe_laggards(laggards: &[Laggard]) -> String {
     let of = |is_silent: bool| {
         let found = laggards.iter().filter_map(move |laggard| match laggard {
             Laggard::Silent(name) if is_silent => Some(name.as_str()),
-            Laggard::Without(name) if !is_silent => Some(name.as_str()),
-            Laggard::Silent(_) | Laggard::Without(_) => None,
+            Laggard::NotApplied(name) if !is_silent => Some(name.as_str()),
+            Laggard::Silent(_) | Laggard::NotApplied(_) => None,
         });
         names(found)
     };
     let (silent, without) = (of(true), of(false));
-    let mut words = Vec::new();
+    let mut parts = Vec::new();
     if !silent.is_empty() {
-        words.push(format!("no answer from {silent}"));
+        parts.push(format!("no answer from {silent}"));
     }
     if !without.is_empty() {
-        words.push(format!(
+        parts.push(format!(
             "not applied by {without} (see the agent's log there, and check that it can write its \
              key file)"
         ));
     }
-    words.join("; ")
+    parts.join("; ")
 }
 
 fn holds(keys: &Keys, id: &str, name: &str) -> bool {
@@ -173,8 +173,8 @@ fn holds(keys: &Keys, id: &str, name: &str) -> bool {
 /// once its keyring is up to date.
 fn uses(keys: &Keys, id: &str, member: &KeyMember) -> bool {
     let key = keys.keys.iter().find(|key| key.id == id);
-    let seals = key.is_some_and(|key| key.used_by.contains(&member.name));
-    seals || member.plaintext == "send" && member.generation >= keys.generation
+    let encrypts = key.is_some_and(|key| key.used_by.contains(&member.name));
+    encrypts || member.plaintext == "send" && member.generation >= keys.generation
 }
 
 impl Rotation {
@@ -182,14 +182,14 @@ impl Rotation {
         let keys = client.keys().await?;
         if keys.keys.is_empty() {
             return Err(Failure::Message(
-                super::show::lines(&keys, crate::cli::table::Look::PLAIN).concat(),
+                super::show::lines(&keys, crate::cli::table::Style::PLAIN).concat(),
             ));
         }
         let given = self.key.as_ref().map(|key| key.id().to_string());
         let given = given.as_deref();
         let mut id = match start(&keys, given).map_err(Failure::Message)? {
             Start::With(id) => {
-                say(format!("Resuming the rotation to key {id}."))?;
+                print_line(format!("Resuming the rotation to key {id}."))?;
                 id
             }
             Start::Fresh => self.add(client, &keys, given).await?,
@@ -198,8 +198,8 @@ impl Rotation {
             let overtaken = match self.roll_out(client, &id).await {
                 Err(Failure::Client(error)) => {
                     return Err(Failure::Message(format!(
-                        "{}. The finished steps remain in effect; {AGAIN}",
-                        of_error(&error)
+                        "{}. The finished steps remain in effect; {RESUME_ADVICE}",
+                        describe(&error)
                     )));
                 }
                 Err(error) => return Err(error),
@@ -221,14 +221,14 @@ impl Rotation {
         before: &Keys,
         given: Option<&str>,
     ) -> Result<String, Failure> {
-        let added = self.patiently(async || super::add_key(client, self.key.as_ref()).await);
+        let added = self.retry_while_busy(async || super::add_key(client, self.key.as_ref()).await);
         let keys = added.await?;
         let is_added = |id: &str| !before.keys.iter().any(|key| key.id == id);
         match start(&keys, given).map_err(Failure::Message)? {
             Start::With(id) => {
                 let mut new = keys.keys.iter().filter(|key| key.state == "new");
                 if given.is_none() && new.any(|key| key.id != id && is_added(&key.id)) {
-                    say(format!(
+                    print_line(format!(
                         "Another member started a rotation to key {id} at the same time. Joining \
                          that rotation."
                     ))?;
@@ -237,7 +237,7 @@ impl Rotation {
             }
             Start::Fresh => Err(Failure::Message(format!(
                 "the new key was discarded because the keys were changed concurrently; check \
-                 `muster keys list`, then {AGAIN}"
+                 `muster keys list`, then {RESUME_ADVICE}"
             ))),
         }
     }
@@ -247,21 +247,23 @@ impl Rotation {
         let keys = match self.wait(client, id, Step::Add, 0).await? {
             Waited::Overtaken(keys) => return Ok(Some(keys)),
             Waited::Done(keys) => keys,
-            Waited::Late(who) => {
+            Waited::TimedOut(behind) => {
                 return Err(Failure::Message(format!(
                     "not all members have the new key {id}: {}. All members still encrypt with \
                      the previous key. Once these members respond, or you have removed them with \
-                     `muster remove NAME`, {AGAIN}",
-                    words(&who)
+                     `muster remove NAME`, {RESUME_ADVICE}",
+                    describe_laggards(&behind)
                 )));
             }
         };
         let count = keys.members.len();
-        say(format!(
+        print_line(format!(
             "1/3 added: all {count} members can decrypt with key {id}."
         ))?;
         if keys.keys.first().is_none_or(|key| key.id != id) {
-            let used = self.patiently(async || client.use_key(id).await).await;
+            let used = self
+                .retry_while_busy(async || client.use_key(id).await)
+                .await;
             if let Err(error) = used {
                 // A concurrent rotation may have replaced the key.
                 let keys = client.keys().await?;
@@ -272,17 +274,17 @@ impl Rotation {
         let keys = match self.wait(client, id, Step::Use, 0).await? {
             Waited::Overtaken(keys) => return Ok(Some(keys)),
             Waited::Done(keys) => keys,
-            Waited::Late(who) => {
+            Waited::TimedOut(behind) => {
                 return Err(Failure::Message(format!(
                     "not all members encrypt with the new key {id}: {}. All members can decrypt \
                      with it, and the previous key has not been removed. Once these members \
-                     respond, or you have removed them with `muster remove NAME`, {AGAIN}",
-                    words(&who)
+                     respond, or you have removed them with `muster remove NAME`, {RESUME_ADVICE}",
+                    describe_laggards(&behind)
                 )));
             }
         };
         let count = keys.members.len();
-        say(format!("2/3 used: all {count} members encrypt with it."))?;
+        print_line(format!("2/3 used: all {count} members encrypt with it."))?;
         self.retire(client, id, keys).await
     }
 
@@ -300,7 +302,8 @@ impl Rotation {
             if !keys.keys.iter().any(|key| key.id == *old && is_left(&key)) {
                 continue;
             }
-            let removed = self.patiently(async || client.remove_key(old, self.grace, false).await);
+            let removed =
+                self.retry_while_busy(async || client.remove_key(old, self.grace, false).await);
             keys = match removed.await {
                 Ok(keys) => keys,
                 Err(error) if is_refused(&error, "no-such-key") => client.keys().await?,
@@ -310,12 +313,12 @@ impl Rotation {
         let keys = match self.wait(client, id, Step::Remove, keys.generation).await? {
             Waited::Overtaken(keys) => return Ok(Some(keys)),
             Waited::Done(keys) => keys,
-            Waited::Late(who) => {
+            Waited::TimedOut(behind) => {
                 return Err(Failure::Message(format!(
                     "all members encrypt with the new key {id}, but not all have removed the old \
                      key: {}. They remove it when they respond again; `muster keys list` shows \
                      the progress",
-                    words(&who)
+                    describe_laggards(&behind)
                 )));
             }
         };
@@ -323,7 +326,7 @@ impl Rotation {
         let ends: Vec<String> = ends
             .filter_map(|key| Some(format!("{} until {}", key.id, key.until.as_ref()?)))
             .collect();
-        say(match (left.is_empty(), ends.is_empty()) {
+        print_line(match (left.is_empty(), ends.is_empty()) {
             (true, _) => "3/3 removed: there was nothing left to remove.".to_owned(),
             (false, true) => format!("3/3 removed: {}.", left.join(", ")),
             (false, false) => format!(
@@ -342,7 +345,7 @@ impl Rotation {
         step: Step,
         generation: u64,
     ) -> Result<Waited, Failure> {
-        let (begun, mut line) = (Instant::now(), Line::default());
+        let (begun, mut line) = (Instant::now(), ProgressLine::default());
         loop {
             match client.keys().await {
                 Ok(keys) => {
@@ -354,28 +357,28 @@ impl Rotation {
                         Step::Use => uses(&keys, id, member),
                         Step::Remove => member.generation >= generation,
                     };
-                    let who = laggards(&keys, is_done);
-                    if who.is_empty() {
+                    let behind = laggards(&keys, is_done);
+                    if behind.is_empty() {
                         return Ok(Waited::Done(keys));
                     }
                     if begun.elapsed() >= self.timeout {
-                        return Ok(Waited::Late(who));
+                        return Ok(Waited::TimedOut(behind));
                     }
-                    line.show(&format!("waiting: {}", words(&who)));
-                    let may_insist = begun.elapsed() >= YIELD || !is_second(&keys, id);
-                    if may_insist && is_split(&keys, is_done) {
-                        insist(client, id, step).await?;
+                    line.show(&format!("waiting: {}", describe_laggards(&behind)));
+                    let may_repeat = begun.elapsed() >= YIELD || !must_yield(&keys, id);
+                    if may_repeat && is_split(&keys, is_done) {
+                        repeat_step(client, id, step).await?;
                     }
                 }
                 Err(error) if is_busy(&error) && begun.elapsed() < self.timeout => {}
                 Err(error) => return Err(error.into()),
             }
-            Timer::after(PAUSE).await;
+            Timer::after(POLL_INTERVAL).await;
         }
     }
 
     /// Makes a change, and retries while the agent is busy with another one.
-    async fn patiently(
+    async fn retry_while_busy(
         &self,
         change: impl AsyncFn() -> Result<Keys, Error>,
     ) -> Result<Keys, Error> {
@@ -383,7 +386,7 @@ impl Rotation {
         loop {
             match change().await {
                 Err(error) if is_busy(&error) && begun.elapsed() < self.timeout => {
-                    Timer::after(PAUSE).await;
+                    Timer::after(POLL_INTERVAL).await;
                 }
                 done => return done,
             }
@@ -393,13 +396,13 @@ impl Rotation {
 
 /// Repeats a step for members whose keyrings have the same generation but different contents. A
 /// rejection is ignored, because the next poll shows its cause.
-async fn insist(client: &AsyncClient, id: &str, step: Step) -> Result<(), Error> {
-    let said = match step {
+async fn repeat_step(client: &AsyncClient, id: &str, step: Step) -> Result<(), Error> {
+    let result = match step {
         Step::Add => client.spread_key(id).await,
         Step::Use => client.use_key(id).await,
         Step::Remove => return Ok(()),
     };
-    match said {
+    match result {
         Ok(_) | Err(Error::Refused(_)) => Ok(()),
         Err(error) => Err(error),
     }
@@ -420,7 +423,7 @@ fn join(keys: &Keys, id: &str, given: Option<&str>) -> Result<Option<String>, Fa
              with `muster keys rotate` without a file, then run this command again"
         )));
     }
-    say(match &other {
+    print_line(match &other {
         Some(_) => format!(
             "A concurrent rotation to key {to} has superseded the rotation to key {id}. Joining \
              it."
@@ -444,11 +447,11 @@ fn is_refused(error: &Error, why: &str) -> bool {
 
 /// A progress line on the terminal, which is erased on drop.
 #[derive(Default)]
-struct Line {
+struct ProgressLine {
     is_shown: bool,
 }
 
-impl Line {
+impl ProgressLine {
     fn show(&mut self, text: &str) {
         let mut terminal = io::stderr().lock();
         if terminal.is_terminal() {
@@ -460,7 +463,7 @@ impl Line {
     }
 }
 
-impl Drop for Line {
+impl Drop for ProgressLine {
     fn drop(&mut self) {
         if self.is_shown {
             let _ = write!(io::stderr(), "\r\x1b[2K");

@@ -1,6 +1,6 @@
 //! Tests of resuming a rotation, finding members that are behind, and formatting keys.
 
-use super::rotate::{Laggard, Start, Step, is_overtaken, is_second, is_split, laggards, start};
+use super::rotate::{Laggard, Start, Step, is_overtaken, is_split, laggards, must_yield, start};
 use super::*;
 use crate::shapes;
 
@@ -45,7 +45,7 @@ fn keys(generation: u64, keys: &[&str], members: &[&str], unanswered: &[&str]) -
 }
 
 #[test]
-fn a_rotation_goes_on_where_the_ring_says_it_is() {
+fn rotation_resumes_from_the_keyring() {
     let with = |id: &str| Ok(Start::With(id.to_owned()));
     for (generation, ring, given, expected) in [
         (0, &["primary a"][..], None, Ok(Start::Fresh)),
@@ -79,7 +79,7 @@ fn a_rotation_goes_on_where_the_ring_says_it_is() {
 }
 
 #[test]
-fn a_rotation_sees_when_another_one_goes_past_it() {
+fn superseded_rotation_is_detected() {
     for (ring, while_added, while_used) in [
         (&["primary a", "new b"][..], false, true),
         (&["primary b", "old a"], false, false),
@@ -95,10 +95,10 @@ fn a_rotation_sees_when_another_one_goes_past_it() {
 }
 
 #[test]
-fn of_two_rotations_at_once_one_insists_first() {
+fn concurrent_rotation_yields_to_the_smaller_key_id() {
     let ring = |other: &str| keys(2, &["primary a", "new m", other], &["n1", "n2"], &[]);
-    assert!(is_second(&ring("elsewhere b"), "m"));
-    assert!(!is_second(&ring("elsewhere z"), "m"));
+    assert!(must_yield(&ring("elsewhere b"), "m"));
+    assert!(!must_yield(&ring("elsewhere z"), "m"));
     let is_done = |member: &shapes::KeyMember| member.name == "n1";
     let mut split = ring("elsewhere b");
     assert!(is_split(&split, is_done));
@@ -108,20 +108,20 @@ fn of_two_rotations_at_once_one_insists_first() {
 }
 
 #[test]
-fn who_is_behind_is_told_from_who_says_nothing() {
+fn silent_members_are_distinguished_from_members_that_are_behind() {
     let ring = keys(1, &["primary a"], &["n1", "n2"], &["n3"]);
     let behind = laggards(&ring, |member| member.name == "n1");
     assert_eq!(
         behind,
         [
             Laggard::Silent("n3".to_owned()),
-            Laggard::Without("n2".to_owned())
+            Laggard::NotApplied("n2".to_owned())
         ]
     );
 }
 
 #[test]
-fn keys_are_a_table_with_what_comes_next() {
+fn table_lists_keys_and_the_next_step() {
     let mut ring = keys(
         7,
         &["primary aa", "retired bb", "new cc"],
@@ -130,7 +130,7 @@ fn keys_are_a_table_with_what_comes_next() {
     );
     ring.keys[2].held_by.pop();
     assert_eq!(
-        show::lines(&ring, Look::PLAIN),
+        show::lines(&ring, Style::PLAIN),
         [
             "KEY  STATE    HELD BY  USED BY  EXPIRES",
             "aa   primary  2 of 3   2 of 3   -",
@@ -145,29 +145,29 @@ fn keys_are_a_table_with_what_comes_next() {
 }
 
 #[test]
-fn while_encryption_is_turned_on_the_next_step_is_told() {
+fn each_stage_of_enabling_encryption_shows_the_next_step() {
     let next = |members: &[&str], unanswered: &[&str]| {
         let ring = keys(0, &["primary a"], members, unanswered);
-        show::lines(&ring, Look::PLAIN).pop().expect("a line")
+        show::lines(&ring, Style::PLAIN).pop().expect("a line")
     };
-    let said = next(&["n1 send", "n2 send"], &["n3"]);
+    let line = next(&["n1 send", "n2 send"], &["n3"]);
     assert!(
-        said.contains("n1, n2. Next, give the key to the other members"),
-        "{said}"
+        line.contains("n1, n2. Next, give the key to the other members"),
+        "{line}"
     );
-    let said = next(&["n1 send", "n2 accept"], &[]);
+    let line = next(&["n1 send", "n2 accept"], &[]);
     assert!(
-        said.contains("n1. All members have the key. Next") && said.contains("\"accept\""),
-        "{said}"
+        line.contains("n1. All members have the key. Next") && line.contains("\"accept\""),
+        "{line}"
     );
-    let said = next(&["n1 refuse", "n2 accept"], &[]);
+    let line = next(&["n1 refuse", "n2 accept"], &[]);
     assert!(
-        said.contains("n2. All members encrypt. Next, remove the plaintext setting"),
-        "{said}"
+        line.contains("n2. All members encrypt. Next, remove the plaintext setting"),
+        "{line}"
     );
     assert!(next(&["n1 accept"], &["n2"]).contains("Wait until all members respond"));
     assert!(next(&["n1", "n2"], &[]).starts_with("All traffic"));
-    let none = show::lines(&keys(0, &[], &[], &[]), Look::PLAIN);
+    let none = show::lines(&keys(0, &[], &[], &[]), Style::PLAIN);
     assert!(
         none.len() == 1 && none[0].contains("--key-file"),
         "{none:?}"
@@ -178,7 +178,7 @@ fn while_encryption_is_turned_on_the_next_step_is_told() {
 }
 
 #[test]
-fn a_key_is_no_argument_and_is_not_said_again() {
+fn secret_key_as_argument_is_rejected_and_not_echoed() {
     let secret = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=";
     let with_slash = "./q83vASNFZ4mrze8BI0VniavN7w/jRWeJq83vASNFZ4k=";
     let mut errors: Vec<String> = [

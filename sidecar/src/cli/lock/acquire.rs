@@ -7,11 +7,11 @@ use muster_client::{AsyncClient, AsyncLockLines, Error, WantedLock};
 use smol::Timer;
 
 use super::LockArgs;
+use crate::cli::messages;
 use crate::cli::output::notice;
+use crate::cli::retry::{RETRY_INTERVAL, is_transient};
 use crate::cli::supervisor::Lease;
 use crate::cli::table::printable;
-use crate::cli::waiting::{LOOK_AGAIN, may_pass};
-use crate::cli::words;
 use crate::shapes::LockLine;
 
 /// How long to wait for an agent that has not answered yet. It may be restarting, and systemd gives
@@ -48,9 +48,9 @@ enum Failed {
 
 impl From<Error> for Failed {
     fn from(error: Error) -> Failed {
-        let text = words::of_error(&error);
+        let text = messages::describe(&error);
         let Error::Refused(problem) = &error else {
-            return match may_pass(&error) {
+            return match is_transient(&error) {
                 true => Failed::Restarting(text),
                 false => Failed::Final(NotAcquired::Refused(text)),
             };
@@ -97,7 +97,7 @@ pub(super) async fn wait_for(
                 });
             }
         }
-        Timer::after(LOOK_AGAIN).await;
+        Timer::after(RETRY_INTERVAL).await;
     }
 }
 

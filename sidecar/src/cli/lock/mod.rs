@@ -18,7 +18,7 @@ use self::acquire::{Acquired, NotAcquired};
 use super::output::notice;
 use super::supervisor::{Lease, Outcome, Process, Program, Role, Signals, Supervised};
 use super::table::printable;
-use super::{Failure, words};
+use super::{Failure, messages};
 
 /// The exit status when the lock was lost and the command would otherwise report success.
 const LOST: u8 = 123;
@@ -174,7 +174,7 @@ async fn until_lost(lines: &mut AsyncLockLines, mut renewed: impl FnMut(Lease)) 
         match lines.next().await {
             Ok(Some(line)) if line.state == "held" => renewed(Lease::of(&line)),
             Ok(line) => return line.and_then(|line| line.detail).unwrap_or_default(),
-            Err(error) => return words::of_error(&error),
+            Err(error) => return messages::describe(&error),
         }
     }
 }

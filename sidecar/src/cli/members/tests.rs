@@ -3,7 +3,7 @@ use std::time::{Duration, SystemTime};
 use clap::Parser;
 
 use super::{MembersArgs, filter, table};
-use crate::cli::table::Look;
+use crate::cli::table::Style;
 use crate::shapes::Member;
 
 #[derive(Debug, Parser)]
@@ -25,10 +25,10 @@ fn members() -> Vec<Member> {
 }
 
 #[test]
-fn members_are_a_table() {
+fn table_lists_members() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(90);
     assert_eq!(
-        table(&members(), now, Look::PLAIN).lines(Look::PLAIN),
+        table(&members(), now, Style::PLAIN).lines(Style::PLAIN),
         [
             "NAME       ADDR            STATE    VERDICT  VIEW   SINCE       RTT  TAGS",
             "n1 (self)  127.0.0.1:7001  alive    -           -  1m 30s         -  role=db zone=a",
@@ -38,7 +38,7 @@ fn members_are_a_table() {
 }
 
 #[test]
-fn apps_have_a_column_where_there_are_some() {
+fn apps_column_appears_if_a_member_has_apps() {
     let mut members = members();
     let app = |fields: &str| {
         let json = format!(r#"{{"attachment":1,{fields}}}"#);
@@ -61,7 +61,7 @@ fn apps_have_a_column_where_there_are_some() {
         members[0].apps.insert(name.to_owned(), app(fields));
     }
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(90);
-    let lines = table(&members, now, Look::PLAIN).lines(Look::PLAIN);
+    let lines = table(&members, now, Style::PLAIN).lines(Style::PLAIN);
     let apps =
         "batch (exited 3), db (warning: queue long), gone (lost), old (signalled SIGKILL), web";
     assert!(
@@ -73,13 +73,13 @@ fn apps_have_a_column_where_there_are_some() {
 }
 
 #[test]
-fn what_was_agreed_is_left_out_where_it_does_not_fit() {
+fn narrow_table_omits_verdict_and_view() {
     let shown = |width| {
-        let look = Look {
+        let style = Style {
             width: Some(width),
-            ..Look::PLAIN
+            ..Style::PLAIN
         };
-        table(&members(), SystemTime::UNIX_EPOCH, look).lines(look)
+        table(&members(), SystemTime::UNIX_EPOCH, style).lines(style)
     };
     assert!(shown(80)[0].contains("VERDICT  VIEW"));
     let narrow = shown(65);
@@ -88,7 +88,7 @@ fn what_was_agreed_is_left_out_where_it_does_not_fit() {
 }
 
 #[test]
-fn filters_become_the_query_of_the_api() {
+fn filters_become_query_parameters() {
     let line = Line::try_parse_from([
         "members",
         "--state",

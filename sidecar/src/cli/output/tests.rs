@@ -1,11 +1,11 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use super::{ago, rough, rtt, tags};
+use super::{ago, rtt, short_duration, tags};
 
 #[test]
 fn durations_show_their_two_largest_units() {
-    let shown = |seconds| rough(Duration::from_secs(seconds));
+    let shown = |seconds| short_duration(Duration::from_secs(seconds));
     assert_eq!(shown(0), "0s");
     assert_eq!(shown(59), "59s");
     assert_eq!(shown(60), "1m");
@@ -15,7 +15,7 @@ fn durations_show_their_two_largest_units() {
 }
 
 #[test]
-fn a_time_in_the_future_is_no_time_ago() {
+fn future_time_is_zero_seconds_ago() {
     let now = SystemTime::UNIX_EPOCH + Duration::from_secs(100);
     assert_eq!(ago("1970-01-01T00:00:40.000Z", now), "1m");
     assert_eq!(ago("1970-01-01T00:02:00.000Z", now), "0s");

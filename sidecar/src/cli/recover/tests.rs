@@ -1,5 +1,5 @@
 use super::plan;
-use crate::cli::table::Look;
+use crate::cli::table::Style;
 use crate::shapes::{Member, Status};
 
 fn member(name: &str, state: &str) -> Member {
@@ -12,7 +12,7 @@ fn member(name: &str, state: &str) -> Member {
 }
 
 #[test]
-fn the_plan_says_who_decides_who_is_given_up_and_what_would_be_refused() {
+fn plan_lists_survivors_abandoned_members_and_objections() {
     let status: Status = serde_json::from_str(
         r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"prod",
             "version":"0.1.0","view":17,"epoch":3,"coordinator":null,"quorum":"lost",
@@ -29,7 +29,7 @@ fn the_plan_says_who_decides_who_is_given_up_and_what_would_be_refused() {
     ];
     let survivors = ["n1", "n3", "n9"].map(str::to_owned);
     assert_eq!(
-        plan(&status, &members, &survivors, Look::PLAIN),
+        plan(&status, &members, &survivors, Style::PLAIN),
         [
             "RECOVER LOST QUORUM of cluster prod, on n1",
             "Quorum is lost, at view 17 and epoch 3; the current voters are n1, n4, n5.",

@@ -1,5 +1,5 @@
 use super::{links, table};
-use crate::cli::table::Look;
+use crate::cli::table::Style;
 use crate::shapes::Rings;
 
 #[test]
@@ -19,7 +19,7 @@ fn each_ring_has_both_neighbours() {
     )
     .expect("valid ring JSON");
     assert_eq!(
-        table(&rings).lines(Look::PLAIN),
+        table(&rings).lines(Style::PLAIN),
         [
             "RING  NEIGHBOUR    NAME  ADDR            STATE         RTT",
             "0     predecessor  n2    127.0.0.1:7002  alive    1.234 ms",
@@ -29,7 +29,7 @@ fn each_ring_has_both_neighbours() {
         ]
     );
     assert_eq!(
-        links(&rings.links).lines(Look::PLAIN),
+        links(&rings.links).lines(Style::PLAIN),
         [
             "LINK  OPENED BY    STATE  SINCE                     AGAIN",
             "n3    this member  down   2026-01-01T00:00:00.000Z  2026-01-01T00:00:02.000Z",

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 
+use crate::cli::messages::shell_quote;
 use crate::cli::output::Format;
-use crate::cli::words::shell_quote;
 use crate::settings::{ProtocolFlags, human};
 
 const EXAMPLES: &str = "\
@@ -110,7 +110,7 @@ impl Default for Seeds {
 }
 
 /// The maximum number of runs in one command.
-const RUNS: u64 = 100_000;
+const MAX_RUNS: u64 = 100_000;
 
 impl SimulateArgs {
     /// Whether any option was given that needs a scenario.
@@ -229,10 +229,10 @@ fn seeds(text: &str) -> Result<Seeds, String> {
             .ok()
             .and_then(|count: u64| Some((1, count.checked_add(1)?))),
     };
-    let range = range.filter(|(first, end)| *first < *end && end - first <= RUNS);
+    let range = range.filter(|(first, end)| *first < *end && end - first <= MAX_RUNS);
     let range = range.ok_or_else(|| {
         format!(
-            "expected a count from 1 to {RUNS}, or a range such as 1..101, which excludes its end"
+            "expected a count from 1 to {MAX_RUNS}, or a range such as 1..101, which excludes its end"
         )
     });
     range.map(|(first, end)| Seeds((first..end).collect()))

@@ -1,6 +1,6 @@
 //! Runs an experiment from a paper, and prints its results next to the published ones.
 
-use muster_swim::sim::experiments::{Cell, Experiment, Report, Result as Ran, Scale};
+use muster_swim::sim::experiments::{Cell, Experiment, Report, Result as CellResult, Scale};
 use muster_swim::sim::scenario::{Outcome, RunOptions, Summary};
 use serde::Serialize;
 
@@ -9,8 +9,8 @@ use super::pool::{self, Job};
 use super::results::{Column, Results};
 use super::{SimulateError, svg, threads};
 use crate::cli::Failure;
-use crate::cli::output::{Format, say_json, say_lines};
-use crate::cli::table::{self, Look, Table, Tone};
+use crate::cli::output::{Format, print_json, print_lines};
+use crate::cli::table::{self, Style, Table, Tone};
 
 /// The seed of the first run. Later runs use consecutive seeds.
 const FIRST_SEED: u64 = 1;
@@ -40,7 +40,9 @@ pub(super) fn run(args: &SimulateArgs, experiment: &Experiment) -> Result<(), Fa
         draw(path, &cells, &outcomes)?;
     }
     let pairs = cells.iter().zip(&outcomes);
-    let results: Vec<Ran<'_>> = pairs.map(|(cell, outcome)| Ran { cell, outcome }).collect();
+    let results: Vec<CellResult<'_>> = pairs
+        .map(|(cell, outcome)| CellResult { cell, outcome })
+        .collect();
     print(args.output, &experiment.report(&results))
 }
 
@@ -132,7 +134,7 @@ fn print(format: Format, report: &Report) -> Result<(), Failure> {
             (row.label.clone(), row.cells.clone())
         };
         let rows: Vec<(String, Vec<String>)> = report.rows.iter().map(row).collect();
-        return say_json(&Document {
+        return print_json(&Document {
             title: &report.title,
             columns: &report.columns,
             rows: rows
@@ -151,8 +153,8 @@ fn print(format: Format, report: &Report) -> Result<(), Failure> {
         table.row(std::iter::once(label).chain(cells));
     }
     let mut lines = vec![report.title.clone(), String::new()];
-    lines.extend(table.lines(Look::of_stdout()));
+    lines.extend(table.lines(Style::of_stdout()));
     lines.push(String::new());
     lines.extend(report.notes.iter().cloned());
-    say_lines(&lines)
+    print_lines(&lines)
 }

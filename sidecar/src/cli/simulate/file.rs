@@ -99,7 +99,7 @@ pub(super) fn parse(path: &Path, text: &str, problems: &mut Vec<Problem>) -> Dra
     let mut draft = Draft::default();
     let mut fields = Fields::new(&table);
     draft.top_level(&mut reader, &mut fields);
-    reader.no_more(&fields);
+    reader.reject_unknown_keys(&fields);
     draft.origins = reader.origins;
     draft
 }
@@ -120,7 +120,7 @@ impl Draft {
         self.about = reader.text(fields, "about");
         self.members = reader.count(fields, "members", "an integer of at least 1");
         self.duration = reader.duration(fields, "duration");
-        self.end_when_agreed = reader.truth(fields, "end_when_agreed");
+        self.end_when_agreed = reader.boolean(fields, "end_when_agreed");
         let expected = "a duration such as \"2m\", or false to disable the check";
         self.agree_within = reader.get(fields, "agree_within", expected, |value| {
             let is_off = value.as_bool() == Some(false);
@@ -195,12 +195,12 @@ fn start(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> StartDraft {
     let expected = "a table with within and quiet, or false";
     let given = fields.value("settle").map(|value| value.get_ref());
     let settle = if given.and_then(DeValue::as_bool) == Some(false) {
-        reader.truth(fields, "settle").map(|_| None)
+        reader.boolean(fields, "settle").map(|_| None)
     } else {
         let table = reader.table(fields, "settle", expected);
         table.map(|mut table| Some(settle(reader, &mut table)))
     };
-    reader.no_more(fields);
+    reader.reject_unknown_keys(fields);
     StartDraft {
         head_start,
         spacing,
@@ -213,7 +213,7 @@ fn settle(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> SettleDraft {
         within: reader.duration(fields, "within"),
         quiet: reader.duration(fields, "quiet"),
     };
-    reader.no_more(fields);
+    reader.reject_unknown_keys(fields);
     draft
 }
 
@@ -238,7 +238,7 @@ fn network(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> NetworkDraft {
             .and_then(|mut table| bandwidth(reader, &mut table)),
         mtu: reader.count(fields, "mtu", "68 to 65535 bytes"),
     };
-    reader.no_more(fields);
+    reader.reject_unknown_keys(fields);
     draft
 }
 
@@ -257,7 +257,7 @@ fn latency(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Latency> 
         let value = reader.duration(&mut table, key);
         table.has(key).then_some(value)
     });
-    reader.no_more(&table);
+    reader.reject_unknown_keys(&table);
     match given {
         [Some(min), None, None, None, Some(max)] => Some(Latency::Uniform(min?..max?)),
         [Some(min), Some(median), Some(p90), Some(p99), Some(max)] => {
@@ -288,13 +288,13 @@ fn burst(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Burst> {
     let loss = reader.probability(fields, "loss");
     let lasts = reader.duration(fields, "lasts");
     let every = reader.duration(fields, "every");
-    reader.no_more(fields);
+    reader.reject_unknown_keys(fields);
     for (key, example) in [
         ("loss", "\"80%\""),
         ("lasts", "\"1s\""),
         ("every", "\"10s\""),
     ] {
-        reader.unless_given(fields, "burst", key, example);
+        reader.require(fields, "burst", key, example);
     }
     Some(Burst {
         loss: loss?,
@@ -306,9 +306,9 @@ fn burst(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Burst> {
 fn bandwidth(reader: &mut Reader<'_>, fields: &mut Fields<'_>) -> Option<Bandwidth> {
     let bytes_per_s = reader.count(fields, "bytes_per_s", "1000 to 100000000000 bytes");
     let queue_bytes = reader.count(fields, "queue_bytes", "1500 to 1073741824 bytes");
-    reader.no_more(fields);
+    reader.reject_unknown_keys(fields);
     for (key, example) in [("bytes_per_s", "12_500_000"), ("queue_bytes", "65_536")] {
-        reader.unless_given(fields, "bandwidth", key, example);
+        reader.require(fields, "bandwidth", key, example);
     }
     Some(Bandwidth {
         bytes_per_s: bytes_per_s?,

@@ -15,14 +15,14 @@ use muster_swim::sim::scenario::{Fate, Outcome, Scenario, Spread, Summary};
 use serde::Serialize;
 
 use super::results::{Column, Results};
-use super::table::many_quantile;
+use super::table::p999;
 use crate::cli::Failure;
-use crate::cli::output::say_json;
+use crate::cli::output::print_json;
 use crate::settings;
 
 /// Writes the document to standard output.
-pub(super) fn print_json(results: &Results<'_>) -> Result<(), Failure> {
-    say_json(&Document::of(results))
+pub(super) fn print(results: &Results<'_>) -> Result<(), Failure> {
+    print_json(&Document::of(results))
 }
 
 #[derive(Serialize)]
@@ -218,7 +218,7 @@ impl Times {
         Times {
             median: spread.median().map(millis),
             p99: spread.quantile(0.99).map(millis),
-            p999: many_quantile(spread).map(millis),
+            p999: p999(spread).map(millis),
             worst: spread.worst().map(millis),
             count: spread.count(),
         }

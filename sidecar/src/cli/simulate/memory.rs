@@ -22,11 +22,11 @@ const BYTES_PER_WATCHED_PAIR: u64 = 850;
 
 /// The largest run with those checks. In a larger one they would use three times as much memory as
 /// everything else.
-const WATCHED: u64 = 1000;
+const MAX_WATCHED_MEMBERS: u64 = 1000;
 
 /// The members of a formed cluster share one table, and each stores only its differences. These fit
 /// into [`BYTES_PER_MEMBER`] up to this number of faulty members and this duration.
-const SHARED: (usize, Duration) = (30, Duration::from_secs(600));
+const SHARED_TABLE_LIMITS: (usize, Duration) = (30, Duration::from_secs(600));
 
 /// The properties of a run that determine its memory use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,13 +49,13 @@ impl Size {
             latency: scenario.network.latency.clone(),
             ..Faults::default()
         };
-        let hurt = scenario
+        let faulty = scenario
             .steps
             .iter()
             .map(changed_by)
             .fold(0, usize::saturating_add);
-        let (most, longest) = SHARED;
-        let is_calm = scenario.network == only_delays && hurt <= most;
+        let (most, longest) = SHARED_TABLE_LIMITS;
+        let is_calm = scenario.network == only_delays && faulty <= most;
         Size {
             members: scenario.members_in_the_end(),
             shares_tables: formed && is_calm && scenario.duration <= longest,
@@ -119,14 +119,14 @@ fn fitting_into(bytes: u64, size: Size) -> Fitting {
 
 /// Whether a run of this size checks each node's state against its own events.
 pub(super) fn is_watched(members: usize) -> bool {
-    members as u64 <= WATCHED
+    members as u64 <= MAX_WATCHED_MEMBERS
 }
 
 /// The peak memory use of a run, in bytes. It is monotonic in `members`.
 fn run_bytes(members: u64) -> u64 {
     let pairs = members.saturating_mul(members);
     let tables = pairs.saturating_mul(BYTES_PER_PAIR);
-    let watched = members.min(WATCHED).pow(2) * BYTES_PER_WATCHED_PAIR;
+    let watched = members.min(MAX_WATCHED_MEMBERS).pow(2) * BYTES_PER_WATCHED_PAIR;
     let single = members.saturating_mul(BYTES_PER_MEMBER);
     tables.saturating_add(single).saturating_add(watched)
 }
@@ -140,13 +140,13 @@ fn free(root: &Path) -> Option<u64> {
         kibibytes.checked_mul(1024)
     });
     let groups = fs::read_to_string(root.join("proc/self/cgroup")).unwrap_or_default();
-    let groups = groups.lines().flat_map(|line| group_rooms(root, line));
+    let groups = groups.lines().flat_map(|line| cgroup_headrooms(root, line));
     machine.into_iter().chain(groups).min()
 }
 
 /// The remaining memory in a cgroup and in each of its ancestors. `line` is a line of
 /// `/proc/self/cgroup`: `0::/path` (version 2) or `4:memory:/path` (version 1).
-fn group_rooms(root: &Path, line: &str) -> Vec<u64> {
+fn cgroup_headrooms(root: &Path, line: &str) -> Vec<u64> {
     let mut fields = line.splitn(3, ':').skip(1);
     let (Some(controllers), Some(path)) = (fields.next(), fields.next()) else {
         return Vec::new();
@@ -163,7 +163,7 @@ fn group_rooms(root: &Path, line: &str) -> Vec<u64> {
     let path = mount.join(path.trim_start_matches('/'));
     path.ancestors()
         .take_while(|folder| folder.starts_with(&mount))
-        .filter_map(|folder| files.room(folder))
+        .filter_map(|folder| files.headroom(folder))
         .collect()
 }
 
@@ -189,7 +189,7 @@ const VERSION_2: GroupFiles = GroupFiles {
 
 impl GroupFiles {
     /// The memory left under the cgroup's limit, or `None` if it has no limit.
-    fn room(&self, folder: &Path) -> Option<u64> {
+    fn headroom(&self, folder: &Path) -> Option<u64> {
         let number = |name| {
             let text = fs::read_to_string(folder.join(name)).ok()?;
             text.trim().parse::<u64>().ok()

@@ -28,13 +28,13 @@ use self::plan::{Plan, PlanError};
 use self::pool::{Job, PoolError};
 use self::results::{Column, Results};
 use super::Failure;
-use super::output::{Format, say_json, say_lines};
-use super::table::{Cell, Look, Table, Tone};
+use super::output::{Format, print_json, print_lines};
+use super::table::{Cell, Style, Table, Tone};
 
 pub(super) use self::args::SimulateArgs;
 
 /// The maximum number of violations that are listed individually.
-const TOLD: usize = 5;
+const MAX_LISTED_VIOLATIONS: usize = 5;
 
 /// An error of `muster simulate`.
 #[derive(Debug, thiserror::Error)]
@@ -73,7 +73,7 @@ impl SimulateError {
             | SimulateError::Row(..)
             | SimulateError::Pool(PoolError::Scenario(_)) => 2,
             SimulateError::Violated(_)
-            | SimulateError::Pool(PoolError::BrokeOff { .. } | PoolError::Thread(_)) => 1,
+            | SimulateError::Pool(PoolError::Panicked { .. } | PoolError::Thread(_)) => 1,
         }
     }
 }
@@ -131,9 +131,9 @@ fn run_many(args: &SimulateArgs, plan: &Plan) -> Result<(), Failure> {
     let outcomes = outcomes.map_err(SimulateError::Pool)?;
     let columns: Vec<&[Outcome]> = outcomes.chunks(seeds.len()).collect();
     let summaries: Vec<Summary> = columns.iter().copied().map(Summary::of).collect();
-    let ran = summaries.iter().zip(columns);
-    let printed = show(args, plan, &seeds, ran, &[]);
-    end(args, plan.scenario.duration, printed, &summaries)
+    let results_by_column = summaries.iter().zip(columns);
+    let printed = show(args, plan, &seeds, results_by_column, &[]);
+    final_result(args, plan.scenario.duration, printed, &summaries)
 }
 
 fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure> {
@@ -141,10 +141,10 @@ fn replay_one(args: &SimulateArgs, plan: &Plan, seed: u64) -> Result<(), Failure
     let replay = replay.map_err(|error| SimulateError::Pool(error.into()))?;
     let outcomes = std::slice::from_ref(&replay.outcome);
     let summaries = [Summary::of(outcomes)];
-    let story = replay.lines(&plan.scenario, Look::of_stdout());
-    let ran = [(&summaries[0], outcomes)].into_iter();
-    let printed = show(args, plan, &[seed], ran, &story);
-    end(args, plan.scenario.duration, printed, &summaries)
+    let timeline = replay.lines(&plan.scenario, Style::of_stdout());
+    let results_by_column = [(&summaries[0], outcomes)].into_iter();
+    let printed = show(args, plan, &[seed], results_by_column, &timeline);
+    final_result(args, plan.scenario.duration, printed, &summaries)
 }
 
 /// Describes one run. Only the first run records the series that the SVG report plots.
@@ -173,8 +173,8 @@ fn show<'a>(
     args: &SimulateArgs,
     plan: &'a Plan,
     seeds: &[u64],
-    ran: impl Iterator<Item = (&'a Summary, &'a [Outcome])>,
-    story: &[String],
+    results_by_column: impl Iterator<Item = (&'a Summary, &'a [Outcome])>,
+    timeline: &[String],
 ) -> Result<(), Failure> {
     let compared = plan
         .compared
@@ -182,7 +182,7 @@ fn show<'a>(
         .map(|(name, scenario)| (name, scenario));
     let names = std::iter::once((&plan.name, &plan.scenario)).chain(compared);
     let columns: Vec<Column<'_>> = names
-        .zip(ran)
+        .zip(results_by_column)
         .map(|((name, scenario), (summary, outcomes))| Column {
             name,
             config: &scenario.config,
@@ -200,16 +200,16 @@ fn show<'a>(
         svg::write_svg(path, &results)?;
     }
     match args.output {
-        Format::Json => json::print_json(&results),
+        Format::Json => json::print(&results),
         Format::Table => {
             table::print_table(&results)?;
-            say_lines(story)
+            print_lines(timeline)
         }
     }
 }
 
 /// Returns the command's result. A violation is an error even if standard output was closed.
-fn end(
+fn final_result(
     args: &SimulateArgs,
     duration: Duration,
     printed: Result<(), Failure>,
@@ -217,13 +217,13 @@ fn end(
 ) -> Result<(), Failure> {
     let others = args.compare.as_deref();
     let columns = [None, others].into_iter().zip(summaries);
-    let told: Vec<String> = columns
+    let messages: Vec<String> = columns
         .filter(|(_, summary)| summary.violated > 0)
         .map(|(compare, summary)| violated(args, duration, compare, summary))
         .collect();
     match printed {
-        Ok(()) | Err(Failure::ReaderGone) if !told.is_empty() => {
-            Err(SimulateError::Violated(told.join("\n")).into())
+        Ok(()) | Err(Failure::ReaderGone) if !messages.is_empty() => {
+            Err(SimulateError::Violated(messages.join("\n")).into())
         }
         other => other,
     }
@@ -236,7 +236,7 @@ fn violated(
     summary: &Summary,
 ) -> String {
     let mut lines = Vec::new();
-    for (seed, violation) in summary.violations.iter().take(TOLD) {
+    for (seed, violation) in summary.violations.iter().take(MAX_LISTED_VIOLATIONS) {
         let seed = format!("seed {seed}: {}", described(violation));
         lines.push(seed);
     }
@@ -303,24 +303,24 @@ fn list(format: Format) -> Result<(), Failure> {
         members: None,
     });
     if format == Format::Json {
-        return say_json(&scenarios.chain(experiments).collect::<Vec<_>>());
+        return print_json(&scenarios.chain(experiments).collect::<Vec<_>>());
     }
-    let look = Look::of_stdout();
-    let mut lines = listing(["SCENARIO", "~WHAT HAPPENS"], scenarios, look);
+    let style = Style::of_stdout();
+    let mut lines = listing(["SCENARIO", "~WHAT HAPPENS"], scenarios, style);
     lines.push(String::new());
     let headings = ["EXPERIMENT", "~WHAT IT MEASURES"];
-    lines.extend(listing(headings, experiments, look));
+    lines.extend(listing(headings, experiments, style));
     lines.push(String::new());
     lines.push("Run one with `muster simulate crash`; see --help for more options.".to_owned());
-    say_lines(&lines)
+    print_lines(&lines)
 }
 
-fn listing(headings: [&str; 2], listed: impl Iterator<Item = Listed>, look: Look) -> Vec<String> {
+fn listing(headings: [&str; 2], listed: impl Iterator<Item = Listed>, style: Style) -> Vec<String> {
     let mut table = Table::new(&headings);
     for one in listed {
         table.row([Cell::new(one.name, Tone::Strong), Cell::plain(one.about)]);
     }
-    table.lines(look)
+    table.lines(style)
 }
 
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::settings::{
 };
 
 /// The default number of members.
-const MEMBERS: usize = 50;
+const DEFAULT_MEMBERS: usize = 50;
 
 /// A validated simulation.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub(in crate::cli) enum PlanError {
     #[error(
         "unknown scenario {word:?}{}; `muster simulate` lists the built-in ones, and the path of \
          a scenario file must contain a / or end in .toml",
-        likely(.nearest)
+        suggestion(.nearest)
     )]
     NoSuchScenario {
         word: String,
@@ -75,7 +75,7 @@ impl Plan {
             Source::BuiltIn(built_in) => Draft::of(built_in),
             Source::File(path) => file::read(path, &mut problems),
         };
-        let maker = Maker {
+        let builder = PlanBuilder {
             name: match &source {
                 Source::BuiltIn(built_in) => built_in.name.to_owned(),
                 Source::File(path) => stem(path),
@@ -83,7 +83,7 @@ impl Plan {
             draft,
             args,
         };
-        let plan = maker.plan(&mut problems);
+        let plan = builder.plan(&mut problems);
         // Sort by file, then by position in the file.
         problems.sort_by_cached_key(|problem| {
             let file = problem.file().map(Path::to_owned);
@@ -97,13 +97,13 @@ impl Plan {
     }
 }
 
-struct Maker<'a> {
+struct PlanBuilder<'a> {
     name: String,
     draft: Draft,
     args: &'a SimulateArgs,
 }
 
-impl Maker<'_> {
+impl PlanBuilder<'_> {
     fn plan(&self, problems: &mut Vec<Problem>) -> Plan {
         let own = &self.draft.settings;
         let flags = protocol_of_flags(&self.args.settings);
@@ -171,7 +171,10 @@ impl Maker<'_> {
     }
 
     fn members(&self) -> usize {
-        let usual = self.draft.extends.map_or(MEMBERS, |base| base.members);
+        let usual = self
+            .draft
+            .extends
+            .map_or(DEFAULT_MEMBERS, |base| base.members);
         self.args.members.or(self.draft.members).unwrap_or(usual)
     }
 
@@ -218,7 +221,11 @@ impl Maker<'_> {
         }
         let errors = scenario.check();
         let before = scenario.steps.len() - self.draft.steps.len();
-        problems.extend(errors.iter().filter_map(|error| self.told(error, before)));
+        problems.extend(
+            errors
+                .iter()
+                .filter_map(|error| self.to_problem(error, before)),
+        );
         let may_be_formed = scenario.start.settle.is_some();
         if self.args.formed && !may_be_formed {
             problems.push(Problem::Other {
@@ -249,7 +256,7 @@ impl Maker<'_> {
 
     /// Converts an error into a message with its location. The first `before` steps come from the
     /// built-in. Returns `None` if the error was already reported.
-    fn told(&self, error: &ScenarioError, before: usize) -> Option<Problem> {
+    fn to_problem(&self, error: &ScenarioError, before: usize) -> Option<Problem> {
         if error.field.starts_with("settings.") {
             return None;
         }
@@ -362,7 +369,7 @@ fn name_of(path: &Path) -> String {
     name.to_string_lossy().into_owned()
 }
 
-fn likely(nearest: &Option<&'static str>) -> String {
+fn suggestion(nearest: &Option<&'static str>) -> String {
     let hint = nearest.map(|name| format!(" (did you mean {name:?}?)"));
     hint.unwrap_or_default()
 }

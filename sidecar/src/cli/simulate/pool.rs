@@ -38,7 +38,7 @@ pub(in crate::cli) enum PoolError {
         "the run with seed {seed} panicked (see above), which is a bug in the simulator or the \
          protocol; add --replay {seed} to reproduce it"
     )]
-    BrokeOff { seed: u64 },
+    Panicked { seed: u64 },
     /// A thread could not be created.
     #[error("cannot start a thread for a run: {0}; try a smaller --jobs")]
     Thread(#[source] io::Error),
@@ -53,12 +53,12 @@ pub(super) fn run_all(
     title: &str,
 ) -> Result<Vec<Outcome>, PoolError> {
     let progress = Progress::on_terminal(title, jobs.len());
-    work_off(jobs, threads, &progress, |job| Ok(job.start()?))
+    run_jobs(jobs, threads, &progress, |job| Ok(job.start()?))
 }
 
 /// Work that is done in slices. Tests substitute their own for a [`Run`].
 trait Work {
-    type Made: Send;
+    type Output: Send;
 
     /// Does one slice. Returns false when the work is finished.
     fn advance(&mut self) -> bool;
@@ -67,11 +67,11 @@ trait Work {
     fn progress(&self) -> f64;
 
     /// Returns the result.
-    fn finish(self) -> Self::Made;
+    fn finish(self) -> Self::Output;
 }
 
 impl Work for Run {
-    type Made = Outcome;
+    type Output = Outcome;
 
     fn advance(&mut self) -> bool {
         Run::advance(self)
@@ -98,7 +98,7 @@ impl Numbered for Job<'_> {
 }
 
 /// The state that the worker threads share.
-struct Floor<'a, J, B> {
+struct Pool<'a, J, B> {
     jobs: &'a [J],
     begin: B,
     progress: &'a Progress,
@@ -108,32 +108,32 @@ struct Floor<'a, J, B> {
     stopped: AtomicBool,
 }
 
-fn work_off<J, W, B>(
+fn run_jobs<J, W, B>(
     jobs: &[J],
     threads: usize,
     progress: &Progress,
     begin: B,
-) -> Result<Vec<W::Made>, PoolError>
+) -> Result<Vec<W::Output>, PoolError>
 where
     J: Numbered + Sync,
     W: Work,
     B: Fn(&J) -> Result<W, PoolError> + Sync,
 {
-    let floor = Floor {
+    let pool = Pool {
         jobs,
         begin,
         progress,
         next: AtomicUsize::new(0),
         stopped: AtomicBool::new(false),
     };
-    let floor = &floor;
-    let mut made: Vec<(usize, W::Made)> = thread::scope(|scope| {
+    let pool = &pool;
+    let mut outputs: Vec<(usize, W::Output)> = thread::scope(|scope| {
         let workers: Vec<_> = (0..threads.clamp(1, jobs.len().max(1)))
-            .map(|_| thread::Builder::new().spawn_scoped(scope, || floor.work()))
+            .map(|_| thread::Builder::new().spawn_scoped(scope, || pool.work()))
             .collect();
         let mut all = Vec::new();
         for worker in workers {
-            let worker = worker.map_err(|error| floor.stop(PoolError::Thread(error)))?;
+            let worker = worker.map_err(|error| pool.stop(PoolError::Thread(error)))?;
             all.extend(
                 worker
                     .join()
@@ -142,50 +142,50 @@ where
         }
         Ok::<_, PoolError>(all)
     })?;
-    made.sort_by_key(|(index, _)| *index);
-    Ok(made.into_iter().map(|(_, made)| made).collect())
+    outputs.sort_by_key(|(index, _)| *index);
+    Ok(outputs.into_iter().map(|(_, outputs)| outputs).collect())
 }
 
-impl<J, W, B> Floor<'_, J, B>
+impl<J, W, B> Pool<'_, J, B>
 where
     J: Numbered + Sync,
     W: Work,
     B: Fn(&J) -> Result<W, PoolError> + Sync,
 {
     /// Runs jobs until none are left.
-    fn work(&self) -> Result<Vec<(usize, W::Made)>, PoolError> {
-        let mut made = Vec::new();
+    fn work(&self) -> Result<Vec<(usize, W::Output)>, PoolError> {
+        let mut outputs = Vec::new();
         while !self.stopped.load(Ordering::Relaxed) {
             let index = self.next.fetch_add(1, Ordering::Relaxed);
             let Some(job) = self.jobs.get(index) else {
                 break;
             };
             match self
-                .carry_out_apart(job)
+                .run_on_named_thread(job)
                 .map_err(|error| self.stop(error))?
             {
-                Some(outcome) => made.push((index, outcome)),
+                Some(outcome) => outputs.push((index, outcome)),
                 None => break,
             }
         }
-        Ok(made)
+        Ok(outputs)
     }
 
     /// Runs a job on its own thread, so that a panic message names the seed.
-    fn carry_out_apart(&self, job: &J) -> Result<Option<W::Made>, PoolError> {
+    fn run_on_named_thread(&self, job: &J) -> Result<Option<W::Output>, PoolError> {
         let seed = job.number();
         thread::scope(|scope| {
             thread::Builder::new()
                 .name(format!("seed {seed}"))
-                .spawn_scoped(scope, || self.carry_out(job))
+                .spawn_scoped(scope, || self.run_job(job))
                 .map_err(PoolError::Thread)?
                 .join()
-                .map_err(|_| PoolError::BrokeOff { seed })?
+                .map_err(|_| PoolError::Panicked { seed })?
         })
     }
 
     /// Runs a job. Returns `None` if it was stopped because another job failed.
-    fn carry_out(&self, job: &J) -> Result<Option<W::Made>, PoolError> {
+    fn run_job(&self, job: &J) -> Result<Option<W::Output>, PoolError> {
         let mut work = (self.begin)(job)?;
         let mut share = self.progress.share();
         while work.advance() {
@@ -194,9 +194,9 @@ where
             }
             share.reached(work.progress());
         }
-        let made = work.finish();
+        let outputs = work.finish();
         share.finished();
-        Ok(Some(made))
+        Ok(Some(outputs))
     }
 
     /// Tells the other workers to stop, and passes `error` through.

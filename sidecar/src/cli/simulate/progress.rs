@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
-use crate::cli::output::rough;
+use crate::cli::output::short_duration;
 use crate::cli::table::printable;
 
 /// The resolution of the bar, per run. In a run of minutes, one part takes some milliseconds.
@@ -77,7 +77,7 @@ fn style() -> ProgressStyle {
         .progress_chars("━╸ ")
         .with_key("gone", |state: &ProgressState, out: &mut dyn fmt::Write| {
             // A write error cannot be reported from here.
-            let _ = out.write_str(&rough(state.elapsed()));
+            let _ = out.write_str(&short_duration(state.elapsed()));
         })
         .with_key("left", |state: &ProgressState, out: &mut dyn fmt::Write| {
             let _ = out.write_str(&left(state.pos(), state.eta()));
@@ -89,7 +89,7 @@ fn left(position: u64, estimate: Duration) -> String {
     if position == 0 {
         "?".to_owned()
     } else {
-        rough(estimate)
+        short_duration(estimate)
     }
 }
 

@@ -10,17 +10,17 @@ use super::described;
 use super::pool::Job;
 use super::progress::Progress;
 use super::results::plural;
-use crate::cli::table::{Cell, Look, Tone};
+use crate::cli::table::{Cell, Style, Tone};
 use crate::settings::human;
 
 /// How many lines of the trace are shown after a violation.
 const TRACE_LINES: usize = 20;
 
 /// The maximum number of names listed for a fault that affects many members.
-const NAMED: usize = 4;
+const MAX_NAMES: usize = 4;
 
 /// The maximum number of timeline lines, and of repetitions of one step.
-const LINES: usize = 200;
+const MAX_LINES: usize = 200;
 
 /// The result of a replayed run.
 pub(super) struct Replay {
@@ -55,47 +55,52 @@ struct Line {
 
 impl Replay {
     /// The timeline, any violations with the end of the trace, and the trace hash.
-    pub(super) fn lines(&self, scenario: &Scenario, look: Look) -> Vec<String> {
-        let mut story = Vec::new();
+    pub(super) fn lines(&self, scenario: &Scenario, style: Style) -> Vec<String> {
+        let mut timeline = Vec::new();
         for (number, step) in scenario.steps.iter().enumerate() {
-            self.tell_step(number, step, &mut story);
+            self.add_step(number, step, &mut timeline);
         }
-        self.tell_fates(&mut story);
+        self.add_faults(&mut timeline);
         let end = match scenario.agree_within {
             Some(_) => "end of the measured phase; all faults are cleared",
             None => "end of the measured phase",
         };
-        story.push(Line::new(self.outcome.measured, end, Tone::Faint));
+        timeline.push(Line::new(self.outcome.measured, end, Tone::Faint));
         if let Some(after) = self.outcome.agreed_after {
             let text = format!("all members agree (+{})", seconds(after));
-            story.push(Line::new(self.outcome.measured + after, text, Tone::Good));
+            timeline.push(Line::new(self.outcome.measured + after, text, Tone::Good));
         }
-        story.sort_by_key(|line| line.at);
+        timeline.sort_by_key(|line| line.at);
         let heading = "Timeline, in seconds since the start of the measured phase";
         let mut lines = vec![
             String::new(),
-            look.paint(heading, Tone::Strong),
+            style.paint(heading, Tone::Strong),
             String::new(),
         ];
-        lines.extend(story.iter().take(LINES).map(|line| line.shown(look)));
-        if story.len() > LINES {
-            lines.push(format!("and {} more lines", story.len() - LINES));
+        lines.extend(
+            timeline
+                .iter()
+                .take(MAX_LINES)
+                .map(|line| line.shown(style)),
+        );
+        if timeline.len() > MAX_LINES {
+            lines.push(format!("and {} more lines", timeline.len() - MAX_LINES));
         }
         for violation in &self.outcome.violations {
             let text = format!("violated: {}", described(violation));
-            lines.push(look.line(&[Cell::new(text, Tone::Bad)]));
+            lines.push(style.line(&[Cell::new(text, Tone::Bad)]));
         }
         if !self.outcome.violations.is_empty() {
             let heading = "The last lines of the trace, timed from the start of the first member";
             lines.extend([
                 String::new(),
-                look.paint(heading, Tone::Strong),
+                style.paint(heading, Tone::Strong),
                 String::new(),
             ]);
             let shown = self
                 .trace
                 .iter()
-                .map(|line| look.line(&[Cell::plain(line)]));
+                .map(|line| style.line(&[Cell::plain(line)]));
             lines.extend(shown);
         }
         lines.push(String::new());
@@ -106,26 +111,28 @@ impl Replay {
         lines
     }
 
-    fn tell_step(&self, number: usize, step: &Step, story: &mut Vec<Line>) {
+    fn add_step(&self, number: usize, step: &Step, timeline: &mut Vec<Line>) {
         let end = self.outcome.measured;
-        let most = step.times.map_or(LINES, |times| LINES.min(times as usize));
+        let most = step
+            .times
+            .map_or(MAX_LINES, |times| MAX_LINES.min(times as usize));
         let most = if step.every.is_none() { 1 } else { most };
         let every = step.every.unwrap_or(Duration::ZERO);
         let starts = (0..most as u32).map(|time| step.at + every.saturating_mul(time));
         for at in starts.take_while(|at| *at <= end) {
-            let text = format!("step {}: {}", number + 1, step_in_words(step));
-            story.push(Line::new(at, text, Tone::Strong));
+            let text = format!("step {}: {}", number + 1, describe_step(step));
+            timeline.push(Line::new(at, text, Tone::Strong));
             let over = step.lasts.map(|lasts| at.saturating_add(lasts));
             if let Some(over) = over.filter(|over| *over <= end && step.spacing.is_zero()) {
                 let text = format!("step {}: {} ends", number + 1, step.what.as_str());
-                story.push(Line::new(over, text, Tone::Faint));
+                timeline.push(Line::new(over, text, Tone::Faint));
             }
         }
     }
 
     /// Adds the faults and their detection. Members with the same fault at the same time share a
     /// line.
-    fn tell_fates(&self, story: &mut Vec<Line>) {
+    fn add_faults(&self, timeline: &mut Vec<Line>) {
         let mut groups: BTreeMap<(Duration, &str), Vec<&Fate>> = BTreeMap::new();
         for fate in &self.outcome.fates {
             groups
@@ -142,7 +149,7 @@ impl Replay {
                 ""
             };
             let text = format!("{fault} at {who}{never}");
-            story.push(Line::new(onset, text, Tone::Warning));
+            timeline.push(Line::new(onset, text, Tone::Warning));
             if let Some(first) = noticed {
                 let text = match fates.len() {
                     1 => format!("first detection of {who} (+{})", seconds(first)),
@@ -151,7 +158,7 @@ impl Replay {
                         seconds(first)
                     ),
                 };
-                story.push(Line::new(onset + first, text, Tone::Plain));
+                timeline.push(Line::new(onset + first, text, Tone::Plain));
             }
             let everywhere: Vec<Duration> =
                 fates.iter().filter_map(|fate| fate.everywhere).collect();
@@ -168,7 +175,7 @@ impl Replay {
                         )
                     }
                 };
-                story.push(Line::new(onset + *last, text, Tone::Plain));
+                timeline.push(Line::new(onset + *last, text, Tone::Plain));
             }
         }
     }
@@ -180,14 +187,18 @@ impl Line {
         Line { at, text, tone }
     }
 
-    fn shown(&self, look: Look) -> String {
+    fn shown(&self, style: Style) -> String {
         let at = Cell::new(format!("{:>9.3}  ", self.at.as_secs_f64()), Tone::Faint);
-        look.line(&[at, Cell::new(&self.text, self.tone)])
+        style.line(&[at, Cell::new(&self.text, self.tone)])
     }
 }
 
 fn names(fates: &[&Fate]) -> String {
-    let named: Vec<&str> = fates.iter().take(NAMED).map(|fate| &*fate.name).collect();
+    let named: Vec<&str> = fates
+        .iter()
+        .take(MAX_NAMES)
+        .map(|fate| &*fate.name)
+        .collect();
     match fates.len().saturating_sub(named.len()) {
         0 => named.join(", "),
         more => format!("{} and {more} more", named.join(", ")),
@@ -195,8 +206,8 @@ fn names(fates: &[&Fate]) -> String {
 }
 
 /// Describes a step, such as `crash of 3 members, one every 5s, for 10s`.
-fn step_in_words(step: &Step) -> String {
-    let whom = whom_in_words(&step.whom);
+fn describe_step(step: &Step) -> String {
+    let whom = describe_whom(&step.whom);
     let mut text = match &step.what {
         Fault::Network(_) => "the network changes".to_owned(),
         Fault::Starve(late) => format!("starve {whom} by up to {}", human(*late)),
@@ -207,16 +218,16 @@ fn step_in_words(step: &Step) -> String {
         ),
         Fault::Partition => format!("partition between {whom} and the rest"),
         Fault::Cut(Whom::All) => format!("no traffic from {whom} to any member"),
-        Fault::Cut(others) => format!("no traffic from {whom} to {}", whom_in_words(others)),
+        Fault::Cut(others) => format!("no traffic from {whom} to {}", describe_whom(others)),
         Fault::PartialPartition(Whom::All) => format!("no traffic between {whom} and any member"),
         Fault::PartialPartition(others) => {
-            format!("no traffic between {whom} and {}", whom_in_words(others))
+            format!("no traffic between {whom} and {}", describe_whom(others))
         }
         Fault::ResetStreams => format!("the streams of {whom} are reset"),
         Fault::ClockRate(ppm) => {
             let percent = f64::from(ppm.abs()) / 10_000.0;
-            let way = if *ppm < 0 { "slow" } else { "fast" };
-            format!("the clocks of {whom} run {percent}% {way}")
+            let direction = if *ppm < 0 { "slow" } else { "fast" };
+            format!("the clocks of {whom} run {percent}% {direction}")
         }
         Fault::ClockJump(ClockJump::Ahead(by)) => {
             format!("the wall clocks of {whom} jump {} ahead", human(*by))
@@ -242,7 +253,7 @@ fn step_in_words(step: &Step) -> String {
     text
 }
 
-fn whom_in_words(whom: &Whom) -> String {
+fn describe_whom(whom: &Whom) -> String {
     match whom {
         Whom::All => "all members".to_owned(),
         Whom::Named(names) => names.join(", "),

@@ -14,9 +14,9 @@ mod panels;
 
 /// Checks that [`write_svg`] will be able to write to `path`. Call this before the runs.
 pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
-    let checked = match place_of(path) {
-        Place::Beside(target) => temporary_beside(&target).map(drop),
-        Place::Into => fs::OpenOptions::new().write(true).open(path).map(drop),
+    let checked = match write_mode(path) {
+        WriteMode::Rename(target) => temporary_beside(&target).map(drop),
+        WriteMode::Direct => fs::OpenOptions::new().write(true).open(path).map(drop),
     };
     checked.map_err(|error| cannot_write(path, &error))
 }
@@ -25,26 +25,26 @@ pub(super) fn check_writable(path: &Path) -> Result<(), Failure> {
 pub(super) fn write_svg(path: &Path, results: &Results<'_>) -> Result<(), Failure> {
     let svg = page::draw(results)
         .map_err(|error| Failure::Message(format!("cannot draw the report: {error}")))?;
-    let written = match place_of(path) {
-        Place::Beside(target) => replace(&target, &svg),
-        Place::Into => fs::write(path, &svg),
+    let written = match write_mode(path) {
+        WriteMode::Rename(target) => replace(&target, &svg),
+        WriteMode::Direct => fs::write(path, &svg),
     };
     written.map_err(|error| cannot_write(path, &error))
 }
 
 /// How to write to a path.
-enum Place {
+enum WriteMode {
     /// Write a temporary file and rename it to this path, which has symbolic links resolved.
-    Beside(PathBuf),
+    Rename(PathBuf),
     /// Write directly, because the path is a device or a pipe that must not be replaced.
-    Into,
+    Direct,
 }
 
-fn place_of(path: &Path) -> Place {
+fn write_mode(path: &Path) -> WriteMode {
     match fs::metadata(path) {
-        Ok(found) if !found.is_file() && !found.is_dir() => Place::Into,
-        Ok(_) => Place::Beside(path.canonicalize().unwrap_or_else(|_| path.to_owned())),
-        Err(_) => Place::Beside(path.to_owned()),
+        Ok(found) if !found.is_file() && !found.is_dir() => WriteMode::Direct,
+        Ok(_) => WriteMode::Rename(path.canonicalize().unwrap_or_else(|_| path.to_owned())),
+        Err(_) => WriteMode::Rename(path.to_owned()),
     }
 }
 
@@ -61,10 +61,10 @@ fn temporary_beside(path: &Path) -> io::Result<NamedTempFile> {
         return Err(io::ErrorKind::IsADirectory.into());
     }
     let folder = path.parent().filter(|folder| *folder != Path::new(""));
-    let rights = std::os::unix::fs::PermissionsExt::from_mode(0o666);
+    let permissions = std::os::unix::fs::PermissionsExt::from_mode(0o666);
     tempfile::Builder::new()
         .prefix(".muster-report-")
-        .permissions(rights)
+        .permissions(permissions)
         .tempfile_in(folder.unwrap_or(Path::new(".")))
 }
 

@@ -6,13 +6,13 @@ use std::time::Duration;
 use muster_swim::sim::scenario::{Spread, Summary};
 
 use crate::cli::Failure;
-use crate::cli::output::say_lines;
-use crate::cli::table::{Cell, Look, Table, Tone, shorten};
+use crate::cli::output::print_lines;
+use crate::cli::table::{Cell, Style, Table, Tone, shorten};
 
 use super::results::Results;
 
 /// The number of samples from which the 99.9th percentile is meaningful.
-const MANY: usize = 1000;
+const P999_SAMPLES: usize = 1000;
 
 /// Column names are truncated to this width, so that two columns and a ratio fit into 80
 /// characters.
@@ -20,16 +20,16 @@ const NAME_WIDTH: usize = 12;
 
 /// Writes the table to standard output.
 pub(super) fn print_table(results: &Results<'_>) -> Result<(), Failure> {
-    say_lines(&lines(results, Look::of_stdout()))
+    print_lines(&lines(results, Style::of_stdout()))
 }
 
 /// The 99.9th percentile, if there are enough samples.
-pub(super) fn many_quantile(spread: &Spread) -> Option<Duration> {
-    let many = spread.count() >= MANY;
+pub(super) fn p999(spread: &Spread) -> Option<Duration> {
+    let many = spread.count() >= P999_SAMPLES;
     many.then(|| spread.quantile(0.999)).flatten()
 }
 
-fn lines(results: &Results<'_>, look: Look) -> Vec<String> {
+fn lines(results: &Results<'_>, style: Style) -> Vec<String> {
     let compared = results.columns.len() == 2;
     let mut headings = vec![String::new()];
     headings.extend(column_names(results).map(|name| format!(">{name}")));
@@ -52,13 +52,13 @@ fn lines(results: &Results<'_>, look: Look) -> Vec<String> {
             table.row(row.cells(&numbers, compared));
         }
     }
-    let title = look.paint(
-        &shorten(&results.title(), look.width.unwrap_or(usize::MAX)),
+    let title = style.paint(
+        &shorten(&results.title(), style.width.unwrap_or(usize::MAX)),
         Tone::Strong,
     );
     [title, String::new()]
         .into_iter()
-        .chain(table.lines(look))
+        .chain(table.lines(style))
         .collect()
 }
 
@@ -84,7 +84,7 @@ struct Row {
     number: fn(&Summary) -> Option<f64>,
     decimals: usize,
     /// Whether a value above 0 is highlighted as a problem.
-    wrong: bool,
+    expect_zero: bool,
     /// Whether the row is omitted if no column has data.
     only_if_known: bool,
 }
@@ -95,7 +95,7 @@ impl Row {
             label,
             number,
             decimals,
-            wrong: false,
+            expect_zero: false,
             only_if_known: false,
         }
     }
@@ -111,9 +111,9 @@ impl Row {
     }
 
     /// A count that should be 0.
-    const fn wrong(label: &'static str, number: fn(&Summary) -> Option<f64>) -> Row {
+    const fn expect_zero(label: &'static str, number: fn(&Summary) -> Option<f64>) -> Row {
         Row {
-            wrong: true,
+            expect_zero: true,
             ..Row::count(label, number)
         }
     }
@@ -131,7 +131,7 @@ impl Row {
         for number in numbers {
             let tone = match number {
                 None => Tone::Faint,
-                Some(number) if self.wrong && *number > 0.0 => Tone::Bad,
+                Some(number) if self.expect_zero && *number > 0.0 => Tone::Bad,
                 Some(_) => Tone::Plain,
             };
             cells.push(Cell::new(shown(*number, self.decimals), tone));
@@ -168,14 +168,14 @@ fn of_runs(summary: &Summary, number: impl Into<f64>) -> Option<f64> {
 }
 
 /// Returns `number`, or `None` if no member had a fault.
-fn of_hurt(summary: &Summary, number: impl Into<f64>) -> Option<f64> {
+fn of_faulty(summary: &Summary, number: impl Into<f64>) -> Option<f64> {
     (summary.hurt > 0).then(|| number.into())
 }
 
 const GROUPS: &[(&str, &[Row])] = &[
     ("Startup", START),
     ("Detection of faults, from their onset", DETECTION),
-    ("False positives, total of all runs", MISTAKES),
+    ("False positives, total of all runs", FALSE_POSITIVES),
     ("Cost", COST),
     ("Membership changes seen by one member", VIEWS),
     ("At the end", END),
@@ -197,18 +197,16 @@ const START: &[Row] = &[
 const DETECTION: &[Row] = &[
     Row::count("member faults", |s| of_runs(s, s.hurt as f64)),
     Row::count("detected by at least one member", |s| {
-        of_hurt(s, s.first.count() as f64)
+        of_faulty(s, s.first.count() as f64)
     }),
     Row::count("detected by every member", |s| {
-        of_hurt(s, s.everywhere.count() as f64)
+        of_faulty(s, s.everywhere.count() as f64)
     }),
     Row::time("first member, median (s)", |s| seconds(s.first.median())),
     Row::time("first member, 99 % (s)", |s| {
         seconds(s.first.quantile(0.99))
     }),
-    Row::rare("first member, 99.9 % (s)", |s| {
-        seconds(many_quantile(&s.first))
-    }),
+    Row::rare("first member, 99.9 % (s)", |s| seconds(p999(&s.first))),
     Row::time("first member, worst (s)", |s| seconds(s.first.worst())),
     Row::time("every member, median (s)", |s| {
         seconds(s.everywhere.median())
@@ -216,15 +214,13 @@ const DETECTION: &[Row] = &[
     Row::time("every member, 99 % (s)", |s| {
         seconds(s.everywhere.quantile(0.99))
     }),
-    Row::rare("every member, 99.9 % (s)", |s| {
-        seconds(many_quantile(&s.everywhere))
-    }),
+    Row::rare("every member, 99.9 % (s)", |s| seconds(p999(&s.everywhere))),
     Row::time("every member, worst (s)", |s| seconds(s.everywhere.worst())),
 ];
 
-const MISTAKES: &[Row] = &[
-    Row::wrong("false deaths", |s| of_runs(s, s.false_deaths as f64)),
-    Row::wrong("false deaths reported by healthy members", |s| {
+const FALSE_POSITIVES: &[Row] = &[
+    Row::expect_zero("false deaths", |s| of_runs(s, s.false_deaths as f64)),
+    Row::expect_zero("false deaths reported by healthy members", |s| {
         of_runs(s, s.false_deaths_at_healthy as f64)
     }),
     Row::count("false suspicions", |s| {
@@ -237,7 +233,7 @@ const MISTAKES: &[Row] = &[
         of_runs(s, s.deaths_of_hurt as f64)
     }),
     Row::count("deaths of one faulty member, most", |s| {
-        of_hurt(s, s.deaths_worst)
+        of_faulty(s, s.deaths_worst)
     }),
 ];
 
@@ -281,13 +277,13 @@ const END: &[Row] = &[
     Row::time("time to agree after faults, worst (s)", |s| {
         seconds(s.agreed_after.worst())
     }),
-    Row::wrong("runs that ended without agreement", |s| {
+    Row::expect_zero("runs that ended without agreement", |s| {
         of_runs(s, s.disagreeing as f64)
     }),
     Row::count("runs that ended without quorum", |s| {
         of_runs(s, s.without_quorum as f64)
     }),
-    Row::wrong("violations of what must hold", |s| {
+    Row::expect_zero("violations of what must hold", |s| {
         of_runs(s, s.violated as f64)
     }),
 ];

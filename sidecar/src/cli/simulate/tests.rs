@@ -34,8 +34,9 @@ fn summary(violations: usize) -> Summary {
 const MINUTE: Duration = Duration::from_secs(60);
 
 #[test]
-fn violations_are_told_with_their_seeds_and_how_to_see_the_first_again() {
-    let failure = end(&args("crash -n 5"), MINUTE, Ok(()), &[summary(7)]).expect_err("seven");
+fn violations_list_their_seeds_and_a_replay_command() {
+    let failure =
+        final_result(&args("crash -n 5"), MINUTE, Ok(()), &[summary(7)]).expect_err("seven");
     assert_eq!(
         failure.to_string(),
         "7 violations of safety or liveness properties:\n  \
@@ -50,7 +51,7 @@ fn violations_are_told_with_their_seeds_and_how_to_see_the_first_again() {
          to replay the first: muster simulate crash --members=5 --replay=1"
     );
     let args = args("crash --rings 2 --compare b.toml");
-    let failure = end(&args, MINUTE, Ok(()), &[summary(0), summary(1)]).expect_err("one");
+    let failure = final_result(&args, MINUTE, Ok(()), &[summary(0), summary(1)]).expect_err("one");
     assert_eq!(
         failure.to_string(),
         "1 violation of safety or liveness properties with the settings of b.toml:\n  \
@@ -63,21 +64,22 @@ fn violations_are_told_with_their_seeds_and_how_to_see_the_first_again() {
 }
 
 #[test]
-fn a_violation_counts_also_when_nobody_reads_the_table() {
+fn violation_fails_even_if_stdout_is_closed() {
     let args = args("crash --replay 1");
-    let failure = end(&args, MINUTE, Err(Failure::ReaderGone), &[summary(1)]).expect_err("one");
+    let failure =
+        final_result(&args, MINUTE, Err(Failure::ReaderGone), &[summary(1)]).expect_err("one");
     assert!(matches!(
         failure,
         Failure::Simulate(SimulateError::Violated(_))
     ));
-    let failure = end(&args, MINUTE, Err(Failure::ReaderGone), &[summary(0)])
+    let failure = final_result(&args, MINUTE, Err(Failure::ReaderGone), &[summary(0)])
         .expect_err("the error is passed through");
     assert!(matches!(failure, Failure::ReaderGone));
-    assert!(end(&args, MINUTE, Ok(()), &[summary(0)]).is_ok());
+    assert!(final_result(&args, MINUTE, Ok(()), &[summary(0)]).is_ok());
 }
 
 #[test]
-fn the_exit_status_tells_usage_from_violation() {
+fn exit_status_distinguishes_usage_errors_from_violations() {
     let refused = ScenarioError {
         field: "members".to_owned(),
         given: "0".to_owned(),
@@ -87,7 +89,7 @@ fn the_exit_status_tells_usage_from_violation() {
         (SimulateError::NoScenario, 2),
         (SimulateError::Plan(PlanError::Refused(Vec::new())), 2),
         (SimulateError::Pool(PoolError::Scenario(refused)), 2),
-        (SimulateError::Pool(PoolError::BrokeOff { seed: 1 }), 1),
+        (SimulateError::Pool(PoolError::Panicked { seed: 1 }), 1),
         (SimulateError::Violated(String::new()), 1),
     ] {
         assert_eq!(error.exit_code(), code, "{error:?}");

@@ -1,5 +1,5 @@
-use super::card;
-use crate::cli::table::Look;
+use super::status_lines;
+use crate::cli::table::Style;
 use crate::shapes::Status;
 
 const STATUS: &str = r#"{"name":"n1","addr":"127.0.0.1:7946","instance":17,"incarnation":2,"cluster":"dev",
@@ -18,9 +18,9 @@ fn status() -> Status {
 }
 
 #[test]
-fn the_card_says_who_it_is_and_how_it_fares() {
+fn status_shows_identity_quorum_and_counters() {
     assert_eq!(
-        card(&status(), Look::PLAIN),
+        status_lines(&status(), Style::PLAIN),
         [
             "n1 at 127.0.0.1:7946 in cluster dev",
             "  phase       member, voter",
@@ -43,7 +43,7 @@ fn the_card_says_who_it_is_and_how_it_fares() {
 }
 
 #[test]
-fn before_anything_was_agreed_the_card_says_so() {
+fn forming_cluster_shows_no_coordinator_and_no_view() {
     let forming = Status {
         quorum: "forming".into(),
         voters: Vec::new(),
@@ -53,7 +53,7 @@ fn before_anything_was_agreed_the_card_says_so() {
         epoch: 0,
         ..status()
     };
-    let lines = card(&forming, Look::PLAIN);
+    let lines = status_lines(&forming, Style::PLAIN);
     assert_eq!(
         lines[2..5],
         [
@@ -65,7 +65,7 @@ fn before_anything_was_agreed_the_card_says_so() {
 }
 
 #[test]
-fn what_is_wrong_with_the_agreement_is_on_the_card() {
+fn status_shows_lost_quorum_conflict_and_storage_failure() {
     let lost = Status {
         quorum: "lost".into(),
         coordinator: None,
@@ -73,7 +73,7 @@ fn what_is_wrong_with_the_agreement_is_on_the_card() {
         memory_failed: true,
         ..status()
     };
-    let lines = card(&lost, Look::PLAIN);
+    let lines = status_lines(&lost, Style::PLAIN);
     assert_eq!(lines[3], "  coordinator none; the last epoch was 3");
     assert_eq!(
         lines[5..7],

@@ -216,7 +216,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_runs_a_file_is_told_by_its_head() {
+    fn interpreter_is_read_from_the_start_of_the_file() {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let file = folder.path().join("job");
         let interpreter = |path: &str| Runner::Interpreter(path.into());

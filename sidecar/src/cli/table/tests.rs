@@ -1,6 +1,6 @@
 use unicode_width::UnicodeWidthStr;
 
-use super::{Cell, Look, NARROWEST, Table, Tone, printable, shorten};
+use super::{Cell, MIN_FLEXIBLE_WIDTH, Style, Table, Tone, printable, shorten};
 
 fn table() -> Table {
     let mut table = Table::new(&["NAME", ">RTT", "~TAGS"]);
@@ -9,8 +9,8 @@ fn table() -> Table {
     table
 }
 
-fn wide(columns: usize) -> Look {
-    Look {
+fn wide(columns: usize) -> Style {
+    Style {
         colour: false,
         width: Some(columns),
     }
@@ -19,7 +19,7 @@ fn wide(columns: usize) -> Look {
 #[test]
 fn columns_are_as_wide_as_their_widest_cell() {
     assert_eq!(
-        table().lines(Look::PLAIN),
+        table().lines(Style::PLAIN),
         [
             "NAME            RTT  TAGS",
             "n1         0.214 ms  zone=a role=database rack=17",
@@ -42,12 +42,12 @@ fn the_flexible_column_is_cut_when_the_terminal_is_narrow() {
 
 #[test]
 fn a_table_that_fits_is_not_cut() {
-    assert_eq!(table().lines(wide(49)), table().lines(Look::PLAIN));
+    assert_eq!(table().lines(wide(49)), table().lines(Style::PLAIN));
     assert!(table().lines(wide(48)).concat().contains('…'));
 }
 
 #[test]
-fn no_line_is_wider_than_the_terminal_whatever_is_in_it() {
+fn no_line_is_wider_than_the_terminal() {
     let mut table = table();
     table.row(["名前は長い", "12 ms", "ключ=значение 鍵=値値値値値値値値"].map(Cell::plain));
     table.row(["e\u{301}e\u{301}", "👩‍🚀", "🙂🙂🙂🙂🙂🙂🙂🙂🙂🙂🙂🙂"].map(Cell::plain));
@@ -67,14 +67,14 @@ fn wide_characters_keep_the_columns_aligned() {
     let mut table = Table::new(&["NAME", "X"]);
     table.row(["日本", "1"].map(Cell::plain));
     table.row(["abcd", "2"].map(Cell::plain));
-    assert_eq!(table.lines(Look::PLAIN), ["NAME  X", "日本  1", "abcd  2"]);
+    assert_eq!(table.lines(Style::PLAIN), ["NAME  X", "日本  1", "abcd  2"]);
 }
 
 #[test]
 fn missing_cells_are_empty() {
     let mut table = Table::new(&["A", "B"]);
     table.row([Cell::plain("1")]);
-    assert_eq!(table.lines(Look::PLAIN), ["A  B", "1"]);
+    assert_eq!(table.lines(Style::PLAIN), ["A  B", "1"]);
 }
 
 #[test]
@@ -82,18 +82,18 @@ fn the_flexible_column_keeps_a_readable_width() {
     let mut table = Table::new(&["NAME", "~TAGS"]);
     table.row([Cell::plain("n"), Cell::plain("x".repeat(30))]);
     let widths = table.widths(Some(1));
-    assert_eq!(widths, [4, NARROWEST]);
+    assert_eq!(widths, [4, MIN_FLEXIBLE_WIDTH]);
 }
 
 #[test]
-fn colour_adds_no_width_and_only_where_there_is_a_tone() {
+fn colour_does_not_affect_column_widths() {
     let mut table = Table::new(&["STATE", "ADDR"]);
     table.row([Cell::new("alive", Tone::Good), Cell::plain("127.0.0.1:1")]);
-    let look = Look {
+    let style = Style {
         colour: true,
         width: None,
     };
-    assert_eq!(table.lines(look)[1], "\x1b[32malive\x1b[0m  127.0.0.1:1");
+    assert_eq!(table.lines(style)[1], "\x1b[32malive\x1b[0m  127.0.0.1:1");
 }
 
 #[test]
@@ -111,7 +111,7 @@ fn a_line_of_cells_is_cut_as_a_whole() {
 }
 
 #[test]
-fn shortening_marks_what_is_missing() {
+fn truncation_adds_an_ellipsis() {
     assert_eq!(shorten("abc", 3), "abc");
     assert_eq!(shorten("abcd", 3), "ab…");
     assert_eq!(shorten("abcd", 1), "…");
@@ -122,7 +122,7 @@ fn shortening_marks_what_is_missing() {
 }
 
 #[test]
-fn what_a_terminal_would_obey_is_shown_instead() {
+fn control_characters_are_replaced() {
     assert_eq!(
         printable("a\x1b[31mb\u{202e}c\r"),
         "a\u{fffd}[31mb\u{fffd}c\u{fffd}"
@@ -131,5 +131,5 @@ fn what_a_terminal_would_obey_is_shown_instead() {
     assert_eq!(printable("می\u{200c}خواهم"), "می\u{200c}خواهم");
     let mut table = Table::new(&["A"]);
     table.row([Cell::plain("x\ny")]);
-    assert_eq!(table.lines(Look::PLAIN)[1], "x\u{fffd}y");
+    assert_eq!(table.lines(Style::PLAIN)[1], "x\u{fffd}y");
 }

@@ -1,5 +1,5 @@
 use super::{Message, lines, variables, was_last};
-use crate::cli::table::Look;
+use crate::cli::table::Style;
 
 const MEMBER: &str = r#"{"name":"n3","addr":"127.0.0.1:7003","instance":3,"incarnation":0,
     "state":"unreachable","verdict":null,"view":0,"since":"2026-01-02T03:04:05.678Z","zone":null,
@@ -48,7 +48,7 @@ fn reset() -> Message {
 #[test]
 fn an_event_is_one_line_with_its_details() {
     assert_eq!(
-        lines(&unreachable(), Look::PLAIN),
+        lines(&unreachable(), Style::PLAIN),
         [
             "2026-01-02T03:04:05.678Z member-unreachable  n3 127.0.0.1:7003 cause=timeout \
           accusers=n1,n2 cursor=1.7"
@@ -59,7 +59,7 @@ fn an_event_is_one_line_with_its_details() {
 #[test]
 fn a_verdict_is_one_line_with_its_view_and_its_grounds() {
     assert_eq!(
-        lines(&dead(), Look::PLAIN),
+        lines(&dead(), Style::PLAIN),
         [
             "2026-01-02T03:04:05.678Z member-dead         n3 127.0.0.1:7003 view=17 epoch=2 \
           cause=convicted reason=unreached unreached=n1,n2 cursor=1.8"
@@ -70,7 +70,7 @@ fn a_verdict_is_one_line_with_its_view_and_its_grounds() {
 #[test]
 fn a_reset_shows_all_members() {
     assert_eq!(
-        lines(&reset(), Look::PLAIN),
+        lines(&reset(), Style::PLAIN),
         [
             "2026-01-02T03:04:05.678Z reset               events were lost (other-origin); \
              1 members now: cursor=2.7",
@@ -80,10 +80,10 @@ fn a_reset_shows_all_members() {
 }
 
 #[test]
-fn an_event_of_a_later_version_is_shown_as_it_is() {
+fn unknown_event_type_is_printed_raw() {
     let later = message("disk-lost", r#"{"cursor":"1.8"}"#.to_owned());
     assert_eq!(
-        lines(&later, Look::PLAIN),
+        lines(&later, Style::PLAIN),
         [r#"disk-lost {"cursor":"1.8"}"#]
     );
 }
@@ -108,7 +108,7 @@ fn a_command_gets_the_event_in_its_environment() {
 }
 
 #[test]
-fn only_events_are_counted() {
+fn reset_does_not_count_towards_the_limit() {
     let mut left = Some(2);
     let ends = [unreachable(), reset(), dead()].map(|message| was_last(&message, &mut left));
     assert_eq!(ends, [false, false, true]);

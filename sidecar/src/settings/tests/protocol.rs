@@ -20,12 +20,14 @@ fn protocol(arguments: &[&str], file: Option<&str>, table: &str) -> Result<Confi
     let path = path
         .map(|path| path.display().to_string())
         .unwrap_or_default();
-    let told = |error: SettingsError| error.to_string().replace(&path, "muster.toml");
-    problem::none_of(problems).map(|()| config).map_err(told)
+    let message = |error: SettingsError| error.to_string().replace(&path, "muster.toml");
+    problem::into_result(problems)
+        .map(|()| config)
+        .map_err(message)
 }
 
 #[test]
-fn the_protocol_alone_takes_its_settings_from_the_same_sources() {
+fn protocol_settings_are_merged_from_flags_file_and_table() {
     assert_eq!(protocol(&[], None, "").expect("defaults"), Config::lan());
     let config = protocol(
         &["--rings", "5", "--preset", "local"],
@@ -42,7 +44,7 @@ fn the_protocol_alone_takes_its_settings_from_the_same_sources() {
 }
 
 #[test]
-fn the_protocol_alone_ignores_what_is_an_agents_in_an_agents_file_and_refuses_it_elsewhere() {
+fn per_agent_settings_are_ignored_in_an_agents_file_and_rejected_elsewhere() {
     let agents = "cluster = 3\nsocket_mode = 660\nallow_users = [\"no such\"]\njoin = [\"x\"]\n";
     assert_eq!(
         protocol(&[], Some(agents), "").expect("ignored"),
@@ -78,7 +80,7 @@ fn the_protocol_alone_ignores_what_is_an_agents_in_an_agents_file_and_refuses_it
 }
 
 #[test]
-fn a_file_of_the_protocol_alone_that_is_not_there_is_named() {
+fn missing_protocol_file_is_named() {
     let mut problems = Vec::new();
     protocol_of_file(Path::new("/nowhere/x.toml"), &mut problems);
     let text: Vec<String> = problems.iter().map(ToString::to_string).collect();
@@ -89,7 +91,7 @@ fn a_file_of_the_protocol_alone_that_is_not_there_is_named() {
 }
 
 #[test]
-fn an_agent_has_none_of_the_presets_of_papers() {
+fn agent_rejects_the_presets_of_the_papers() {
     for preset in Preset::PAPERS {
         let word = preset.as_str();
         assert_eq!(Preset::named(word), None, "{word}");

@@ -17,7 +17,7 @@ fn commands_take_names_or_numbers() {
 }
 
 #[test]
-fn words_that_stand_alone() {
+fn commands_without_arguments_are_parsed() {
     assert_eq!(parse("add"), Ok(Some(Command::Add)));
     assert_eq!(parse("help"), Ok(Some(Command::Help)));
     assert_eq!(parse("quit"), Ok(Some(Command::Quit)));

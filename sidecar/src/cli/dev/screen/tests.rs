@@ -3,9 +3,9 @@ use std::time::SystemTime;
 use crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use unicode_width::UnicodeWidthStr;
 
-use super::super::story::Story;
-use super::{Picture, Prompt, Typed, layout};
-use crate::cli::table::{Cell, Look, Table, Tone};
+use super::super::event_log::EventLog;
+use super::{Frame, Prompt, Typed, layout};
+use crate::cli::table::{Cell, Style, Table, Tone};
 
 fn key(code: KeyCode) -> KeyEvent {
     KeyEvent::new(code, KeyModifiers::NONE)
@@ -33,7 +33,7 @@ fn a_line_is_typed_corrected_and_entered() {
 }
 
 #[test]
-fn earlier_lines_come_back() {
+fn arrow_keys_recall_earlier_lines() {
     let mut prompt = Prompt::default();
     for line in ["one", "two"] {
         typed(&mut prompt, line);
@@ -51,7 +51,7 @@ fn earlier_lines_come_back() {
 }
 
 #[test]
-fn control_c_ends_and_control_d_only_on_an_empty_line() {
+fn control_c_quits_and_control_d_quits_on_an_empty_line() {
     let mut prompt = Prompt::default();
     assert_eq!(prompt.key(control('d')), Typed::Quit);
     typed(&mut prompt, "x");
@@ -63,8 +63,8 @@ fn control_c_ends_and_control_d_only_on_an_empty_line() {
 
 #[test]
 fn the_layout_fills_any_screen_exactly() {
-    let mut story = Story::new(SystemTime::UNIX_EPOCH);
-    (0..50).for_each(|n| story.note(SystemTime::UNIX_EPOCH, format!("note {n}"), Tone::Plain));
+    let mut event_log = EventLog::new(SystemTime::UNIX_EPOCH);
+    (0..50).for_each(|n| event_log.note(SystemTime::UNIX_EPOCH, format!("note {n}"), Tone::Plain));
     let mut table = Table::new(&["NAME", "~SOCKET"]);
     (0..30).for_each(|n| {
         table.row([
@@ -73,18 +73,18 @@ fn the_layout_fills_any_screen_exactly() {
         ])
     });
     let hint = "hint ".repeat(12);
-    let picture = Picture {
+    let frame = Frame {
         title: vec![Cell::plain("title ".repeat(30))],
         table,
         hints: vec![vec![Cell::plain(&hint)]; 2],
-        story: &story,
+        event_log: &event_log,
     };
     for rows in 0..60 {
-        let look = Look {
+        let style = Style {
             colour: false,
             width: Some(40),
         };
-        let lines = layout(&picture, look, rows);
+        let lines = layout(&frame, style, rows);
         assert_eq!(lines.len(), rows);
         for (row, line) in lines.iter().enumerate() {
             if line.starts_with("hint") {

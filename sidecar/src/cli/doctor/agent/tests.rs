@@ -18,7 +18,7 @@ fn grades(findings: &[Finding]) -> Vec<(&str, Grade)> {
 }
 
 #[test]
-fn an_agent_of_another_version_is_told() {
+fn different_agent_version_warns() {
     let same = Status {
         version: env!("CARGO_PKG_VERSION").into(),
         ..status()
@@ -34,7 +34,7 @@ fn an_agent_of_another_version_is_told() {
 }
 
 #[test]
-fn without_an_agent_it_says_where_it_looked_and_how_to_start_one() {
+fn missing_agent_lists_the_sockets_and_how_to_start_one() {
     let nobody = Error::NoAgent(vec![Attempt {
         socket: "/nowhere/muster.sock".into(),
         error: std::io::ErrorKind::NotFound.into(),
@@ -54,7 +54,7 @@ fn without_an_agent_it_says_where_it_looked_and_how_to_start_one() {
 }
 
 #[test]
-fn a_lost_quorum_fails_one_that_forms_is_doubtful_and_another_history_fails() {
+fn forming_warns_and_lost_quorum_or_conflict_fails() {
     let of = |quorum: &'static str, conflict: Option<&str>| {
         let status = Status {
             quorum: quorum.into(),
@@ -79,7 +79,7 @@ fn a_lost_quorum_fails_one_that_forms_is_doubtful_and_another_history_fails() {
 }
 
 #[test]
-fn who_is_missing_is_named_with_what_to_ask() {
+fn missing_members_are_listed_with_advice() {
     let member = |number: usize| -> Member {
         let text = format!(
             r#"{{"name":"n{number}","addr":"10.0.0.{number}:7946","instance":17,"incarnation":2,
@@ -107,7 +107,7 @@ fn who_is_missing_is_named_with_what_to_ask() {
 }
 
 #[test]
-fn late_timers_are_doubtful_and_starved_ones_fail() {
+fn late_timers_warn_and_starvation_fails() {
     let of = |health| timers(&Status { health, ..status() }, false).grade;
     let grades: Vec<Grade> = [0, 1, 3, 4, 8].into_iter().map(of).collect();
     let (ok, warn, fail) = (Grade::Ok, Grade::Warn, Grade::Fail);
@@ -121,8 +121,8 @@ fn late_timers_are_doubtful_and_starved_ones_fail() {
 
 /// Timers that were late long ago do not explain why the buddies are silent now.
 #[test]
-fn who_hears_nobody_is_told_to_look_at_its_network_first() {
-    let doubtful = Status {
+fn silent_buddies_point_to_the_network_first() {
+    let warning = Status {
         health: 5,
         ..status()
     };
@@ -130,7 +130,7 @@ fn who_hears_nobody_is_told_to_look_at_its_network_first() {
         (true, "other members respond late"),
         (false, "give the agent"),
     ] {
-        let advice = timers(&doubtful, is_unheard).advice.expect("advice");
+        let advice = timers(&warning, is_unheard).advice.expect("advice");
         assert!(advice.starts_with(first), "{advice}");
     }
     let lost = Status {
@@ -143,14 +143,14 @@ fn who_hears_nobody_is_told_to_look_at_its_network_first() {
 }
 
 #[test]
-fn what_was_dropped_is_told_by_its_reason() {
-    let well = [
+fn dropped_messages_are_reported_by_reason() {
+    let all_ok = [
         ("name", Grade::Ok),
         ("version", Grade::Ok),
         ("strangers", Grade::Ok),
         ("key", Grade::Ok),
     ];
-    assert_eq!(grades(&drops(&status())), well);
+    assert_eq!(grades(&drops(&status())), all_ok);
     let mut bad = status();
     bad.stats.dropped.cluster = 5;
     bad.stats.dropped.version = 6;
@@ -161,20 +161,20 @@ fn what_was_dropped_is_told_by_its_reason() {
     // The network may duplicate packets, so replays need no action.
     bad.stats.dropped.replayed = 100;
     let found = drops(&bad);
-    let doubtful = [
+    let warning = [
         ("name", Grade::Warn),
         ("version", Grade::Warn),
         ("strangers", Grade::Warn),
         ("key", Grade::Warn),
     ];
-    assert_eq!(grades(&found), doubtful);
+    assert_eq!(grades(&found), warning);
     for (finding, count) in found.iter().zip(["5 ", "6 ", "7 ", "8 "]) {
         assert!(finding.found.contains(count), "{finding:?}");
     }
 }
 
 #[test]
-fn a_seed_of_another_cluster_fails_by_its_name() {
+fn seed_of_another_cluster_fails_the_name_check() {
     let seed = |joined| Seed {
         seed: "db1:7946".to_owned(),
         joined,

@@ -7,7 +7,7 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, flock};
 use tempfile::TempDir;
 
-use super::{Agent, ends_within, look, pid_of};
+use super::{Agent, check, ends_within, pid_of};
 use crate::cli::doctor::finding::{Finding, Grade};
 
 const VOTER: Agent = Agent {
@@ -31,30 +31,30 @@ fn grades(findings: &[Finding]) -> Vec<(&str, Grade)> {
 }
 
 #[test]
-fn a_voter_without_a_memory_is_doubtful_and_one_whose_memory_failed_fails() {
-    assert_eq!(grades(&look(None, Some(VOTER))), [("data", Grade::Warn)]);
-    let guest = Agent {
+fn voter_without_data_directory_warns_and_failed_storage_fails() {
+    assert_eq!(grades(&check(None, Some(VOTER))), [("data", Grade::Warn)]);
+    let non_voter = Agent {
         votes: false,
         ..VOTER
     };
-    assert_eq!(grades(&look(None, Some(guest))), [("data", Grade::Ok)]);
-    assert_eq!(grades(&look(None, None)), [("data", Grade::Ok)]);
+    assert_eq!(grades(&check(None, Some(non_voter))), [("data", Grade::Ok)]);
+    assert_eq!(grades(&check(None, None)), [("data", Grade::Ok)]);
     let failed = Agent {
         failed: true,
         ..VOTER
     };
     let folder = directory();
     assert_eq!(
-        grades(&look(Some(folder.path()), Some(failed))),
+        grades(&check(Some(folder.path()), Some(failed))),
         [("data", Grade::Fail)]
     );
 }
 
 #[test]
-fn a_directory_has_one_user_and_is_closed_to_others() {
+fn directory_must_be_locked_by_the_agent_and_private() {
     let folder = directory();
     let dir = Some(folder.path());
-    let first = |agent| look(dir, agent).swap_remove(0).grade;
+    let first = |agent| check(dir, agent).swap_remove(0).grade;
     assert_eq!(first(None), Grade::Ok, "not in use, so an agent can start");
     assert_eq!(
         first(Some(VOTER)),
@@ -76,9 +76,9 @@ fn a_directory_has_one_user_and_is_closed_to_others() {
 }
 
 #[test]
-fn its_disk_is_tried_and_nothing_stays_there() {
+fn disk_check_leaves_no_files_behind() {
     let folder = directory();
-    let found = look(Some(folder.path()), None);
+    let found = check(Some(folder.path()), None);
     let checks: Vec<&str> = found.iter().map(|finding| finding.check).collect();
     assert_eq!(checks, ["data", "disk", "fsync"], "{found:?}");
     assert!(
@@ -89,18 +89,18 @@ fn its_disk_is_tried_and_nothing_stays_there() {
 }
 
 #[test]
-fn what_is_no_directory_fails_and_what_is_not_there_is_made_by_the_agent() {
+fn file_fails_and_missing_directory_is_ok_before_the_first_start() {
     let folder = directory();
     let file = folder.path().join("file");
     let absent = Some(file.as_path());
-    assert_eq!(grades(&look(absent, None)), [("data", Grade::Ok)]);
-    assert_eq!(grades(&look(absent, Some(VOTER))), [("data", Grade::Warn)]);
+    assert_eq!(grades(&check(absent, None)), [("data", Grade::Ok)]);
+    assert_eq!(grades(&check(absent, Some(VOTER))), [("data", Grade::Warn)]);
     fs::write(&file, "").expect("the test owns the file");
-    assert_eq!(grades(&look(absent, None)), [("data", Grade::Fail)]);
+    assert_eq!(grades(&check(absent, None)), [("data", Grade::Fail)]);
 }
 
 #[test]
-fn the_holder_of_a_lock_is_read_from_the_list_of_the_kernel() {
+fn lock_holder_is_parsed_from_proc_locks() {
     let line = "1: FLOCK  ADVISORY  WRITE 4711 fd:01:5243 0 EOF";
     assert_eq!(pid_of(line, "5243"), Some("4711"));
     assert_eq!(pid_of(line, "43"), None);
@@ -116,9 +116,9 @@ fn the_holder_of_a_lock_is_read_from_the_list_of_the_kernel() {
 }
 
 #[test]
-fn who_waits_for_a_disk_is_not_waited_for() {
-    let patience = Duration::from_millis(50);
-    assert!(!ends_within(patience, Command::new("sleep").arg("60")));
-    let patience = Duration::from_secs(60);
-    assert!(ends_within(patience, Command::new("sleep").arg("0.01")));
+fn hung_child_is_abandoned_after_the_timeout() {
+    let timeout = Duration::from_millis(50);
+    assert!(!ends_within(timeout, Command::new("sleep").arg("60")));
+    let timeout = Duration::from_secs(60);
+    assert!(ends_within(timeout, Command::new("sleep").arg("0.01")));
 }

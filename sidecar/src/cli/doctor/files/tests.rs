@@ -44,7 +44,7 @@ fn a_socket_is_judged_by_its_folder_and_its_mode() {
 }
 
 #[test]
-fn what_is_no_socket_or_has_no_folder_is_told() {
+fn non_socket_fails_and_missing_directory_warns() {
     let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("s.sock");
     fs::write(&path, "").expect("the test owns the file");
@@ -56,7 +56,7 @@ fn what_is_no_socket_or_has_no_folder_is_told() {
 }
 
 #[test]
-fn a_file_of_settings_must_be_readable_right_and_closed_to_others() {
+fn settings_file_must_be_readable_valid_and_protected() {
     let folder = TempDir::new().expect("a temporary directory");
     let path = folder.path().join("muster.toml");
     assert_eq!(config(None).grade, Grade::Ok);

@@ -1,10 +1,13 @@
 use std::time::Duration;
 
-use super::{Moment, WANTED, clock, judge_clock, judge_limit, limit_in, parts_per_million, reach};
+use super::{
+    ClockReading, RECOMMENDED_FILES, clock, judge_clock, judge_limit, limit_in, parts_per_million,
+    reach,
+};
 use crate::cli::doctor::finding::Grade;
 
 #[test]
-fn a_clock_may_be_steered_by_as_much_as_a_lease_allows_for() {
+fn clock_rate_is_graded_against_the_lease_tolerance() {
     let (ok, warn, fail) = (Grade::Ok, Grade::Warn, Grade::Fail);
     for (rate, grade) in [
         (0, ok),
@@ -28,19 +31,19 @@ fn a_clock_may_be_steered_by_as_much_as_a_lease_allows_for() {
 }
 
 #[test]
-fn the_clock_of_this_host_is_watched() {
-    let began = Moment::now();
+fn clock_rate_of_this_host_is_measured() {
+    let began = ClockReading::now();
     assert!(began.left() <= super::SPAN);
-    let finding = clock(began, Moment::now());
+    let finding = clock(began, ClockReading::now());
     assert!(finding.found.contains("ppm"), "{finding:?}");
 }
 
 #[test]
-fn too_few_files_fail_and_fewer_than_all_streams_are_doubtful() {
+fn low_file_limit_warns_and_very_low_limit_fails() {
     let of = |limit, open| judge_limit(limit, open, "the agent may open").grade;
     assert_eq!(of(None, None), Grade::Ok);
-    assert_eq!(of(Some(WANTED), Some(40)), Grade::Ok);
-    assert_eq!(of(Some(WANTED - 1), Some(40)), Grade::Warn);
+    assert_eq!(of(Some(RECOMMENDED_FILES), Some(40)), Grade::Ok);
+    assert_eq!(of(Some(RECOMMENDED_FILES - 1), Some(40)), Grade::Warn);
     assert_eq!(of(Some(1024), None), Grade::Warn);
     assert_eq!(of(Some(191), None), Grade::Fail);
     assert_eq!(
@@ -65,7 +68,7 @@ fn the_limit_of_a_process_is_read() {
 }
 
 #[test]
-fn who_is_told_as_loopback_among_other_hosts_is_reached_by_none() {
+fn advertising_loopback_to_other_hosts_fails() {
     let (local, other) = ([127, 0, 0, 1].into(), [10, 0, 0, 2].into());
     let found = reach(local, [local, other].into_iter()).expect("a finding");
     assert!(found.found.contains("127.0.0.1"), "{found:?}");

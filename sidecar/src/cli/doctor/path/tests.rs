@@ -1,6 +1,6 @@
 use std::net::{IpAddr, TcpListener};
 
-use super::{Connected, Large, Path, look, size};
+use super::{Connected, Large, Path, check, size};
 
 fn path(mtu: Option<u32>) -> Path {
     Path {
@@ -11,7 +11,7 @@ fn path(mtu: Option<u32>) -> Path {
 }
 
 #[test]
-fn large_packets_that_get_lost_are_told_as_that() {
+fn lost_large_packets_are_reported() {
     let to = [10, 0, 0, 2].into();
     for (large, expected) in [
         (Large::Arrives, None),
@@ -48,10 +48,10 @@ fn the_largest_datagram_and_its_headers_must_fit() {
 }
 
 #[test]
-fn the_way_to_this_host_is_open_wide_and_proved() {
+fn loopback_path_connects_and_carries_large_packets() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("loopback");
     let to = listener.local_addr().expect("it is bound");
-    let found = look(to);
+    let found = check(to);
     assert!(
         matches!(found.connected, Connected::Yes { segment: Some(_) }),
         "{found:?}"
@@ -59,5 +59,5 @@ fn the_way_to_this_host_is_open_wide_and_proved() {
     assert!(found.mtu.is_some_and(|mtu| mtu >= 1500), "{found:?}");
     assert_eq!(found.large, Large::Arrives);
     drop(listener);
-    assert_eq!(look(to).connected, Connected::Refused);
+    assert_eq!(check(to).connected, Connected::Refused);
 }

@@ -2,7 +2,7 @@ use std::time::SystemTime;
 
 use serde_json::json;
 
-use super::{buddies, datagrams, streams, way};
+use super::{buddies, datagrams, route, streams};
 use crate::cli::doctor::finding::{Finding, Grade};
 use crate::cli::doctor::path::{Connected, Large, Path};
 use crate::shapes::Rings;
@@ -44,7 +44,7 @@ fn udp(places: [bool; 2], contact: [Option<u64>; 3]) -> Option<Finding> {
 }
 
 #[test]
-fn a_buddy_that_answers_or_whose_pings_come_is_reached() {
+fn buddy_that_answers_or_pings_is_ok() {
     for places in [BOTH, SUCCESSOR, PREDECESSOR] {
         assert_eq!(udp(places, [Some(1), Some(3), None]), None);
         // One ping was lost, or is still in flight.
@@ -55,7 +55,7 @@ fn a_buddy_that_answers_or_whose_pings_come_is_reached() {
 }
 
 #[test]
-fn the_way_that_is_closed_is_named() {
+fn blocked_direction_is_named() {
     let there = udp(BOTH, [Some(1), Some(50), Some(45)]).expect("a finding");
     assert_eq!(there.grade, Grade::Fail);
     assert!(
@@ -76,7 +76,7 @@ fn the_way_that_is_closed_is_named() {
 }
 
 #[test]
-fn a_predecessor_that_is_silent_fails_and_one_not_yet_heard_is_doubtful() {
+fn silent_predecessor_fails_and_new_buddy_warns() {
     let silent = udp(PREDECESSOR, [Some(40), None, None]).expect("a finding");
     assert_eq!(silent.grade, Grade::Fail);
     assert!(silent.found.contains("last: 40s ago"), "{silent:?}");
@@ -97,7 +97,7 @@ fn tcp(places: [bool; 2], links: &[(bool, &str)], connected: Connected) -> Optio
 }
 
 #[test]
-fn streams_are_well_when_one_can_be_opened_and_the_links_stand() {
+fn tcp_is_ok_if_it_connects_and_links_are_up() {
     let yes = Connected::Yes { segment: None };
     let (ours, theirs) = ((true, "up"), (false, "up"));
     assert_eq!(tcp(BOTH, &[ours, theirs], yes.clone()), None);
@@ -131,17 +131,17 @@ fn a_stream_that_cannot_be_opened_fails_with_the_reason() {
 }
 
 #[test]
-fn where_there_is_no_way_no_firewall_is_to_blame() {
+fn missing_route_is_not_blamed_on_a_firewall() {
     let rings = rings(BOTH, [None; 3], &[]);
     let found = |connected| {
         let path = Path {
             connected,
             ..Path::unknown()
         };
-        way(&buddies(&rings)[0], &path)
+        route(&buddies(&rings)[0], &path)
     };
     assert_eq!(found(Connected::Refused), None);
-    let lacks = found(Connected::NoWay).expect("a finding");
+    let lacks = found(Connected::NoRoute).expect("a finding");
     assert!(lacks.found.contains("n2 listens at 10.0.0.2:7946"));
     let advice = lacks.advice.as_deref().unwrap_or_default();
     assert!(advice.contains("an IPv4 address"), "{lacks:?}");

@@ -1,7 +1,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::{Resolved, Seed, judge, judge_all, look};
+use super::{Resolved, Seed, check, judge, judge_all};
 use crate::cli::doctor::finding::{Finding, Grade};
 use crate::cli::own_address::OwnAddress;
 
@@ -23,7 +23,7 @@ fn judged(seed: &Seed, outcome: Result<Vec<SocketAddr>, String>, took_ms: u64) -
 }
 
 #[test]
-fn a_seed_that_resolves_soon_is_well_and_shown_with_its_addresses() {
+fn resolved_seed_is_ok_and_lists_its_addresses() {
     let finding = judged(&seed("db:7946"), Ok((1..=6).map(addr).collect()), 12);
     assert_eq!(finding.grade, Grade::Ok);
     assert_eq!(
@@ -34,7 +34,7 @@ fn a_seed_that_resolves_soon_is_well_and_shown_with_its_addresses() {
 }
 
 #[test]
-fn one_that_does_not_resolve_fails() {
+fn unresolved_seed_fails() {
     let unknown = judged(&seed("db:1"), Err("no such name".to_owned()), 3);
     assert_eq!(unknown.grade, Grade::Fail);
     assert_eq!(unknown.found, "db:1 does not resolve: no such name");
@@ -45,7 +45,7 @@ fn one_that_does_not_resolve_fails() {
 }
 
 #[test]
-fn one_that_is_slow_or_did_not_work_is_doubtful() {
+fn slow_or_failed_seed_warns() {
     let slow = judged(&seed("db:1"), Ok(vec![addr(2)]), 1_001);
     assert_eq!(slow.grade, Grade::Warn);
     let failed = Seed {
@@ -64,7 +64,7 @@ fn one_that_is_slow_or_did_not_work_is_doubtful() {
 }
 
 #[test]
-fn seeds_that_are_all_this_member_are_doubtful_and_one_among_others_is_not() {
+fn warns_only_if_every_seed_is_this_member() {
     let answer = |addresses: &[u8]| {
         Some(Resolved {
             outcome: Ok(addresses.iter().copied().map(addr).collect()),
@@ -95,8 +95,8 @@ fn names_are_looked_up() {
         "127.0.0.1:7947",
         "nowhere.invalid:1",
     ];
-    let found = look(&seeds.map(seed), &own);
-    let told: Vec<(Grade, bool)> = found
+    let found = check(&seeds.map(seed), &own);
+    let grades: Vec<(Grade, bool)> = found
         .iter()
         .map(|finding| {
             (
@@ -107,14 +107,14 @@ fn names_are_looked_up() {
         .collect();
     let (ok, fail) = (Grade::Ok, Grade::Fail);
     assert_eq!(
-        told,
+        grades,
         [(ok, true), (ok, false), (ok, false), (fail, false)],
         "{found:?}"
     );
     assert_eq!(
-        look(&[seed("127.0.0.1:7946")], &own).len(),
+        check(&[seed("127.0.0.1:7946")], &own).len(),
         2,
         "all are this member"
     );
-    assert_eq!(look(&[], &own).len(), 1, "an empty list is reported too");
+    assert_eq!(check(&[], &own).len(), 1, "an empty list is reported too");
 }

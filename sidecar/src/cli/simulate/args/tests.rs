@@ -14,7 +14,7 @@ fn parse(line: &str) -> Result<SimulateArgs, clap::Error> {
 }
 
 #[test]
-fn seeds_are_so_many_or_a_range() {
+fn seeds_are_a_count_or_a_range() {
     for (text, expected) in [
         ("1", vec![1]),
         ("3", vec![1, 2, 3]),
@@ -50,7 +50,7 @@ fn seeds_are_so_many_or_a_range() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_with_what_could_be() {
+fn invalid_arguments_are_rejected_with_the_valid_values() {
     for (line, allowed) in [
         ("crash --members 0", "at least 1"),
         ("crash --members many", "at least 1"),
@@ -71,7 +71,7 @@ fn what_cannot_be_is_refused_with_what_could_be() {
 }
 
 #[test]
-fn every_setting_of_the_protocol_is_a_flag_and_no_other_is() {
+fn exactly_the_protocol_settings_are_flags() {
     let help = <Line as clap::CommandFactory>::command()
         .render_long_help()
         .to_string();
@@ -87,7 +87,7 @@ fn every_setting_of_the_protocol_is_a_flag_and_no_other_is() {
 }
 
 #[test]
-fn only_the_form_of_the_list_can_do_without_a_scenario() {
+fn only_output_is_accepted_without_a_scenario() {
     assert!(!parse("").expect("valid arguments").asks_for_runs());
     assert!(
         !parse("--output json")
@@ -111,7 +111,7 @@ fn only_the_form_of_the_list_can_do_without_a_scenario() {
 }
 
 #[test]
-fn the_command_of_a_replay_asks_for_the_same_run() {
+fn replay_command_reproduces_the_run() {
     let args =
         parse("./a.toml -n 9 --duration 1m30s --config c.toml --rings 2 --seeds 40 --jobs 2");
     let args = args.expect("valid arguments");

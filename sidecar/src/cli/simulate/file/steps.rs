@@ -10,7 +10,7 @@ use super::values::{self, Fields, Reader, percentage, probability, whole};
 use super::{NetworkDraft, network};
 
 /// The values of `what`, in the order of the documentation.
-pub(super) const WORDS: [&str; 17] = [
+pub(super) const ACTIONS: [&str; 17] = [
     "crash",
     "crash-host",
     "restart",
@@ -58,23 +58,23 @@ pub(super) fn step(reader: &mut Reader<'_>, mut fields: Fields<'_>) -> DraftStep
     let fields = &mut fields;
     let zero = Duration::ZERO;
     let at = reader.duration(fields, "at").unwrap_or(zero);
-    let word = reader.word(fields, "what", &WORDS);
-    let word = word.and_then(|index| WORDS.get(index).copied());
+    let word = reader.word(fields, "what", &ACTIONS);
+    let word = word.and_then(|index| ACTIONS.get(index).copied());
     let whom = reader.get(fields, "whom", WHOM, whom);
     reader.note_items(fields, "whom");
     let lasts = reader.duration(fields, "lasts");
     let every = reader.duration(fields, "every");
     let times = reader.count(fields, "times", "an integer of at least 1");
-    let redraw = reader.truth(fields, "redraw").unwrap_or(false);
+    let redraw = reader.boolean(fields, "redraw").unwrap_or(false);
     let spacing = reader.duration(fields, "spacing").unwrap_or(zero);
     let parameters = Parameters::read(reader, fields);
     reader.note_items(fields, "others");
-    reader.no_more(fields);
-    reader.unless_given(fields, "step", "at", "\"30s\"");
-    reader.unless_given(fields, "step", "what", "\"crash\"");
+    reader.reject_unknown_keys(fields);
+    reader.require(fields, "step", "at", "\"30s\"");
+    reader.require(fields, "step", "what", "\"crash\"");
     let concerns_all = word == Some("network");
     if !concerns_all {
-        reader.unless_given(fields, "step", "whom", "\"10%\"");
+        reader.require(fields, "step", "whom", "\"10%\"");
     }
     let what = word.map_or(Fault::Crash, |word| parameters.fault(reader, fields, word));
     let network = parameters.network.filter(|_| concerns_all);
@@ -171,7 +171,7 @@ impl Parameters {
             "block-prober" => Fault::BlockProber,
             "partition" => Fault::Partition,
             "cut" | "partial-partition" => {
-                reader.unless_given(fields, "step", "others", "[\"n3\", \"n4\"]");
+                reader.require(fields, "step", "others", "[\"n3\", \"n4\"]");
                 let others = self.others.clone().unwrap_or(Whom::All);
                 if word == "cut" {
                     Fault::Cut(others)
@@ -181,11 +181,11 @@ impl Parameters {
             }
             "reset-streams" => Fault::ResetStreams,
             "clock-rate" => {
-                reader.unless_given(fields, "step", "rate", "\"+1%\"");
+                reader.require(fields, "step", "rate", "\"+1%\"");
                 Fault::ClockRate(self.rate.unwrap_or(0))
             }
             "clock-jump" => {
-                reader.unless_given(fields, "step", "by", "\"-1h\"");
+                reader.require(fields, "step", "by", "\"-1h\"");
                 let nowhere = ClockJump::Ahead(Duration::ZERO);
                 Fault::ClockJump(self.by.unwrap_or(nowhere))
             }
@@ -193,12 +193,12 @@ impl Parameters {
             "restart" => Fault::Restart,
             "join" => Fault::Join,
             "starve" => {
-                reader.unless_given(fields, "step", "late", "\"500ms\"");
+                reader.require(fields, "step", "late", "\"500ms\"");
                 Fault::Starve(self.late.unwrap_or(Duration::ZERO))
             }
             "loss" => {
                 if !fields.has("outgoing") {
-                    reader.unless_given(fields, "step", "incoming", "\"100%\"");
+                    reader.require(fields, "step", "incoming", "\"100%\"");
                 }
                 Fault::Loss {
                     incoming: self.incoming.unwrap_or(0.0),
@@ -206,7 +206,7 @@ impl Parameters {
                 }
             }
             "network" => {
-                reader.unless_given(fields, "step", "network", "{ loss = \"10%\" }");
+                reader.require(fields, "step", "network", "{ loss = \"10%\" }");
                 Fault::Network(Faults::default())
             }
             _ => Fault::Crash,

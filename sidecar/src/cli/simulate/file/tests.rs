@@ -4,7 +4,7 @@ use std::time::Duration;
 use muster_swim::sim::scenario::{Fault, Step, Whom};
 use muster_swim::sim::{ClockJump, Property};
 
-use super::steps::WORDS;
+use super::steps::ACTIONS;
 use super::*;
 
 fn read_text(text: &str) -> (Draft, Vec<String>) {
@@ -16,7 +16,7 @@ fn read_text(text: &str) -> (Draft, Vec<String>) {
 }
 
 /// Parses a text that must have no errors.
-fn sound(text: &str) -> Draft {
+fn parse_valid(text: &str) -> Draft {
     let (draft, problems) = read_text(text);
     assert_eq!(problems, [""; 0], "{text}");
     draft
@@ -33,15 +33,15 @@ fn ms(millis: u64) -> Duration {
 
 #[test]
 fn an_empty_file_changes_nothing() {
-    let draft = sound("");
+    let draft = parse_valid("");
     assert!(draft.extends.is_none() && draft.members.is_none() && draft.steps.is_empty());
     assert_eq!(draft.network_from(Faults::default()), Faults::default());
     assert_eq!(draft.start_from(Start::default()), Start::default());
 }
 
 #[test]
-fn every_key_is_taken() {
-    let draft = sound(
+fn every_key_is_parsed() {
+    let draft = parse_valid(
         r#"
 extends = "crash"
 about = "all of it"
@@ -113,11 +113,11 @@ rings = 2
 }
 
 #[test]
-fn what_may_be_off_can_be_off() {
-    let draft = sound("agree_within = false\n[start]\nsettle = false\n");
+fn settling_and_the_agreement_check_can_be_disabled() {
+    let draft = parse_valid("agree_within = false\n[start]\nsettle = false\n");
     assert_eq!(draft.agree_within, Some(None));
     assert_eq!(draft.start_from(Start::default()).settle, None);
-    let partly = sound("[start]\nsettle = { quiet = \"1s\" }\n");
+    let partly = parse_valid("[start]\nsettle = { quiet = \"1s\" }\n");
     let settle = partly
         .start_from(Start::default())
         .settle
@@ -132,14 +132,14 @@ fn latency_is_one_value_a_range_or_quantiles() {
         ("\"1ms to 20ms\"", ms(1)..ms(20)),
         ("{ min = \"1ms\", max = \"2ms\" }", ms(1)..ms(2)),
     ] {
-        let draft = sound(&format!("[network]\nlatency = {text}\n"));
+        let draft = parse_valid(&format!("[network]\nlatency = {text}\n"));
         let latency = draft.network_from(Faults::default()).latency;
         assert_eq!(latency, Latency::Uniform(expected), "{text}");
     }
 }
 
 #[test]
-fn whom_is_all_names_a_number_or_a_part() {
+fn whom_is_all_names_a_count_or_a_fraction() {
     for (text, expected) in [
         ("\"all\"", Whom::All),
         ("5", Whom::Some(5)),
@@ -151,7 +151,7 @@ fn whom_is_all_names_a_number_or_a_part() {
             Whom::Named(vec!["n3".to_owned(), "n4".to_owned()]),
         ),
     ] {
-        let draft = sound(&format!(
+        let draft = parse_valid(&format!(
             "[[step]]\nat = \"1s\"\nwhat = \"crash\"\nwhom = {text}\n"
         ));
         assert_eq!(steps(&draft)[0].whom, expected, "{text}");
@@ -170,8 +170,8 @@ fn whom_is_all_names_a_number_or_a_part() {
 }
 
 #[test]
-fn every_fault_has_its_word() {
-    for word in WORDS {
+fn every_fault_can_be_written_in_a_file() {
+    for word in ACTIONS {
         let more = match word {
             "starve" => "late = \"10ms\"",
             "loss" => "outgoing = \"80%\"",
@@ -181,7 +181,7 @@ fn every_fault_has_its_word() {
             "clock-jump" => "by = \"-1h\"",
             _ => "",
         };
-        let draft = sound(&format!(
+        let draft = parse_valid(&format!(
             "[[step]]\nat = \"1s\"\nwhat = {word:?}\nwhom = 1\n{more}\n"
         ));
         let what = steps(&draft).remove(0).what;
@@ -204,14 +204,14 @@ fn every_fault_has_its_word() {
             | Fault::ResetStreams
             | Fault::ClockRate(_)
             | Fault::ClockJump(_)
-            | Fault::Network(_) => WORDS.len() == 17,
+            | Fault::Network(_) => ACTIONS.len() == 17,
         };
         assert!(is_here);
     }
 }
 
 #[test]
-fn cuts_and_clocks_are_taken_as_they_are_written() {
+fn cuts_and_clock_faults_are_parsed() {
     let hour = ms(3_600_000);
     for (text, expected) in [
         ("\"cut\"\nothers = \"all\"", Fault::Cut(Whom::All)),
@@ -236,14 +236,14 @@ fn cuts_and_clocks_are_taken_as_they_are_written() {
             Fault::ClockJump(ClockJump::Back(hour)),
         ),
     ] {
-        let draft = sound(&format!("[[step]]\nat = \"1s\"\nwhom = 1\nwhat = {text}\n"));
+        let draft = parse_valid(&format!("[[step]]\nat = \"1s\"\nwhom = 1\nwhat = {text}\n"));
         assert_eq!(steps(&draft)[0].what, expected, "{text}");
     }
 }
 
 #[test]
-fn a_step_has_all_its_times() {
-    let draft = sound(
+fn timing_keys_of_a_step_are_parsed() {
+    let draft = parse_valid(
         "[[step]]\nat = \"10s\"\nwhom = 3\nwhat = \"pause\"\nlasts = \"2s\"\nevery = \"2500ms\"\n\
          times = 24\nredraw = true\nspacing = \"10ms\"\n",
     );
@@ -258,8 +258,8 @@ fn a_step_has_all_its_times() {
 }
 
 #[test]
-fn a_change_of_the_network_is_one_of_the_scenarios_network() {
-    let draft = sound(
+fn network_step_modifies_the_scenarios_network() {
+    let draft = parse_valid(
         "[network]\nlatency = \"30ms\"\nloss = 0.1\n[[step]]\nat = \"1s\"\nwhat = \"network\"\n\
          [step.network]\nloss = 0.5\n",
     );
@@ -272,7 +272,7 @@ fn a_change_of_the_network_is_one_of_the_scenarios_network() {
 }
 
 #[test]
-fn mistakes_are_told_with_line_column_field_and_what_could_be_there() {
+fn errors_name_the_line_column_field_and_valid_values() {
     let step = "[[step]]\nat = \"1s\"\nwhom = 1\nwhat = ";
     for (text, problem) in [
         (
@@ -386,7 +386,7 @@ fn mistakes_are_told_with_line_column_field_and_what_could_be_there() {
 }
 
 #[test]
-fn what_is_no_toml_is_told_and_not_judged_as_a_value_too() {
+fn syntax_error_is_not_also_reported_as_an_invalid_value() {
     let (_, problems) = read_text("members = = 3\nduration = \"x\"\n[[step]]\nat = ]\nwhom = 1\n");
     assert!(
         problems.iter().any(|one| one.starts_with("x.toml:1:")),
@@ -409,7 +409,7 @@ fn what_is_no_toml_is_told_and_not_judged_as_a_value_too() {
 }
 
 #[test]
-fn the_page_about_scenario_files_names_every_key_and_every_word() {
+fn reference_page_lists_every_key_and_value() {
     let page = include_str!("../../../../examples/scenarios/README.md");
     let table =
         "start.settle = {}\n[network]\nburst = {}\nbandwidth = {}\nlatency = {}\n[[step]]\n";
@@ -418,10 +418,10 @@ fn the_page_about_scenario_files_names_every_key_and_every_word() {
     let mut reader = Reader::new(&document, &mut problems);
     let mut fields = Fields::new(&parsed);
     Draft::default().top_level(&mut reader, &mut fields);
-    reader.no_more(&fields);
+    reader.reject_unknown_keys(&fields);
     let keys: Vec<&str> = reader.known.iter().copied().collect();
     assert!(keys.len() > 40, "{keys:?}");
-    let words = WORDS.into_iter();
+    let words = ACTIONS.into_iter();
     let built_ins = builtin::ALL.iter().map(|one| one.name);
     for word in keys.into_iter().chain(words).chain(built_ins) {
         let named = [
@@ -438,7 +438,7 @@ fn the_page_about_scenario_files_names_every_key_and_every_word() {
 }
 
 #[test]
-fn the_page_about_scenario_files_says_what_properties_say() {
+fn reference_page_matches_the_property_definitions() {
     let page = include_str!("../../../../examples/scenarios/README.md");
     let (_, section) = page.split_once("## What must hold").expect("it exists");
     let rows: Vec<&str> = section
@@ -447,11 +447,11 @@ fn the_page_about_scenario_files_says_what_properties_say() {
         .collect();
     assert!(rows.len() >= 9, "{rows:?}");
     for row in rows {
-        let told = Property::ALL.iter().any(|property| {
+        let is_defined = Property::ALL.iter().any(|property| {
             let about = property.about().trim_end_matches('.').to_lowercase();
             row.to_lowercase()
                 .starts_with(&format!("| `{property}` | {about} |"))
         });
-        assert!(told, "{row}");
+        assert!(is_defined, "{row}");
     }
 }

@@ -131,7 +131,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    pub(super) fn truth(&mut self, fields: &mut Fields<'_>, key: &'static str) -> Option<bool> {
+    pub(super) fn boolean(&mut self, fields: &mut Fields<'_>, key: &'static str) -> Option<bool> {
         self.get(fields, key, "true or false", DeValue::as_bool)
     }
 
@@ -232,13 +232,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Reports an error if `key` is missing. `what` names the table in the message.
-    pub(super) fn unless_given(
-        &mut self,
-        fields: &Fields<'_>,
-        what: &str,
-        key: &str,
-        example: &str,
-    ) {
+    pub(super) fn require(&mut self, fields: &Fields<'_>, what: &str, key: &str, example: &str) {
         if fields.has(key) {
             return;
         }
@@ -263,15 +257,15 @@ impl<'a> Reader<'a> {
     }
 
     /// Reports every key that was not requested. Call this after reading the table.
-    pub(super) fn no_more(&mut self, fields: &Fields<'_>) {
+    pub(super) fn reject_unknown_keys(&mut self, fields: &Fields<'_>) {
         #[cfg(test)]
         self.known.extend(&fields.known);
         for key in fields.table.keys() {
-            self.unless_known(key, &fields.known);
+            self.reject_if_unknown(key, &fields.known);
         }
     }
 
-    fn unless_known(&mut self, key: &Spanned<DeString<'_>>, known: &[&'static str]) {
+    fn reject_if_unknown(&mut self, key: &Spanned<DeString<'_>>, known: &[&'static str]) {
         let word = key.get_ref().as_ref();
         if known.contains(&word) || !self.document.has_key(&key.span()) {
             return;

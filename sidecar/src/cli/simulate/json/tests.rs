@@ -53,7 +53,7 @@ fn assert_valid(document: &Value) {
 }
 
 #[test]
-fn every_number_has_its_name() {
+fn every_figure_has_its_field() {
     let summary = summary();
     let document = document(&[("default", &summary)]);
     assert_eq!(
@@ -134,14 +134,14 @@ fn every_number_has_its_name() {
 }
 
 #[test]
-fn it_is_what_its_schema_says() {
+fn document_matches_the_schema() {
     let (full, empty) = (summary(), Summary::default());
     assert_valid(&document(&[("default", &full)]));
     assert_valid(&document(&[("default", &full), ("other.toml", &empty)]));
 }
 
 #[test]
-fn its_schema_names_everything_and_nothing_else() {
+fn schema_lists_exactly_the_fields_of_the_document() {
     let schema: Value =
         serde_json::from_str(include_str!("../outcome.schema.json")).expect("valid JSON");
     let full = summary();

@@ -23,14 +23,14 @@ const MEMINFO: (&str, &str) = (
 );
 
 #[test]
-fn what_the_machine_has_available_counts() {
+fn available_memory_is_read_from_meminfo() {
     assert_eq!(free_in(&[MEMINFO]), Some(8_192_000));
     assert_eq!(free_in(&[]), None);
     assert_eq!(free_in(&[("proc/meminfo", "MemAvailable: many kB")]), None);
 }
 
 #[test]
-fn limits_of_control_groups_count_when_they_leave_less() {
+fn cgroup_limit_applies_if_it_is_lower() {
     let groups = ("proc/self/cgroup", "0::/system/muster\n");
     let own = [
         ("sys/fs/cgroup/system/muster/memory.max", "5000000\n"),
@@ -56,14 +56,14 @@ fn limits_of_control_groups_count_when_they_leave_less() {
 }
 
 #[test]
-fn in_a_container_the_root_of_the_groups_counts() {
+fn root_cgroup_applies_in_a_container() {
     let groups = ("proc/self/cgroup", "0::/../../of/the/host\n");
     let limit = ("sys/fs/cgroup/memory.max", "1000000");
     assert_eq!(free_in(&[MEMINFO, groups, limit]), Some(1_000_000));
 }
 
 #[test]
-fn the_first_version_of_control_groups_counts_too() {
+fn cgroup_v1_limit_applies() {
     let groups = (
         "proc/self/cgroup",
         "12:cpu,cpuacct:/a\n5:memory:/docker/x\n0::/\nnonsense\n",
@@ -91,7 +91,7 @@ fn the_first_version_of_control_groups_counts_too() {
 }
 
 #[test]
-fn as_many_runs_fit_as_memory_allows_and_the_largest_is_exact() {
+fn number_of_runs_and_largest_size_are_exact() {
     for members in [1, 50, 1000, 10_000] {
         let one = run_bytes(members);
         let fitting = |bytes| fitting_into(bytes, Size::joining(members as usize));
@@ -104,7 +104,7 @@ fn as_many_runs_fit_as_memory_allows_and_the_largest_is_exact() {
 }
 
 #[test]
-fn a_larger_run_never_takes_less() {
+fn memory_estimate_is_monotonic() {
     assert!(is_watched(1000) && !is_watched(1001));
     assert!(run_bytes(1001) > run_bytes(1000));
     let gibibytes = run_bytes(10_000) as f64 / f64::from(1 << 30);
@@ -127,7 +127,7 @@ fn the_extremes_do_not_overflow() {
 }
 
 #[test]
-fn thirty_thousand_fit_where_they_are_formed_and_few_are_hurt() {
+fn thirty_thousand_members_fit_if_formed_with_few_faults() {
     let fits = |name, formed| {
         let built_in = muster_swim::sim::scenario::BuiltIn::named(name).expect("it exists");
         let scenario = built_in.scenario(30_000, &muster_swim::Config::lan(), &Faults::default());

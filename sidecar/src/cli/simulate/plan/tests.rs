@@ -52,7 +52,7 @@ fn refused(problems: &[&str]) -> String {
 }
 
 #[test]
-fn the_protocols_of_the_papers_are_presets_of_simulations() {
+fn protocols_of_the_papers_are_simulation_presets() {
     let plan = plan(&["crash", "--preset", "lifeguard", "--rings", "1"]).expect("a valid plan");
     let mut lifeguard = Config::lifeguard();
     lifeguard.rings = 1;
@@ -65,7 +65,7 @@ fn the_protocols_of_the_papers_are_presets_of_simulations() {
 }
 
 #[test]
-fn a_built_in_is_for_any_members_and_settings() {
+fn built_in_accepts_other_members_and_settings() {
     let plan =
         plan(&["crash", "-n", "9", "--duration", "2m", "--rings", "2"]).expect("a valid plan");
     assert_eq!(plan.scenario.name, "crash");
@@ -78,7 +78,7 @@ fn a_built_in_is_for_any_members_and_settings() {
 }
 
 #[test]
-fn flags_count_before_the_config_before_the_scenario_before_its_preset() {
+fn flags_override_config_scenario_and_preset() {
     let config = file_of(
         "name = \"db-1\"\njoin = [\"x\"]\nallow_users = [\"no such\"]\nrings = 5\nconfirmations = 5\n\
          [tags]\nzone = 3\n",
@@ -96,7 +96,7 @@ fn flags_count_before_the_config_before_the_scenario_before_its_preset() {
 }
 
 #[test]
-fn a_file_says_more_than_the_built_in_it_extends() {
+fn file_adds_to_the_built_in_that_it_extends() {
     let text = "extends = \"crash\"\nabout = \"worse\"\nmembers = 12\n[network]\nloss = 0.1\n\
                 [[step]]\nat = \"20s\"\nwhom = [\"n5\"]\nwhat = \"pause\"\n";
     let plan = plan_of(text, &[]).expect("a valid plan");
@@ -114,7 +114,7 @@ fn a_file_says_more_than_the_built_in_it_extends() {
 }
 
 #[test]
-fn a_column_is_called_after_what_gives_its_settings() {
+fn column_is_named_after_the_source_of_its_settings() {
     let config = file_of("rings = 2\n");
     let path = config.path().display().to_string();
     let name = |words: &[&str]| {
@@ -131,7 +131,7 @@ fn a_column_is_called_after_what_gives_its_settings() {
 }
 
 #[test]
-fn two_columns_do_the_same_work() {
+fn compared_columns_run_the_same_scenario() {
     let patient = file_of("preset = \"wan\"\n");
     let path = patient.path().display().to_string();
     let both = plan(&["crash", "--preset", "local", "--compare", &path]).expect("a valid plan");
@@ -153,7 +153,7 @@ fn two_columns_do_the_same_work() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_told_at_once_each_where_it_stands() {
+fn all_errors_are_reported_with_their_locations() {
     let text = "extends = \"crash\"\nmembers = 10\nduration = \"30s\"\nagree_within = \"10ms\"\n\
                 [network]\nloss = \"120%\"\n\
                 [[step]]\nat = \"40s\"\nwhom = [\"n1\", \"n10\"]\nwhat = \"crash\"\n\
@@ -192,7 +192,7 @@ fn everything_that_is_wrong_is_told_at_once_each_where_it_stands() {
 }
 
 #[test]
-fn who_is_not_there_yet_is_told_with_the_line() {
+fn member_that_has_not_joined_yet_is_reported_with_its_line() {
     let text = "\
 members = 10
 
@@ -236,7 +236,7 @@ by = \"-1us\"
 }
 
 #[test]
-fn a_value_that_was_refused_is_not_judged_again() {
+fn rejected_value_is_reported_once() {
     let text = "duration = \"long\"\n[[step]]\nat = \"soon\"\nwhom = \"some\"\nwhat = \"partition\"\n\
                 lasts = \"x\"\nevery = \"1s\"\nincoming = 0.5\n";
     let error = plan_of(text, &[]).expect_err("five mistakes");
@@ -259,7 +259,7 @@ fn a_value_that_was_refused_is_not_judged_again() {
 }
 
 #[test]
-fn a_flag_that_does_not_fit_is_named() {
+fn invalid_flag_is_named() {
     let error = plan(&["crash", "--members", "1"]).expect_err("too few members");
     assert_eq!(
         error,
@@ -286,7 +286,7 @@ fn a_flag_that_does_not_fit_is_named() {
 }
 
 #[test]
-fn what_is_no_scenario_is_told_with_the_nearest_one() {
+fn unknown_scenario_suggests_the_nearest_name() {
     let error = plan(&["mass_crash"]).expect_err("it does not exist");
     assert_eq!(
         error,
@@ -323,7 +323,7 @@ fn fields_contain_each_other() {
 }
 
 #[test]
-fn more_members_than_memory_allows_are_refused_with_the_nearest_number() {
+fn too_many_members_for_memory_are_rejected_with_the_maximum() {
     let fitting = |threads, largest| Fitting { threads, largest };
     assert_eq!(
         too_many(50_000, false, fitting(0, 11_200), Some(16 << 30)).as_deref(),
@@ -336,7 +336,7 @@ fn more_members_than_memory_allows_are_refused_with_the_nearest_number() {
 }
 
 #[test]
-fn settings_that_expect_more_members_than_come_are_refused_also_beside_others() {
+fn expect_above_the_member_count_is_rejected_in_both_columns() {
     let too_few = "members is 10, but must be at least 20, the value of `expect`";
     let error = plan(&["quiet", "-n", "10", "--expect", "20"]).expect_err("they would wait");
     assert_eq!(error, refused(&[&format!("--members: {too_few}")]));
@@ -351,7 +351,7 @@ fn settings_that_expect_more_members_than_come_are_refused_also_beside_others() 
 }
 
 #[test]
-fn what_measures_the_joining_does_not_begin_formed() {
+fn formed_is_rejected_for_a_scenario_that_measures_joining() {
     let quiet = plan(&["quiet", "--formed"]).expect("it measures no joining");
     assert_eq!(quiet.scenario.name, "quiet (formed)");
     let error = plan(&["bootstrap", "--formed"]).expect_err("nothing would be measured");

@@ -15,7 +15,7 @@ struct Slices {
 }
 
 impl Work for Slices {
-    type Made = u64;
+    type Output = u64;
 
     fn advance(&mut self) -> bool {
         assert!(self.number != 13, "an unlucky number");
@@ -63,49 +63,49 @@ fn outcomes_come_in_the_order_of_the_jobs() {
     for threads in [0, 1, 3, 100] {
         let progress = Progress::on_terminal("try", jobs.len());
         // Early jobs take longer than late ones.
-        let made = work_off(&jobs, threads, &progress, |job| {
+        let outputs = run_jobs(&jobs, threads, &progress, |job| {
             Ok(slices(job, 60 - *job as u32))
         });
-        assert_eq!(made.expect("no job fails"), jobs, "{threads} threads");
+        assert_eq!(outputs.expect("no job fails"), jobs, "{threads} threads");
     }
     let progress = Progress::on_terminal("try", 0);
-    let made = work_off(&[], 2, &progress, |job| Ok(slices(job, 1)));
-    assert_eq!(made.expect("nothing to do"), [0; 0]);
+    let outputs = run_jobs(&[], 2, &progress, |job| Ok(slices(job, 1)));
+    assert_eq!(outputs.expect("nothing to do"), [0; 0]);
 }
 
 #[test]
-fn jobs_run_beside_each_other_and_under_their_numbers() {
+fn jobs_run_in_parallel_on_threads_named_after_their_seeds() {
     let both = Barrier::new(2);
     let names = Mutex::new(BTreeSet::new());
     let progress = Progress::on_terminal("try", 2);
-    let made = work_off(&[1, 2], 2, &progress, |job: &u64| {
+    let outputs = run_jobs(&[1, 2], 2, &progress, |job: &u64| {
         // This blocks until both jobs are running.
         both.wait();
         let name = thread::current().name().map(str::to_owned);
         names.lock().expect("nobody panicked").insert(name);
         Ok(slices(job, 1))
     });
-    assert_eq!(made.expect("no job fails"), [1, 2]);
+    assert_eq!(outputs.expect("no job fails"), [1, 2]);
     let names = names.into_inner().expect("nobody panicked");
     let expected = ["seed 1", "seed 2"].map(|name| Some(name.to_owned()));
     assert_eq!(names, BTreeSet::from(expected));
 }
 
 #[test]
-fn a_run_that_panics_is_told_by_its_seed_and_ends_the_others() {
+fn panic_reports_the_seed_and_stops_the_other_runs() {
     let jobs = [1, 13, 2];
     let progress = Progress::on_terminal("try", jobs.len());
-    let failed = work_off(&jobs, 2, &progress, |job| {
+    let failed = run_jobs(&jobs, 2, &progress, |job| {
         // The other jobs would run for hours.
         Ok(slices(job, u32::MAX))
     });
     let error = failed.expect_err("one of them panicked");
-    assert!(matches!(error, PoolError::BrokeOff { seed: 13 }), "{error}");
+    assert!(matches!(error, PoolError::Panicked { seed: 13 }), "{error}");
     assert!(error.to_string().contains("--replay 13"), "{error}");
 }
 
 #[test]
-fn a_scenario_that_cannot_run_is_told_as_it_is() {
+fn invalid_scenario_returns_its_error() {
     let none = quiet(0);
     let options = RunOptions::default();
     let job = |scenario, seed| Job {

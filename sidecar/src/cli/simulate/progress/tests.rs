@@ -27,7 +27,7 @@ fn the_bar_moves_within_runs() {
 }
 
 #[test]
-fn a_run_that_falls_back_or_overshoots_leaves_the_bar_sane() {
+fn progress_is_monotonic_and_clamped() {
     let progress = progress(2);
     let mut share = progress.share();
     share.reached(0.5);

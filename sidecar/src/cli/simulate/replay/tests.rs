@@ -9,7 +9,7 @@ fn scenario(name: &str, members: usize) -> Scenario {
     built_in.scenario(members, &Config::lan(), &Faults::default())
 }
 
-fn story(scenario: &Scenario, seed: u64) -> Vec<String> {
+fn timeline(scenario: &Scenario, seed: u64) -> Vec<String> {
     let job = Job {
         scenario,
         seed,
@@ -17,20 +17,20 @@ fn story(scenario: &Scenario, seed: u64) -> Vec<String> {
         formed: false,
     };
     let replay = run(job).expect("it can be run");
-    replay.lines(scenario, Look::PLAIN)
+    replay.lines(scenario, Style::PLAIN)
 }
 
 #[test]
-fn a_seed_gives_the_same_story_and_another_seed_another_one() {
+fn timeline_depends_only_on_the_seed() {
     let crash = scenario("crash", 8);
-    assert_eq!(story(&crash, 3), story(&crash, 3));
-    let hash = |seed| story(&crash, seed).pop();
+    assert_eq!(timeline(&crash, 3), timeline(&crash, 3));
+    let hash = |seed| timeline(&crash, seed).pop();
     assert_ne!(hash(3), hash(4));
 }
 
 #[test]
-fn who_was_hurt_and_who_knew_when_is_told_in_order() {
-    let lines = story(&scenario("crash", 8), 1);
+fn faults_and_detections_are_listed_in_order() {
+    let lines = timeline(&scenario("crash", 8), 1);
     let text = lines.join("\n");
     assert!(
         text.contains("    5.000  step 1: crash of 3 members, one every 5s"),
@@ -55,9 +55,9 @@ fn who_was_hurt_and_who_knew_when_is_told_in_order() {
 }
 
 #[test]
-fn what_happens_to_many_at_once_is_told_in_one_line() {
+fn simultaneous_faults_share_one_line() {
     // With this seed, a majority of the voters survives.
-    let lines = story(&scenario("mass-crash", 30), 2);
+    let lines = timeline(&scenario("mass-crash", 30), 2);
     let crashes: Vec<&String> = lines
         .iter()
         .filter(|line| line.contains("crash-host at"))
@@ -73,17 +73,17 @@ fn what_happens_to_many_at_once_is_told_in_one_line() {
 }
 
 #[test]
-fn a_violation_is_told_with_the_end_of_the_trace() {
+fn violation_shows_the_end_of_the_trace() {
     let mut parted = scenario("partition", 6);
     parted.steps[0].lasts = None;
     parted.agree_within = Some(Duration::from_secs(1));
-    let text = story(&parted, 1).join("\n");
+    let text = timeline(&parted, 1).join("\n");
     assert!(text.contains("\nviolated: healing: "), "{text}");
     assert!(text.contains("The last lines of the trace"), "{text}");
 }
 
 #[test]
-fn a_story_has_an_end() {
+fn long_timeline_is_truncated() {
     let mut busy = scenario("quiet", 3);
     let pause = Step::once(Duration::from_secs(1), Whom::Some(1), Fault::Pause);
     let every = Duration::from_millis(20);
@@ -92,8 +92,8 @@ fn a_story_has_an_end() {
             .lasting(Duration::from_millis(10))
             .repeated(every, None),
     ];
-    let lines = story(&busy, 1);
-    assert!(lines.len() < LINES + 20, "{} lines", lines.len());
+    let lines = timeline(&busy, 1);
+    assert!(lines.len() < MAX_LINES + 20, "{} lines", lines.len());
     assert!(
         lines.iter().any(|line| line.ends_with("more lines")),
         "{lines:?}"

@@ -75,7 +75,7 @@ pub(in crate::cli::simulate) fn violation() -> Violation {
 }
 
 #[test]
-fn the_title_says_who_and_what() {
+fn title_names_scenario_size_duration_and_seeds() {
     let title = |seeds: &[u64]| {
         let results = Results {
             scenario: &scenario(5),

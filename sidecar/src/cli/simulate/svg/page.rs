@@ -34,7 +34,7 @@ const GREY: RGBColor = RGBColor(90, 90, 90);
 
 const MARK: RGBColor = RGBColor(150, 150, 150);
 
-const LINES_OF_MESH: RGBColor = RGBColor(225, 225, 225);
+const GRID: RGBColor = RGBColor(225, 225, 225);
 
 /// Draws the page and returns its SVG.
 pub(super) fn draw(results: &Results<'_>) -> Result<String, DrawError> {
@@ -78,7 +78,7 @@ fn subtitle(results: &Results<'_>) -> Vec<String> {
         format!("{}: {settings} ({runs})", column.name)
     }));
     let texts = texts.iter().filter(|text| !text.is_empty());
-    let letters = letters_in(PAGE_WIDTH - 2 * MARGIN, SMALL);
+    let letters = chars_in(PAGE_WIDTH - 2 * MARGIN, SMALL);
     texts.flat_map(|text| wrap(&clean(text), letters)).collect()
 }
 
@@ -93,7 +93,7 @@ fn draw_panel(area: &Area<'_>, panel: &Panel, width: u32) -> Result<(), DrawErro
         BLACK,
     )?;
     let mut y = 34;
-    for line in wrap(&clean(&panel.caption), letters_in(room, SMALL)) {
+    for line in wrap(&clean(&panel.caption), chars_in(room, SMALL)) {
         write(area, &line, (MARGIN, y), SMALL, false, GREY)?;
         y += LEADING;
     }
@@ -109,7 +109,7 @@ fn draw_panel(area: &Area<'_>, panel: &Panel, width: u32) -> Result<(), DrawErro
     chart
         .configure_mesh()
         .light_line_style(WHITE.mix(0.0))
-        .bold_line_style(LINES_OF_MESH)
+        .bold_line_style(GRID)
         .axis_style(GREY)
         .label_style(letters(SMALL, false, GREY))
         .axis_desc_style(letters(SMALL, false, BLACK))
@@ -194,12 +194,12 @@ fn text_width(text: &str, size: u32) -> u32 {
 }
 
 /// How many characters fit into `width`.
-fn letters_in(width: u32, size: u32) -> usize {
+fn chars_in(width: u32, size: u32) -> usize {
     (width * 10 / 6 / size) as usize
 }
 
 fn fitting(text: &str, width: u32, size: u32) -> String {
-    shorten(&clean(text), letters_in(width, size))
+    shorten(&clean(text), chars_in(width, size))
 }
 
 /// Replaces the characters that XML does not allow.

@@ -9,13 +9,13 @@ use muster_swim::sim::scenario::{Scenario, Series, Spread, Step, Whom};
 use super::super::results::{Column, Results, plural};
 
 /// The maximum number of member lines in one plot.
-const LINES: usize = 200;
+const MAX_LINES: usize = 200;
 
 /// The maximum number of points in a curve. A screen cannot show more.
-const POINTS: usize = 600;
+const MAX_POINTS: usize = 600;
 
 /// The maximum number of step markers. More would hide the plot.
-const MARKS: usize = 60;
+const MAX_MARKS: usize = 60;
 
 /// A colour as red, green and blue.
 pub(super) type Colour = (u8, u8, u8);
@@ -98,14 +98,14 @@ fn members_of(
     let series = column.summary.series.as_ref();
     match series.filter(|series| !series.present.is_empty()) {
         Some(series) => {
-            let courses = courses(series);
-            let kept = courses.len().min(LINES);
-            let whose = lines_of(series.present.len(), courses.len(), kept);
+            let sequences = sequences(series);
+            let kept = sequences.len().min(MAX_LINES);
+            let whose = lines_of(series.present.len(), sequences.len(), kept);
             panel.caption = format!("{whose}; {}.", first_run(results));
             for position in 0..kept {
-                let (course, count) = courses[position * courses.len() / kept];
+                let (sequence, count) = sequences[position * sequences.len() / kept];
                 let opacity = opacity(count, series.present.len());
-                let strokes = strokes(course, series.step.as_secs_f64());
+                let strokes = strokes(sequence, series.step.as_secs_f64());
                 panel.lines.extend(strokes.into_iter().map(|points| Line {
                     colour,
                     opacity,
@@ -198,7 +198,7 @@ pub(super) fn detection(results: &Results<'_>) -> Panel {
 pub(super) fn traffic(results: &Results<'_>) -> Panel {
     let seconds = |column: &Column<'_>| column.summary.traffic.each_second.len();
     let longest = results.columns.iter().map(seconds).max().unwrap_or(0);
-    let pooled = longest.div_ceil(POINTS).max(1);
+    let pooled = longest.div_ceil(MAX_POINTS).max(1);
     let lines: Vec<Line> = results
         .columns
         .iter()
@@ -280,13 +280,13 @@ fn marks(scenario: &Scenario, seconds: f64) -> (Vec<f64>, Vec<(Colour, String)>)
         let (spacing, members) = (step.spacing.as_secs_f64(), one_by_one(step, scenario));
         starts
             .take_while(move |start| *start <= seconds)
-            .take(MARKS + 1)
+            .take(MAX_MARKS + 1)
             .flat_map(move |start| (0..members).map(move |place| start + place as f64 * spacing))
             .filter(move |at| *at <= seconds)
-            .take(MARKS + 1)
+            .take(MAX_MARKS + 1)
     };
     let marks: Vec<f64> = scenario.steps.iter().flat_map(begins).collect();
-    if marks.is_empty() || marks.len() > MARKS {
+    if marks.is_empty() || marks.len() > MAX_MARKS {
         return (Vec::new(), Vec::new());
     }
     let mut words: Vec<&str> = Vec::new();
@@ -312,9 +312,9 @@ fn one_by_one(step: &Step, scenario: &Scenario) -> usize {
     }
 }
 
-fn lines_of(members: usize, courses: usize, kept: usize) -> String {
+fn lines_of(members: usize, sequences: usize, kept: usize) -> String {
     let members = plural(members, "member");
-    if kept < courses {
+    if kept < sequences {
         format!("{kept} lines, sampled evenly from {members}; darker lines stand for more members")
     } else {
         format!("One line for each of {members}; darker where more members agree")
@@ -349,17 +349,17 @@ fn sizes<'a>(all: impl Iterator<Item = &'a Series>) -> Range<f64> {
 }
 
 /// The distinct sequences of sizes and the number of members that saw each, in member order.
-fn courses(series: &Series) -> Vec<(&[Option<u32>], usize)> {
+fn sequences(series: &Series) -> Vec<(&[Option<u32>], usize)> {
     let mut places: BTreeMap<&[Option<u32>], usize> = BTreeMap::new();
-    let mut courses: Vec<(&[Option<u32>], usize)> = Vec::new();
+    let mut sequences: Vec<(&[Option<u32>], usize)> = Vec::new();
     for (_, samples) in &series.present {
-        let place = *places.entry(samples).or_insert(courses.len());
-        match courses.get_mut(place) {
+        let place = *places.entry(samples).or_insert(sequences.len());
+        match sequences.get_mut(place) {
             Some((_, count)) => *count += 1,
-            None => courses.push((samples, 1)),
+            None => sequences.push((samples, 1)),
         }
     }
-    courses
+    sequences
 }
 
 /// The opacity of `count` overlapping lines, with a minimum so that a single one is visible.
@@ -371,10 +371,10 @@ fn opacity(count: usize, members: usize) -> f64 {
 }
 
 /// Converts samples into step lines, with a gap wherever a sample is missing.
-fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
+fn strokes(sequence: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
     let mut strokes: Vec<Vec<(f64, f64)>> = Vec::new();
     let mut before = None;
-    for (index, size) in course.iter().enumerate() {
+    for (index, size) in sequence.iter().enumerate() {
         let at = index as f64 * step;
         let y = size.map(f64::from);
         if before != y {
@@ -391,7 +391,7 @@ fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
         before = y;
     }
     if let (Some(last), Some(stroke)) = (before, strokes.last_mut()) {
-        stroke.push((course.len().saturating_sub(1) as f64 * step, last));
+        stroke.push((sequence.len().saturating_sub(1) as f64 * step, last));
     }
     strokes
 }
@@ -401,7 +401,7 @@ fn strokes(course: &[Option<u32>], step: f64) -> Vec<Vec<(f64, f64)>> {
 fn distribution(spread: &Spread, hurt: usize, right: f64) -> Vec<(f64, f64)> {
     let sorted = spread.sorted();
     let percent = |count: usize| 100.0 * count as f64 / hurt.max(1) as f64;
-    let stride = sorted.len().div_ceil(POINTS).max(1);
+    let stride = sorted.len().div_ceil(MAX_POINTS).max(1);
     let mut points = vec![(0.0, 0.0)];
     let mut known = 0;
     let last = sorted.len().saturating_sub(1);

@@ -81,7 +81,7 @@ fn equal_input_gives_equal_bytes() {
 }
 
 #[test]
-fn names_that_no_xml_may_hold_are_replaced() {
+fn characters_invalid_in_xml_are_replaced() {
     let svg = page_of(5, &[("\u{0}\u{ffff}<x>\u{1b}[2J]]>", &summary())]);
     let found = texts(&svg)
         .into_iter()
@@ -90,30 +90,31 @@ fn names_that_no_xml_may_hold_are_replaced() {
 }
 
 #[test]
-fn nothing_at_all_is_drawn_as_such() {
+fn empty_plots_show_a_message() {
     let none = Summary::default();
-    let said = texts(&page_of(5, &[("default", &none)]));
+    let labels = texts(&page_of(5, &[("default", &none)]));
     for expected in [
         "No run recorded the cluster size.",
         "No member had a fault.",
         "Nothing was sent.",
     ] {
         assert!(
-            said.iter().any(|text| text == expected),
-            "no {expected} in {said:#?}"
+            labels.iter().any(|text| text == expected),
+            "no {expected} in {labels:#?}"
         );
     }
     let unnoticed = Summary { hurt: 3, ..none };
-    let said = texts(&page_of(5, &[("default", &unnoticed)]));
+    let labels = texts(&page_of(5, &[("default", &unnoticed)]));
     assert!(
-        said.iter()
+        labels
+            .iter()
             .any(|text| text == "None of 3 faulty members was detected.")
     );
-    assert!(said.iter().any(|text| text == "first member (0 of 3)"));
+    assert!(labels.iter().any(|text| text == "first member (0 of 3)"));
 }
 
 /// The bounding box of a text (left, top, right, bottom), wide enough for most fonts.
-fn place_of(text: Node<'_, '_>) -> [f64; 4] {
+fn bounding_box(text: Node<'_, '_>) -> [f64; 4] {
     let number = |name| -> f64 {
         let text = text.attribute(name).expect("it exists");
         text.parse().expect("a number")
@@ -147,12 +148,12 @@ fn collisions(svg: &str) -> Vec<String> {
         .collect();
     let mut found = Vec::new();
     for (position, one) in texts.iter().enumerate() {
-        let a = place_of(*one);
+        let a = bounding_box(*one);
         if a[0] < 0.0 || a[2] > 1000.0 {
             found.push(format!("{:?} beyond the edge", one.text()));
         }
         for other in &texts[..position] {
-            let b = place_of(*other);
+            let b = bounding_box(*other);
             if a[0] < b[2] && b[0] < a[2] && a[1] < b[3] && b[1] < a[3] {
                 found.push(format!("{:?} and {:?}", one.text(), other.text()));
             }
@@ -162,7 +163,7 @@ fn collisions(svg: &str) -> Vec<String> {
 }
 
 #[test]
-fn no_text_lies_upon_another() {
+fn texts_do_not_overlap() {
     for members in [5, 1000, 10_000] {
         let mut crowded = summary();
         let sizes: Vec<Vec<u32>> = (0..members as u32)
@@ -213,7 +214,7 @@ fn members_are_steps_with_gaps_while_one_is_down() {
 }
 
 #[test]
-fn lines_of_many_members_are_thinned_and_the_caption_says_so() {
+fn lines_of_many_members_are_sampled_with_a_caption() {
     let sizes: Vec<[u32; 2]> = (0..1000).map(|member| [1000, 1000 - member / 2]).collect();
     let sizes: Vec<&[u32]> = sizes.iter().map(<[u32; 2]>::as_slice).collect();
     let panel = members_panel(1000, series(&sizes));
@@ -232,7 +233,7 @@ fn lines_of_many_members_are_thinned_and_the_caption_says_so() {
 }
 
 #[test]
-fn those_who_saw_the_same_share_a_darker_line() {
+fn members_with_equal_samples_share_a_darker_line() {
     let same: Vec<&[u32]> = vec![&[99, 98]; 99];
     let mut sizes = same.clone();
     sizes.push(&[99, 97]);
@@ -277,7 +278,7 @@ fn the_distribution_rises_at_each_detection() {
 }
 
 #[test]
-fn a_distribution_of_many_keeps_its_ends() {
+fn large_distribution_keeps_its_endpoints() {
     let seen = Summary {
         first: Spread::of((1..=100_000).map(Duration::from_millis)),
         hurt: 100_000,
@@ -291,7 +292,7 @@ fn a_distribution_of_many_keeps_its_ends() {
 }
 
 #[test]
-fn traffic_is_by_member_and_pooled_when_long() {
+fn traffic_is_per_member_and_averaged_in_long_runs() {
     let panel = with(5, &[("default", &summary())], panels::traffic);
     assert_eq!(
         panel.lines[0].points[..4],
@@ -307,7 +308,7 @@ fn traffic_is_by_member_and_pooled_when_long() {
 }
 
 #[test]
-fn what_was_done_is_marked_unless_there_is_too_much() {
+fn steps_are_marked_unless_there_are_too_many() {
     let marks = |step: Step| {
         let mut scenario = scenario(5);
         scenario.steps[0] = step;
@@ -333,8 +334,8 @@ fn what_was_done_is_marked_unless_there_is_too_much() {
     assert_eq!(marks(step.clone()), [2.0]);
     let thrice = step.clone().repeated(seconds(25), Some(3));
     assert_eq!(marks(thrice), [2.0, 27.0, 52.0]);
-    let for_ever = step.clone().repeated(seconds(30), None);
-    assert_eq!(marks(for_ever), [2.0, 32.0]);
+    let endless = step.clone().repeated(seconds(30), None);
+    assert_eq!(marks(endless), [2.0, 32.0]);
     let one_by_one = Step {
         whom: Whom::Share(0.5),
         spacing: seconds(2),
@@ -346,7 +347,7 @@ fn what_was_done_is_marked_unless_there_is_too_much() {
 }
 
 #[test]
-fn a_file_is_replaced_whole_with_the_rights_of_a_new_one() {
+fn file_is_replaced_atomically_with_default_permissions() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let path = folder.path().join("report.svg");
     fs::write(&path, "old").expect("written");
@@ -364,14 +365,14 @@ fn a_file_is_replaced_whole_with_the_rights_of_a_new_one() {
     assert!(link.is_symlink(), "the link itself is not replaced");
     let plain = folder.path().join("plain");
     fs::write(&plain, "").expect("written");
-    let rights = |path| fs::metadata(path).expect("it exists").permissions().mode();
-    assert_eq!(rights(&path), rights(&plain));
+    let mode_of = |path| fs::metadata(path).expect("it exists").permissions().mode();
+    assert_eq!(mode_of(&path), mode_of(&plain));
     let names = fs::read_dir(folder.path()).expect("readable").count();
     assert_eq!(names, 3, "nothing else is left");
 }
 
 #[test]
-fn a_place_that_cannot_be_written_is_refused_before_the_runs() {
+fn unwritable_path_is_rejected_before_the_runs() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let missing = folder.path().join("missing").join("report.svg");
     for path in [missing.as_path(), folder.path()] {

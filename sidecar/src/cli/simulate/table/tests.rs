@@ -25,7 +25,7 @@ fn lines_of(columns: &[(&str, &Summary)]) -> Vec<String> {
         seeds: &[1, 2, 3],
         columns: &columns,
     };
-    lines(&results, Look::PLAIN)
+    lines(&results, Style::PLAIN)
 }
 
 /// The values in the row with this label.
@@ -40,7 +40,7 @@ fn of<'a>(lines: &'a [String], label: &str) -> Vec<&'a str> {
 }
 
 #[test]
-fn every_number_has_its_line() {
+fn every_figure_has_its_row() {
     let lines = lines_of(&[("default", &summary())]);
     let expected = "\
 nap: 5 members, 1m, seeds 1 to 3
@@ -120,7 +120,7 @@ fn two_columns_have_a_ratio_of_the_second_to_the_first() {
 }
 
 #[test]
-fn one_in_a_thousand_is_told_of_a_thousand() {
+fn p999_needs_a_thousand_samples() {
     let times = |count: u64| Spread::of((1..=count).map(Duration::from_millis));
     let mut many = summary();
     many.first = times(1000);
@@ -138,7 +138,7 @@ fn one_in_a_thousand_is_told_of_a_thousand() {
 }
 
 #[test]
-fn where_nothing_happened_there_is_nothing_to_say() {
+fn missing_data_is_shown_as_a_dash() {
     let quiet = Summary {
         runs: 1,
         ..Summary::default()
@@ -163,15 +163,15 @@ fn two_columns_with_long_names_and_large_numbers_fit_80() {
 }
 
 #[test]
-fn what_should_be_zero_and_is_not_stands_out() {
-    let row = Row::wrong("false deaths", |summary| Some(summary.false_deaths as f64));
+fn nonzero_error_count_is_highlighted() {
+    let row = Row::expect_zero("false deaths", |summary| Some(summary.false_deaths as f64));
     let tones = |number| row.cells(&[Some(number)], false).remove(1);
     assert_eq!(tones(2.0), Cell::new("2", Tone::Bad));
     assert_eq!(tones(0.0), Cell::plain("0"));
 }
 
 #[test]
-fn two_columns_never_have_one_name() {
+fn equal_column_names_are_numbered() {
     let headings = |names: [&str; 2]| {
         let summary = summary();
         let lines = lines_of(&names.map(|name| (name, &summary)));

@@ -5,11 +5,11 @@ use std::process::Output;
 
 use rustix::process::Signal;
 
-use crate::harness::{Agent, Place, muster, output, signal, stdout};
+use crate::harness::{Agent, TestDir, muster, output, signal, stdout};
 
 /// Runs an agent that must fail to start on the directory `data`, and returns its error.
-fn refused(place: &Place, cluster: &str, name: &str, more: &[&str]) -> (Output, String) {
-    let (socket, data) = (place.join("other.sock"), place.join("data"));
+fn refused(dir: &TestDir, cluster: &str, name: &str, more: &[&str]) -> (Output, String) {
+    let (socket, data) = (dir.join("other.sock"), dir.join("data"));
     let arguments = [
         "agent",
         "--cluster",
@@ -29,15 +29,15 @@ fn refused(place: &Place, cluster: &str, name: &str, more: &[&str]) -> (Output, 
 }
 
 /// Starts agent `n1` with the data directory `data`.
-fn started(place: &Place) -> Agent {
-    Agent::start_with(place, "n1", &["--data-dir", &place.join("data")])
+fn started(dir: &TestDir) -> Agent {
+    Agent::start_with(dir, "n1", &["--data-dir", &dir.join("data")])
 }
 
 #[test]
-fn two_processes_never_have_one_directory_and_the_first_one_goes_on() {
-    let place = Place::new();
-    let mut one = started(&place);
-    let (output, text) = refused(&place, "muster", "n1", &[]);
+fn second_agent_on_a_directory_fails_and_the_first_keeps_running() {
+    let dir = TestDir::new();
+    let mut one = started(&dir);
+    let (output, text) = refused(&dir, "muster", "n1", &[]);
     assert_eq!(output.status.code(), Some(1), "{text}");
     let holder = format!("is in use by another agent (process {})", one.running.pid());
     assert!(text.contains(&holder), "{text}");
@@ -46,14 +46,14 @@ fn two_processes_never_have_one_directory_and_the_first_one_goes_on() {
     // The lock is released however the process exits.
     signal(one.running.pid(), Signal::KILL);
     one.running.wait();
-    drop(started(&place));
+    drop(started(&dir));
 }
 
 #[test]
-fn a_voter_comes_back_as_the_same_one() {
-    let place = Place::new();
+fn voter_keeps_its_id_across_restarts() {
+    let dir = TestDir::new();
     let voter = || {
-        let agent = started(&place);
+        let agent = started(&dir);
         let line = agent
             .running
             .stdout
@@ -65,9 +65,9 @@ fn a_voter_comes_back_as_the_same_one() {
 }
 
 #[test]
-fn the_directory_of_another_ends_the_agent_with_what_to_do() {
-    let place = Place::new();
-    drop(started(&place));
+fn directory_of_another_member_or_cluster_is_rejected() {
+    let dir = TestDir::new();
+    drop(started(&dir));
     for ((cluster, name), expected) in [
         (
             ("prod", "n1"),
@@ -78,17 +78,17 @@ fn the_directory_of_another_ends_the_agent_with_what_to_do() {
             "that of member \"n1\", and this is member \"n2\"",
         ),
     ] {
-        let (output, text) = refused(&place, cluster, name, &[]);
+        let (output, text) = refused(&dir, cluster, name, &[]);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(text.contains(expected), "{text}");
     }
 }
 
 #[test]
-fn a_damaged_file_ends_the_agent_without_a_panic_and_stays_as_it_is() {
-    let place = Place::new();
-    drop(started(&place));
-    let file = place.path().join("data/voter.redb");
+fn corrupt_store_fails_without_a_panic_and_is_left_unchanged() {
+    let dir = TestDir::new();
+    drop(started(&dir));
+    let file = dir.path().join("data/voter.redb");
     let whole = fs::read(&file).expect("the store is there");
     let damaged = [
         whole[..whole.len() / 3].to_vec(),
@@ -97,7 +97,7 @@ fn a_damaged_file_ends_the_agent_without_a_panic_and_stays_as_it_is() {
     ];
     for bytes in damaged {
         fs::write(&file, &bytes).expect("written");
-        let (output, text) = refused(&place, "muster", "n1", &[]);
+        let (output, text) = refused(&dir, "muster", "n1", &[]);
         assert_eq!(output.status.code(), Some(1), "{text}");
         assert!(text.contains("voter.redb is damaged ("), "{text}");
         assert!(!text.contains("panicked"), "{text}");
@@ -106,12 +106,12 @@ fn a_damaged_file_ends_the_agent_without_a_panic_and_stays_as_it_is() {
 }
 
 #[test]
-fn a_member_that_never_votes_takes_no_directory() {
-    let place = Place::new();
-    let (output, text) = refused(&place, "muster", "n1", &["--non-voting"]);
+fn non_voting_member_takes_no_data_directory() {
+    let dir = TestDir::new();
+    let (output, text) = refused(&dir, "muster", "n1", &["--non-voting"]);
     assert_eq!(output.status.code(), Some(2), "{text}");
     assert!(text.contains("cannot be combined"), "{text}");
-    assert!(!place.path().join("data").exists());
-    let agent = Agent::start_with(&place, "n1", &["--non-voting"]);
+    assert!(!dir.path().join("data").exists());
+    let agent = Agent::start_with(&dir, "n1", &["--non-voting"]);
     assert!(stdout(&mut agent.ask(&["status"])).contains("non-voting"));
 }

@@ -3,8 +3,8 @@
 use super::load;
 
 #[test]
-fn without_a_key_only_loopback_is_bound_unless_that_is_said() {
-    let said = |flags: &[&str]| match load(flags, &[]) {
+fn binding_beyond_loopback_needs_a_key_or_plaintext() {
+    let outcome = |flags: &[&str]| match load(flags, &[]) {
         Ok(_) => "fine".to_owned(),
         Err(error) => error.to_string(),
     };
@@ -22,19 +22,19 @@ fn without_a_key_only_loopback_is_bound_unless_that_is_said() {
             "accept",
         ],
     ] {
-        assert_eq!(said(fine), "fine", "{fine:?}");
+        assert_eq!(outcome(fine), "fine", "{fine:?}");
     }
     for refused in ["10.0.0.1:7", "0.0.0.0:7", "[::]:7"] {
-        let text = said(&["--bind", refused]);
-        let ways = ["there is no key", "--key-file", "--plaintext send"];
-        assert!(ways.iter().all(|way| text.contains(way)), "{text}");
+        let text = outcome(&["--bind", refused]);
+        let hints = ["there is no key", "--key-file", "--plaintext send"];
+        assert!(hints.iter().all(|hint| text.contains(hint)), "{text}");
     }
-    assert!(said(&["--plaintext", "accept"]).contains("which needs a key"));
-    assert!(said(&["--plaintext", "yes"]).contains("send, accept or refuse"));
+    assert!(outcome(&["--plaintext", "accept"]).contains("which needs a key"));
+    assert!(outcome(&["--plaintext", "yes"]).contains("send, accept or refuse"));
 }
 
 #[test]
-fn a_key_where_its_file_belongs_is_refused_and_not_said_again() {
+fn key_in_place_of_a_path_is_rejected_and_not_echoed() {
     let base64 = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=";
     let unpadded = &base64[..43];
     let hex = "abcdef0123456789abcdef0123456789abcdef0123456789abcdef0123456789";
@@ -58,7 +58,7 @@ fn a_key_where_its_file_belongs_is_refused_and_not_said_again() {
 }
 
 #[test]
-fn a_variable_that_may_have_a_key_is_warned_of() {
+fn variable_that_may_contain_a_key_warns() {
     let doubts =
         |variables: &[(&str, &str)]| load(&[], variables).expect("valid settings").doubts();
     assert!(doubts(&[("MUSTER_KEY", "")]).is_empty());
@@ -74,7 +74,7 @@ fn a_variable_that_may_have_a_key_is_warned_of() {
 }
 
 #[test]
-fn the_grace_of_a_removed_key_is_a_day_unless_that_is_said() {
+fn key_grace_defaults_to_a_day_and_is_limited() {
     let grace = |flags: &[&str]| load(flags, &[]).map(|settings| settings.key_grace.as_secs());
     assert_eq!(grace(&[]), Ok(24 * 3600));
     assert_eq!(grace(&["--key-grace", "0s"]), Ok(0));

@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use super::{Deed, Story};
-use crate::cli::table::{Look, Tone};
+use super::{EventLog, ProcessChange};
+use crate::cli::table::{Style, Tone};
 use crate::shapes::{Event, rfc3339};
 
 fn at(millis: u64) -> SystemTime {
@@ -35,42 +35,42 @@ fn awake() -> BTreeSet<String> {
 fn text(lines: impl IntoIterator<Item = Vec<crate::cli::table::Cell>>) -> Vec<String> {
     lines
         .into_iter()
-        .map(|line| Look::PLAIN.line(&line))
+        .map(|line| Style::PLAIN.line(&line))
         .collect()
 }
 
 #[test]
-fn an_event_seen_by_several_is_one_entry_with_the_time_since_its_cause() {
-    let mut story = Story::new(at(0));
-    story.deed("n3", Deed::Ended, at(1000));
+fn observations_merge_into_one_entry_timed_from_its_cause() {
+    let mut event_log = EventLog::new(at(0));
+    event_log.record_change("n3", ProcessChange::Ended, at(1000));
     for (observer, millis) in [("n2", 1052), ("n1", 1050), ("n4", 1060)] {
-        story.sighting(
+        event_log.record_event(
             observer,
             &event("member-unreachable", "n3", millis),
             &awake(),
         );
     }
     assert_eq!(
-        text(story.last(10)),
+        text(event_log.last(10)),
         ["   1.052  member-unreachable  n3  after its exit: n1 50, n2 52, n4 60 ms  by=n1"]
     );
     assert_eq!(
-        text(story.news()),
+        text(event_log.news()),
         [
             "   1.052  member-unreachable  n3  after its exit: n2 52 ms  by=n1",
             "   1.060  member-unreachable  n3  seen by all 3; after its exit: n1 50, n2 52, n4 60 ms",
         ]
     );
-    assert!(story.news().is_empty());
+    assert!(event_log.news().is_empty());
 }
 
 #[test]
-fn without_a_cause_times_count_from_who_saw_it_first() {
-    let mut story = Story::new(at(0));
+fn without_a_cause_times_are_relative_to_the_first_observer() {
+    let mut event_log = EventLog::new(at(0));
     for (observer, millis) in [("n1", 10), ("n2", 10), ("n4", 13)] {
-        story.sighting(observer, &event("member-updated", "n3", millis), &awake());
+        event_log.record_event(observer, &event("member-updated", "n3", millis), &awake());
     }
-    let shown = text(story.last(1));
+    let shown = text(event_log.last(1));
     assert_eq!(
         shown,
         ["   0.010  member-updated      n3  seen by n1, n2, n4 +3 ms  by=n1"]
@@ -78,22 +78,22 @@ fn without_a_cause_times_count_from_who_saw_it_first() {
 }
 
 #[test]
-fn the_same_observer_again_is_another_event() {
-    let mut story = Story::new(at(0));
+fn repeat_from_the_same_observer_is_a_new_entry() {
+    let mut event_log = EventLog::new(at(0));
     for millis in [10, 500] {
-        story.sighting("n1", &event("member-suspect", "n3", millis), &awake());
+        event_log.record_event("n1", &event("member-suspect", "n3", millis), &awake());
     }
-    story.sighting("n2", &event("member-reachable", "n3", 510), &awake());
-    assert_eq!(story.last(10).count(), 3);
+    event_log.record_event("n2", &event("member-reachable", "n3", 510), &awake());
+    assert_eq!(event_log.last(10).count(), 3);
 }
 
 #[test]
-fn what_was_done_explains_only_what_follows_from_it() {
-    let mut story = Story::new(at(0));
-    story.deed("n3", Deed::Started, at(0));
-    story.sighting("n1", &event("member-suspect", "n3", 20), &awake());
-    story.sighting("n1", &event("member-reachable", "n3", 30), &awake());
-    let shown = text(story.last(10));
+fn process_change_explains_only_the_events_that_it_can_cause() {
+    let mut event_log = EventLog::new(at(0));
+    event_log.record_change("n3", ProcessChange::Started, at(0));
+    event_log.record_event("n1", &event("member-suspect", "n3", 20), &awake());
+    event_log.record_event("n1", &event("member-reachable", "n3", 30), &awake());
+    let shown = text(event_log.last(10));
     assert!(shown[0].ends_with("seen by n1  by=n1"), "{shown:?}");
     assert!(
         shown[1].ends_with("after its start: n1 30 ms  by=n1"),
@@ -103,25 +103,25 @@ fn what_was_done_explains_only_what_follows_from_it() {
 
 #[test]
 fn the_newest_entries_are_shown_and_old_ones_forgotten() {
-    let mut story = Story::new(at(0));
-    for number in 0..super::ENTRIES + 5 {
-        story.note(at(0), format!("note {number}"), Tone::Plain);
+    let mut event_log = EventLog::new(at(0));
+    for number in 0..super::MAX_ENTRIES + 5 {
+        event_log.note(at(0), format!("note {number}"), Tone::Plain);
     }
-    let last = text(story.last(2));
+    let last = text(event_log.last(2));
     assert_eq!(last, ["   0.000  note 1003", "   0.000  note 1004"]);
-    assert_eq!(story.last(usize::MAX).count(), super::ENTRIES);
-    assert_eq!(story.news().len(), super::ENTRIES);
+    assert_eq!(event_log.last(usize::MAX).count(), super::MAX_ENTRIES);
+    assert_eq!(event_log.news().len(), super::MAX_ENTRIES);
 }
 
 #[test]
-fn a_verdict_is_told_with_its_view_and_the_time_since_its_cause() {
-    let mut story = Story::new(at(0));
-    story.deed("n3", Deed::Ended, at(1000));
+fn verdict_shows_its_view_and_the_time_since_its_cause() {
+    let mut event_log = EventLog::new(at(0));
+    event_log.record_change("n3", ProcessChange::Ended, at(1000));
     for (observer, millis) in [("n1", 1500), ("n2", 1502)] {
-        story.sighting(observer, &verdict("member-dead", "n3", millis, 7), &awake());
+        event_log.record_event(observer, &verdict("member-dead", "n3", millis, 7), &awake());
     }
-    story.sighting("n1", &verdict("member-dead", "n3", 1600, 9), &awake());
-    let shown = text(story.last(10));
+    event_log.record_event("n1", &verdict("member-dead", "n3", 1600, 9), &awake());
+    let shown = text(event_log.last(10));
     assert_eq!(
         shown,
         [
@@ -132,18 +132,18 @@ fn a_verdict_is_told_with_its_view_and_the_time_since_its_cause() {
 }
 
 #[test]
-fn what_each_tells_of_the_quorum_is_one_happening() {
-    let mut story = Story::new(at(0));
+fn quorum_events_of_different_agents_are_merged() {
+    let mut event_log = EventLog::new(at(0));
     for (observer, millis) in [("n1", 10), ("n2", 13)] {
-        story.sighting(
+        event_log.record_event(
             observer,
             &verdict("quorum-lost", observer, millis, 7),
             &awake(),
         );
     }
-    story.sighting("n1", &verdict("coordinator-changed", "n2", 20, 8), &awake());
+    event_log.record_event("n1", &verdict("coordinator-changed", "n2", 20, 8), &awake());
     assert_eq!(
-        text(story.last(10)),
+        text(event_log.last(10)),
         [
             "   0.010  quorum-lost           seen by n1, n2 +3 ms ",
             "   0.020  coordinator-changed n2 epoch 2  seen by n1 ",

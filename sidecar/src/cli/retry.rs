@@ -6,10 +6,10 @@ use muster_client::Error;
 use smol::Timer;
 
 /// The interval between attempts to reach the agent.
-pub(super) const LOOK_AGAIN: Duration = Duration::from_millis(100);
+pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Whether the error may be caused by an agent that is starting or restarting.
-pub(super) fn may_pass(error: &Error) -> bool {
+pub(super) fn is_transient(error: &Error) -> bool {
     matches!(
         error,
         Error::NoAgent(_) | Error::Broken { .. } | Error::Silent { .. }
@@ -17,16 +17,16 @@ pub(super) fn may_pass(error: &Error) -> bool {
 }
 
 /// Retries `ask` after transient errors, for up to `wait`.
-pub(super) async fn once_there<T>(
+pub(super) async fn retry_transient<T>(
     wait: Duration,
     ask: impl AsyncFn() -> Result<T, Error>,
 ) -> Result<T, Error> {
     let since = Instant::now();
     loop {
         match ask().await {
-            Err(error) if may_pass(&error) && since.elapsed() < wait => {}
+            Err(error) if is_transient(&error) && since.elapsed() < wait => {}
             other => return other,
         }
-        Timer::after(LOOK_AGAIN).await;
+        Timer::after(RETRY_INTERVAL).await;
     }
 }

@@ -10,17 +10,17 @@ use super::super::watch::details;
 use crate::shapes::Event;
 
 /// The maximum number of entries that are kept.
-const ENTRIES: usize = 1000;
+const MAX_ENTRIES: usize = 1000;
 
 /// Equal events from different agents within this time are merged into one entry.
-const SAME: Duration = Duration::from_secs(30);
+const MERGE_WINDOW: Duration = Duration::from_secs(30);
 
 /// An event is attributed to a change of the member's process only within this time.
-const CONSEQUENCE: Duration = Duration::from_secs(60);
+const CAUSE_WINDOW: Duration = Duration::from_secs(60);
 
 /// A change of an agent's process, whether `muster dev` or another program caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum ProcessChange {
     Started,
     Ended,
     /// It was suspended by a signal.
@@ -28,27 +28,27 @@ pub(super) enum Deed {
     Resumed,
 }
 
-impl Deed {
-    fn words(self) -> &'static str {
+impl ProcessChange {
+    fn label(self) -> &'static str {
         match self {
-            Deed::Started => "after its start",
-            Deed::Ended => "after its exit",
-            Deed::Paused => "after the pause",
-            Deed::Resumed => "after it resumed",
+            ProcessChange::Started => "after its start",
+            ProcessChange::Ended => "after its exit",
+            ProcessChange::Paused => "after the pause",
+            ProcessChange::Resumed => "after it resumed",
         }
     }
 
     /// Whether this change can cause events of type `kind`.
     fn explains(self, kind: &str) -> bool {
         match self {
-            Deed::Started | Deed::Resumed => {
+            ProcessChange::Started | ProcessChange::Resumed => {
                 matches!(kind, "member-reachable" | "member-up" | "self-readmitted")
             }
-            Deed::Ended => matches!(
+            ProcessChange::Ended => matches!(
                 kind,
                 "member-suspect" | "member-unreachable" | "member-dead" | "member-left"
             ),
-            Deed::Paused => matches!(
+            ProcessChange::Paused => matches!(
                 kind,
                 "member-suspect" | "member-unreachable" | "member-degraded" | "member-dead"
             ),
@@ -58,10 +58,10 @@ impl Deed {
 
 /// The log of events and notes, oldest first.
 #[derive(Debug)]
-pub(super) struct Story {
+pub(super) struct EventLog {
     start: SystemTime,
     entries: VecDeque<Entry>,
-    deeds: BTreeMap<String, (Deed, SystemTime)>,
+    changes: BTreeMap<String, (ProcessChange, SystemTime)>,
     news: Vec<Vec<Cell>>,
 }
 
@@ -72,30 +72,30 @@ enum Entry {
         text: String,
         tone: Tone,
     },
-    Happening(Happening),
+    MergedEvent(MergedEvent),
 }
 
 /// One event, as seen by one or more agents.
 #[derive(Debug)]
-struct Happening {
+struct MergedEvent {
     kind: String,
     member: String,
     instance: u64,
     /// A suffix such as ` view 7` for an agreed event, and empty for a hint.
     agreed: String,
     details: String,
-    cause: Option<(Deed, SystemTime)>,
-    sightings: Vec<(String, SystemTime)>,
+    cause: Option<(ProcessChange, SystemTime)>,
+    observations: Vec<(String, SystemTime)>,
     seen_by_all: bool,
 }
 
-impl Story {
+impl EventLog {
     /// Creates an empty log whose times are relative to `start`.
-    pub(super) fn new(start: SystemTime) -> Story {
-        Story {
+    pub(super) fn new(start: SystemTime) -> EventLog {
+        EventLog {
             start,
             entries: VecDeque::new(),
-            deeds: BTreeMap::new(),
+            changes: BTreeMap::new(),
             news: Vec::new(),
         }
     }
@@ -110,15 +110,15 @@ impl Story {
     }
 
     /// Records a change of an agent's process. The events that it causes are timed from it.
-    pub(super) fn deed(&mut self, member: &str, deed: Deed, at: SystemTime) {
-        self.deeds.insert(member.to_owned(), (deed, at));
+    pub(super) fn record_change(&mut self, member: &str, change: ProcessChange, at: SystemTime) {
+        self.changes.insert(member.to_owned(), (change, at));
     }
 
     /// Adds an event that `observer` saw. `awake` names the running agents, which should all see
     /// it.
-    pub(super) fn sighting(&mut self, observer: &str, event: &Event, awake: &BTreeSet<String>) {
+    pub(super) fn record_event(&mut self, observer: &str, event: &Event, awake: &BTreeSet<String>) {
         let at = humantime::parse_rfc3339(&event.time).unwrap_or_else(|_| SystemTime::now());
-        let sighting = (observer.to_owned(), at);
+        let observation = (observer.to_owned(), at);
         let known = self
             .entries
             .iter()
@@ -127,21 +127,21 @@ impl Story {
             Some(position) => position,
             None => {
                 let cause = self.cause(observer, event, at);
-                self.push(Entry::Happening(Happening::new(
+                self.push(Entry::MergedEvent(MergedEvent::new(
                     event,
                     cause,
-                    sighting.clone(),
+                    observation.clone(),
                 )));
                 self.entries.len() - 1
             }
         };
-        let Some(Entry::Happening(happening)) = self.entries.get_mut(position) else {
+        let Some(Entry::MergedEvent(merged)) = self.entries.get_mut(position) else {
             return;
         };
         if known.is_some() {
-            happening.sightings.push(sighting);
+            merged.observations.push(observation);
         }
-        if let Some(line) = happening.completed(awake) {
+        if let Some(line) = merged.completed(awake) {
             let time = self.time(at);
             self.news.push([vec![time], line].concat());
         }
@@ -163,23 +163,28 @@ impl Story {
 
     /// The process change that caused the event, if any. There is none if the observer itself
     /// started or resumed after that change, because its delay would then be meaningless.
-    fn cause(&self, observer: &str, event: &Event, at: SystemTime) -> Option<(Deed, SystemTime)> {
-        let (deed, since) = self.deeds.get(&event.member.name).copied()?;
+    fn cause(
+        &self,
+        observer: &str,
+        event: &Event,
+        at: SystemTime,
+    ) -> Option<(ProcessChange, SystemTime)> {
+        let (change, since) = self.changes.get(&event.member.name).copied()?;
         let observed = self
-            .deeds
+            .changes
             .get(observer)
             .is_none_or(|(_, awake)| *awake <= since);
-        let recent = at.duration_since(since).unwrap_or_default() < CONSEQUENCE;
-        (deed.explains(&event.kind) && observed && recent).then_some((deed, since))
+        let recent = at.duration_since(since).unwrap_or_default() < CAUSE_WINDOW;
+        (change.explains(&event.kind) && observed && recent).then_some((change, since))
     }
 
     fn push(&mut self, entry: Entry) {
         let line = self.line(&entry);
         self.news.push(line);
-        if self.news.len() > ENTRIES {
+        if self.news.len() > MAX_ENTRIES {
             self.news.remove(0);
         }
-        if self.entries.len() == ENTRIES {
+        if self.entries.len() == MAX_ENTRIES {
             self.entries.pop_front();
         }
         self.entries.push_back(entry);
@@ -188,12 +193,12 @@ impl Story {
     fn line(&self, entry: &Entry) -> Vec<Cell> {
         match entry {
             Entry::Note { at, text, tone } => vec![self.time(*at), Cell::new(text, *tone)],
-            Entry::Happening(happening) => {
-                let first = happening
-                    .sightings
+            Entry::MergedEvent(merged) => {
+                let first = merged
+                    .observations
                     .first()
                     .map_or(self.start, |(_, at)| *at);
-                [vec![self.time(first)], happening.line()].concat()
+                [vec![self.time(first)], merged.line()].concat()
             }
         }
     }
@@ -211,35 +216,36 @@ impl Story {
 impl Entry {
     /// Whether this entry is the same event, and `observer` has not reported it yet.
     fn is(&self, observer: &str, event: &Event, at: SystemTime) -> bool {
-        let Entry::Happening(happening) = self else {
+        let Entry::MergedEvent(merged) = self else {
             return false;
         };
         let (member, instance) = subject(event);
-        let same = happening.kind == event.kind
-            && happening.member == member
-            && happening.instance == instance
-            && happening.agreed == agreed(event);
-        let near =
-            |(other, then): &(String, SystemTime)| other != observer && apart(*then, at) < SAME;
-        same && happening.sightings.iter().all(near)
+        let same = merged.kind == event.kind
+            && merged.member == member
+            && merged.instance == instance
+            && merged.agreed == agreed(event);
+        let near = |(other, then): &(String, SystemTime)| {
+            other != observer && time_between(*then, at) < MERGE_WINDOW
+        };
+        same && merged.observations.iter().all(near)
     }
 }
 
-impl Happening {
+impl MergedEvent {
     fn new(
         event: &Event,
-        cause: Option<(Deed, SystemTime)>,
-        sighting: (String, SystemTime),
-    ) -> Happening {
+        cause: Option<(ProcessChange, SystemTime)>,
+        observation: (String, SystemTime),
+    ) -> MergedEvent {
         let (member, instance) = subject(event);
-        Happening {
+        MergedEvent {
             kind: event.kind.to_string(),
             member: member.to_owned(),
             instance,
             agreed: agreed(event),
             details: details(&event.details),
             cause,
-            sightings: vec![sighting],
+            observations: vec![observation],
             seen_by_all: false,
         }
     }
@@ -263,15 +269,15 @@ impl Happening {
 
     /// Lists the observers with their delays, relative to the cause or else to the first observer.
     fn seen(&self) -> String {
-        let mut sightings: Vec<&(String, SystemTime)> = self.sightings.iter().collect();
-        sightings.sort_by_key(|(_, at)| *at);
+        let mut observations: Vec<&(String, SystemTime)> = self.observations.iter().collect();
+        observations.sort_by_key(|(_, at)| *at);
         let millis =
             |at: SystemTime, since| at.duration_since(since).unwrap_or_default().as_millis();
-        let Some((deed, since)) = self.cause else {
-            let first = sightings
+        let Some((change, since)) = self.cause else {
+            let first = observations
                 .first()
                 .map_or(SystemTime::UNIX_EPOCH, |(_, at)| *at);
-            let shown = sightings
+            let shown = observations
                 .iter()
                 .map(|(observer, at)| match millis(*at, first) {
                     0 => observer.clone(),
@@ -279,29 +285,33 @@ impl Happening {
                 });
             return format!("seen by {}", shown.collect::<Vec<_>>().join(", "));
         };
-        let shown = sightings
+        let shown = observations
             .iter()
             .map(|(observer, at)| format!("{observer} {}", millis(*at, since)));
         format!(
             "{}: {} ms",
-            deed.words(),
+            change.label(),
             shown.collect::<Vec<_>>().join(", ")
         )
     }
 
     /// Returns a summary line, once, when the last running agent has seen the event.
     fn completed(&mut self, awake: &BTreeSet<String>) -> Option<Vec<Cell>> {
-        let seen = |name: &&String| self.sightings.iter().any(|(observer, _)| observer == *name);
+        let seen = |name: &&String| {
+            self.observations
+                .iter()
+                .any(|(observer, _)| observer == *name)
+        };
         let missing = awake
             .iter()
             .filter(|name| **name != self.member)
             .find(|name| !seen(name));
-        if missing.is_some() || self.seen_by_all || self.sightings.len() < 2 {
+        if missing.is_some() || self.seen_by_all || self.observations.len() < 2 {
             return None;
         }
         self.seen_by_all = true;
         let mut line = self.what();
-        let count = self.sightings.len();
+        let count = self.observations.len();
         line.push(Cell::plain(format!(
             "  seen by all {count}; {}",
             self.seen()
@@ -330,7 +340,7 @@ fn agreed(event: &Event) -> String {
     }
 }
 
-fn apart(one: SystemTime, other: SystemTime) -> Duration {
+fn time_between(one: SystemTime, other: SystemTime) -> Duration {
     one.duration_since(other)
         .unwrap_or_else(|error| error.duration())
 }

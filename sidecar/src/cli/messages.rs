@@ -8,7 +8,7 @@ use muster_client::{Attempt, Error};
 
 /// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
 /// text in `api` exactly, and must come before any shorter phrase that it contains.
-const WORDS: [(&str, &str); 10] = [
+const REPLACEMENTS: [(&str, &str); 10] = [
     (
         "`GET /v1/coordinator?wait=true`",
         "`muster coordinator --wait`",
@@ -31,8 +31,8 @@ const WORDS: [(&str, &str); 10] = [
 ];
 
 /// Rewrites the `detail` of an API problem in terms of commands and flags.
-pub(super) fn of_commands(detail: &str) -> String {
-    WORDS
+pub(super) fn in_cli_terms(detail: &str) -> String {
+    REPLACEMENTS
         .iter()
         .fold(detail.to_owned(), |text, (api, command)| {
             text.replace(api, command)
@@ -40,7 +40,7 @@ pub(super) fn of_commands(detail: &str) -> String {
 }
 
 /// Formats a client error, with advice where there is any.
-pub(super) fn of_error(error: &Error) -> String {
+pub(super) fn describe(error: &Error) -> String {
     match error {
         Error::NoAgent(attempts) => no_agent(attempts),
         Error::Broken { socket, reason } => format!(
@@ -71,7 +71,7 @@ pub(super) fn of_error(error: &Error) -> String {
 fn no_agent(attempts: &[Attempt]) -> String {
     let mut text = String::from("no agent answers; tried these sockets:");
     for attempt in attempts {
-        let (socket, why) = (attempt.socket.display(), failed(attempt));
+        let (socket, why) = (attempt.socket.display(), attempt_error(attempt));
         text.push_str(&format!("\n  {socket}: {why}"));
     }
     text.push_str(
@@ -82,7 +82,7 @@ fn no_agent(attempts: &[Attempt]) -> String {
     text
 }
 
-fn failed(attempt: &Attempt) -> String {
+fn attempt_error(attempt: &Attempt) -> String {
     let is = |kind| attempt.error.kind() == kind;
     let why = if attempt.is_no_socket() {
         "not a socket"
@@ -105,7 +105,7 @@ fn refusal(problem: &Problem) -> String {
             "the agent rejected the request: {} (HTTP status {})",
             problem.title, problem.status
         ),
-        detail => format!("the agent rejected the request: {}", of_commands(detail)),
+        detail => format!("the agent rejected the request: {}", in_cli_terms(detail)),
     }
 }
 
@@ -126,35 +126,35 @@ mod tests {
 
     use muster_client::{Client, Error};
 
-    use super::{of_commands, of_error};
+    use super::{describe, in_cli_terms};
 
-    fn said(socket: &Path) -> String {
+    fn error_for(socket: &Path) -> String {
         let nobody = Client::find(Some(socket)).expect_err("nothing listens on the socket");
-        of_error(&nobody)
+        describe(&nobody)
     }
 
     #[test]
-    fn options_and_commands_stand_for_parameters_and_routes() {
+    fn routes_and_parameters_become_commands_and_flags() {
         assert_eq!(
-            of_commands(
+            in_cli_terms(
                 "\"n3\" answers; `force=true` removes it, and GET /v1/status shows who \
                          votes"
             ),
             "\"n3\" answers; `--force` removes it, and `muster status` shows who votes"
         );
         assert_eq!(
-            of_commands(
+            in_cli_terms(
                 "`GET /v1/coordinator?wait=true` waits; wait longer with `timeout`, or leave out \
                  `consistent`"
             ),
             "`muster coordinator --wait` waits; wait longer with `--timeout`, or leave out `--consistent`"
         );
-        assert_eq!(of_commands("as it is"), "as it is");
+        assert_eq!(in_cli_terms("as it is"), "as it is");
     }
 
     #[test]
-    fn without_an_agent_it_says_where_it_looked_and_how_to_start_one() {
-        let text = said(Path::new("/nowhere/a.sock"));
+    fn missing_agent_lists_the_sockets_and_how_to_start_one() {
+        let text = error_for(Path::new("/nowhere/a.sock"));
         let place = "\n  /nowhere/a.sock: no such file\n";
         assert!(text.contains(place), "{text}");
         assert!(
@@ -162,17 +162,17 @@ mod tests {
             "{text}"
         );
         let folder = tempfile::tempdir().expect("a temporary directory");
-        let text = said(folder.path());
+        let text = error_for(folder.path());
         assert!(text.contains(": not a socket"), "{text}");
         let path = folder.path().join("stale.sock");
         drop(std::os::unix::net::UnixListener::bind(&path).expect("a socket can be bound"));
-        let text = said(&path);
+        let text = error_for(&path);
         let stale = "stale.sock: the agent that created this socket is no longer running";
         assert!(text.contains(stale), "{text}");
     }
 
     #[test]
-    fn a_refusal_is_its_detail_whatever_version_the_agent_has() {
+    fn rejection_shows_the_detail_for_any_agent_version() {
         let problem = r#"{"type":"urn:muster:problem:x","title":"Bad seed","status":400,
                           "detail":"'x' has no port: GET /v1/status"}"#;
         let problem: Box<_> = serde_json::from_str(problem).expect("a problem");
@@ -183,21 +183,21 @@ mod tests {
             problem: Some(problem),
         };
         let refused = "the agent rejected the request: 'x' has no port: `muster status`";
-        assert_eq!(of_error(&lacks), refused);
+        assert_eq!(describe(&lacks), refused);
         let Error::OtherVersion { problem, .. } = lacks else {
             unreachable!("constructed above");
         };
         let mut problem = problem.expect("constructed above");
         problem.detail.clear();
         let refused = "the agent rejected the request: Bad seed (HTTP status 400)";
-        assert_eq!(of_error(&Error::Refused(problem)), refused);
+        assert_eq!(describe(&Error::Refused(problem)), refused);
     }
 
     #[test]
-    fn times_are_told_as_they_are_typed() {
+    fn durations_are_formatted_like_arguments() {
         let waited = Duration::from_millis(1050);
         let socket = "/s".into();
-        let silent = of_error(&Error::Silent { socket, waited });
+        let silent = describe(&Error::Silent { socket, waited });
         assert!(
             silent.contains("/s did not answer within 1s 50ms"),
             "{silent}"

@@ -11,7 +11,7 @@ fn doubts(variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-fn what_an_env_file_leaves_in_a_value_is_doubted_and_kept() {
+fn stray_characters_from_an_env_file_are_kept_with_a_warning() {
     for (variable, value, words) in [
         ("MUSTER_NAME", "\"web-1\"", "quotes"),
         ("MUSTER_NAME", "'web-1'", "quotes"),
@@ -29,19 +29,19 @@ fn what_an_env_file_leaves_in_a_value_is_doubted_and_kept() {
             "{variable}={value:?}: {doubts:?}"
         );
     }
-    let by_the_book = [
+    let clean = [
         ("MUSTER_NAME", "web 1"),
         ("MUSTER_DATA_DIR", "/data/it's"),
         ("MUSTER_TAGS", "role=worker, zone=a,empty=\r"),
     ];
-    assert_eq!(doubts(&by_the_book), "");
+    assert_eq!(doubts(&clean), "");
     let flag = load(&["--name", "\"web-1\""], &[]).expect("a name may have quotes");
     assert_eq!(flag.name.as_str(), "\"web-1\"");
     assert!(flag.doubts()[0].starts_with("--name: "));
 }
 
 #[test]
-fn what_is_refused_for_its_ends_is_told_with_them() {
+fn error_names_the_stray_characters() {
     for (variable, value, words) in [
         (
             "MUSTER_NAME",
@@ -56,7 +56,7 @@ fn what_is_refused_for_its_ends_is_told_with_them() {
 }
 
 #[test]
-fn a_number_or_a_switch_in_quotes_is_what_it_says() {
+fn quoted_numbers_and_booleans_are_accepted() {
     let text = "expect = \"3\"\nvoters = \"5\"\nevent_buffer = \"100\"\nnon_voting = \"true\"\n";
     let settings = load_file(text).expect("valid settings");
     assert_eq!((settings.swim.expect, settings.swim.voters), (3, 5));
@@ -64,7 +64,7 @@ fn a_number_or_a_switch_in_quotes_is_what_it_says() {
 }
 
 #[test]
-fn of_many_seeds_the_first_are_tried() {
+fn only_the_first_seeds_are_tried() {
     let seed = |port| format!("localhost:{port}");
     let seeds = |count| (1..=count).map(seed).collect::<Vec<_>>();
     let most = limits::SEEDS;
@@ -81,20 +81,20 @@ fn of_many_seeds_the_first_are_tried() {
 }
 
 #[test]
-fn who_joins_other_hosts_and_can_be_reached_by_none_is_warned() {
-    let doubted = |flags: &[&str]| {
+fn joining_other_hosts_from_loopback_warns() {
+    let warns = |flags: &[&str]| {
         let doubts = load(flags, &[]).expect("valid settings").doubts();
         doubts.iter().any(|doubt| doubt.contains("--bind 0.0.0.0"))
     };
-    assert!(doubted(&["--join", "db1"]) && doubted(&["--join", "localhost,10.0.0.2:1"]));
-    assert!(!doubted(&["--join", "localhost:1,127.0.0.1:2,[::1]:3"]));
+    assert!(warns(&["--join", "db1"]) && warns(&["--join", "localhost,10.0.0.2:1"]));
+    assert!(!warns(&["--join", "localhost:1,127.0.0.1:2,[::1]:3"]));
     let open = ["--bind", "0.0.0.0", "--plaintext", "send"];
-    assert!(!doubted(&[&["--join", "db1"], &open[..]].concat()));
-    assert!(!doubted(&["--join", "db1", "--advertise", "10.0.0.1"]));
+    assert!(!warns(&[&["--join", "db1"], &open[..]].concat()));
+    assert!(!warns(&["--join", "db1", "--advertise", "10.0.0.1"]));
 }
 
 #[test]
-fn an_address_that_only_its_own_host_can_use_is_not_told_to_others() {
+fn link_local_address_cannot_be_advertised() {
     for address in ["fe80::1", "[fe80::1]:7946"] {
         let error = load(&["--advertise", address], &[]).expect_err("nobody can reach it");
         assert!(error.to_string().contains("link-local"), "{error}");
@@ -103,7 +103,7 @@ fn an_address_that_only_its_own_host_can_use_is_not_told_to_others() {
 }
 
 #[test]
-fn the_socket_of_a_file_is_found_whatever_else_is_wrong_there() {
+fn socket_is_found_in_a_file_with_other_errors() {
     let file = file_of("socket = \"/run/own.sock\"\nrings = 99\nnope = 1\n");
     let found = super::socket_of_file(file.path());
     assert_eq!(found, Some("/run/own.sock".into()));
@@ -119,7 +119,7 @@ fn load_among(flags: &[&str], variables: &[(&str, &str)]) -> Result<Settings, Se
 }
 
 #[test]
-fn a_variable_that_nobody_reads_is_told_with_the_one_that_was_meant() {
+fn unknown_variable_warns_with_a_suggestion() {
     for (variable, meant) in [
         ("MUSTER_KEYFILE", ", did you mean \"MUSTER_KEY_FILE\"?"),
         ("MUSTER_SEEDS", ", did you mean \"MUSTER_JOIN\"?"),
@@ -149,7 +149,7 @@ fn a_variable_that_nobody_reads_is_told_with_the_one_that_was_meant() {
 }
 
 #[test]
-fn what_others_set_by_themselves_is_neither_a_setting_nor_doubted() {
+fn kubernetes_and_command_variables_are_ignored() {
     let service = [
         ("MUSTER_SERVICE_HOST", "10.0.0.1"),
         ("MUSTER_SERVICE_PORT", "7946"),
@@ -173,7 +173,7 @@ fn what_others_set_by_themselves_is_neither_a_setting_nor_doubted() {
 }
 
 #[test]
-fn a_seed_without_a_port_has_the_usual_one() {
+fn seed_without_a_port_gets_the_default_port() {
     for (given, seed) in [
         ("db1.example", "db1.example:7946"),
         ("10.0.0.2", "10.0.0.2:7946"),
