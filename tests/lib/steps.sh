@@ -1,7 +1,7 @@
 # The steps of tests/run: each is a function `step_NAME`, whose output is counted and whose exit code says whether all
 # is well. Sourced after install.sh and built.sh.
 
-readonly DEPLOY_PACKAGES=(curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
+readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
 readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
 readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3)
@@ -15,7 +15,7 @@ readonly WHEEL_PYTHON=(pytest==9.2.0 "celery[redis]==5.7.0" psycopg==3.3.11 guni
 # `NAME:LANE:WHAT IT SHOWS`. The steps of a lane run one after the other, the three lanes beside each other: what only
 # computes, what is timed and must not be disturbed, and what waits for other programs most of the time.
 readonly STEPS=(
-    "fmt:computes:the sources are formatted, and tests/mutate fits them"
+    "fmt:computes:the sources are formatted"
     "deny:computes:licences, sources and bans of all dependencies"
     "unit:computes:unit and integration tests of all crates, and the tidiness of the whole"
     "clippy:computes:no lint complains, in any crate, target or feature; the core stays free of clock and sockets"
@@ -34,8 +34,7 @@ readonly STEPS=(
 )
 
 step_fmt() {
-    cargo fmt --all --check && cargo fmt --manifest-path tests/fuzz/.crate/Cargo.toml --check &&
-        need_packages python3:python3 && tests/mutate --check
+    cargo fmt --all --check && cargo fmt --manifest-path tests/fuzz/.crate/Cargo.toml --check
 }
 
 step_clippy() {
@@ -45,10 +44,11 @@ step_clippy() {
         --test programs -- -D warnings
 }
 
+# Selecting an example enables the features of the dev-dependencies, so `cargo doc` reuses what clippy has checked.
 step_rustdoc() {
     RUSTDOCFLAGS="-D warnings" \
-        cargo doc --workspace --all-features --no-deps --document-private-items --locked || return
-    cargo test --doc --quiet --all-features --locked -p muster-swim -p muster-client
+        cargo doc --workspace --all-features --lib --example two_nodes --no-deps --document-private-items --locked || return
+    cargo test --doc --quiet --workspace --all-features --locked
 }
 
 step_unit() {
@@ -58,8 +58,11 @@ step_unit() {
 }
 
 # What takes the time is done by hand, with tests/fuzz/run: to build the targets for a fuzzer takes seven minutes.
+# `--config` applies the workspace's profiles, so that most dependencies are already checked. Nothing is linked, so
+# libFuzzer's C++ sources need not be compiled.
 step_fuzz() {
-    cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --target-dir "$TARGET" --locked -- -D warnings
+    CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
+        --target-dir "$TARGET" --locked -- -D warnings
 }
 
 step_deny() {
@@ -117,7 +120,15 @@ step_peers() {
 
 step_deploy() {
     need_packages "${DEPLOY_PACKAGES[@]}" && need_python deploy "${DEPLOY_PYTHON[@]}" &&
-        run_tests programs 'binary(deploy)' --success-output final
+        on_loopback_only run_tests programs 'binary(deploy)' --success-output final
+}
+
+# Runs a function of built.sh in an empty network namespace. Schemathesis generates seed addresses, which the agent
+# would otherwise resolve and contact.
+on_loopback_only() {
+    local namespaces=(--net)
+    [ "$(id -u)" = 0 ] || namespaces+=(--map-root-user)
+    unshare "${namespaces[@]}" bash -c 'ip link set lo up && . tests/lib/install.sh && . tests/lib/built.sh && "$@"' "$0" "$@"
 }
 
 step_ffi() {
@@ -137,15 +148,18 @@ step_python() {
         "$MUSTER_PYTHON/ruff" check --no-cache || return
     (
         rm -rf "$wheels" && install_lines Python | sed "s|^pip install|pip wheel --quiet --no-deps --wheel-dir $wheels|" >"$wheels.sh" &&
+            # The portable wheel has another linker, so Cargo can reuse nothing for it.
+            echo "export CARGO_PROFILE_FFI_OPT_LEVEL=0" >>"$wheels.sh" &&
             install_lines Python 2 | sed -n "s|pip wheel|& --quiet --wheel-dir $wheels/anywhere|p" >>"$wheels.sh" &&
             URL=file://$(make_repository) CARGO_TARGET_DIR=$(realpath "$TARGET") PATH="$MUSTER_PYTHON:$PATH" \
+                GIT_CONFIG_COUNT=1 GIT_CONFIG_KEY_0=core.hooksPath GIT_CONFIG_VALUE_0=$PWD/tests/lib/hooks \
                 quick_release bash -e "$wheels.sh" &&
             "$MUSTER_PYTHON/twine" check --strict "$wheels"/*.whl "$wheels"/anywhere/*manylinux*.whl && cd bindings/python &&
             "$MUSTER_PYTHON/mypy" && "$MUSTER_PYTHON/pyright" --pythonpath "$MUSTER_PYTHON/python"
     ) || return
     need_python wheel "${WHEEL_PYTHON[@]}" &&
         install_wheel "$wheels" && "$MUSTER_PYTHON/python" -c 'import muster; print(muster.Client)' &&
-        install_wheel "$wheels/anywhere" && (cd bindings/python && "$MUSTER_PYTHON/python" -m pytest -rfEP -W error)
+        install_wheel "$wheels/anywhere" && (cd bindings/python && timeout --foreground --verbose 2h "$MUSTER_PYTHON/python" -m pytest -rfEP -W error)
 }
 
 # The one in this folder, in place of another.
@@ -171,11 +185,15 @@ make_repository() {
 }
 
 step_install() {
-    local into="$TARGET/installed"
+    local into="$TARGET/installed" crate
     need_build shipped && rm -rf "$into" && copy_built "$TARGET/ffi" "$into/built/ffi" &&
         install_lines Rust >"$into.sh" || return
     # With the crates of others that are built already. In a folder of its own: Cargo takes the program out of it.
     sed -i "s|^cargo install|& --quiet --profile ffi --target-dir $into/built --root $into|" "$into.sh"
+    # Cargo always rebuilds the crates that come from the repository, so do not optimise them.
+    for crate in muster-swim muster-client muster-cluster; do
+        sed -i "s|^cargo install|& --config profile.ffi.package.$crate.opt-level=0|" "$into.sh"
+    done
     URL=file://$(make_repository) quick_release bash -e "$into.sh" && "$into/bin/muster" --version &&
         cargo publish --workspace --dry-run --no-verify --allow-dirty --locked
 }

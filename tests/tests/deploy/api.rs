@@ -10,7 +10,7 @@ use std::thread;
 use muster_tests::muster_binary;
 
 use crate::agent::Agent;
-use crate::{python, root, succeed};
+use crate::{SOON, python, root, succeed};
 
 /// Streams without an end, and what ends the agent: the tests of the crate hold these against the
 /// description.
@@ -37,7 +37,10 @@ fn schemathesis(url: &str) -> Command {
     for operation in LEFT_OUT {
         command.args(["--exclude-operation-id", operation]);
     }
-    command.args(["--request-timeout", "10", "--warnings", "off", "--no-color"]);
+    // The result must not depend on the speed of the machine; the timeout only detects a hang.
+    command.args(["--request-timeout", &SOON.as_secs().to_string()]);
+    command.args(["--suppress-health-check", "too_slow"]);
+    command.args(["--warnings", "off", "--no-color"]);
     command
 }
 

@@ -18,10 +18,15 @@ const SHORT: Duration = Duration::from_millis(100);
 
 /// Lists the members with the blocking and the async client, against the same scripted responses.
 fn members(answers: &[Step]) -> [Result<Members, Error>; 2] {
+    members_within(Duration::from_secs(60), answers)
+}
+
+/// As `members`, with the given timeout.
+fn members_within(timeout: Duration, answers: &[Does]) -> [Result<Members, Error>; 2] {
     let peer = || Peer::new(answers.iter().cloned());
     let (one, other) = (peer(), peer());
-    let blocking = Client::at(one.socket()).with_patience(SHORT * 10);
-    let task = AsyncClient::at(other.socket()).with_patience(SHORT * 10);
+    let blocking = Client::at(one.socket()).with_patience(timeout);
+    let task = AsyncClient::at(other.socket()).with_patience(timeout);
     let answers = [blocking.members(&[]), block_on(task.members(&[]))];
     for peer in [one, other] {
         let requests = peer.requests();
@@ -115,7 +120,7 @@ fn a_bad_response_is_an_error_with_its_cause() {
 
 #[test]
 fn a_silent_agent_times_out() {
-    for answered in members(&[Step::SendsAndWaits("HTTP/1.1 200 OK\r\n".to_owned())]) {
+    for answered in members_within(SHORT * 10, &[Step::SendsAndWaits("HTTP/1.1 200 OK\r\n".to_owned())]) {
         let error = answered.expect_err("the response is incomplete");
         assert!(
             error.to_string().contains("did not respond within 1000 ms"),

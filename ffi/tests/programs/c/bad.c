@@ -102,7 +102,9 @@ static void check_members(const char *answer, muster_status expected, const char
     muster_members *members = NULL;
     muster_error *error = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
-    muster_status status = muster_client_members(client, NULL, 300, &members, &error);
+    /* Only the case that waits for the timeout gets a short one: valgrind is slow. */
+    int timeout = expected == MUSTER_STATUS_SILENT ? 300 : 60000;
+    muster_status status = muster_client_members(client, NULL, timeout, &members, &error);
     if (status != expected || (message && !strstr(muster_error_message(error), message))) {
         fprintf(stderr, "%.60s: %s: %s\n", answer ? answer : "(closed)",
                 muster_status_text((int)status), muster_error_message(error));
@@ -222,7 +224,7 @@ static void check_attach(const char *answer, muster_status expected, const char 
     muster_attached *app = NULL;
     muster_error *error = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
-    muster_status status = muster_client_attach(client, "web", NULL, 300, &app, &error);
+    muster_status status = muster_client_attach(client, "web", NULL, 60000, &app, &error);
     if (status != expected || !strstr(muster_error_message(error), message)) {
         fprintf(stderr, "attach: %.60s: %s: %s\n", answer, muster_status_text((int)status),
                 muster_error_message(error));
