@@ -353,7 +353,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Lock(args) => lock::run(socket, &args),
         Command::Locks(args) => with_client(socket, async |client| locks::run(client, &args).await),
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
-        Command::Reload => ask(socket, reload::run),
+        Command::Reload => with_client(socket, reload::run),
         Command::Leave => with_client(socket, async |client| leave(client).await),
     }
 }

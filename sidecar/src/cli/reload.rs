@@ -3,7 +3,7 @@
 use muster_client::AsyncClient;
 
 use super::Failure;
-use super::output::say;
+use super::output::print_line;
 use super::table::printable;
 
 pub(super) const HELP: &str = "\
@@ -18,8 +18,8 @@ Examples:
 pub(super) async fn run(client: &AsyncClient) -> Result<(), Failure> {
     let pending = client.reload().await?.restart_needed;
     if pending.is_empty() {
-        return say("Reloaded.");
+        return print_line("Reloaded.");
     }
     let pending = printable(&pending.join(", "));
-    say(format!("Reloaded. Restart the agent to apply: {pending}."))
+    print_line(format!("Reloaded. Restart the agent to apply: {pending}."))
 }

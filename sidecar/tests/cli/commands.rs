@@ -343,9 +343,9 @@ fn quiet_status_exits_with_the_readiness() {
 
 #[test]
 fn doctor_accepts_the_permissions_that_fs_group_sets_in_a_pod() {
-    let place = Place::new();
-    let data = place.join("data");
-    let agent = Agent::start_with(&place, "n1", &["--data-dir", &data]);
+    let dir = TestDir::new();
+    let data = dir.join("data");
+    let agent = Agent::start_with(&dir, "n1", &["--data-dir", &data]);
     let fails = |mode: u32, in_pod: bool| {
         fs::set_permissions(&data, fs::Permissions::from_mode(mode)).expect("it is ours");
         let mut doctor = agent.ask(&["doctor"]);

@@ -5,7 +5,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 
 use serde_json::Value;
 
-use crate::harness::{Agent, Place, Running, muster, output, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 
 const FIRST: &str = "q83vASNFZ4mrze8BI0VniavN7wEjRWeJq83vASNFZ4k=\n";
 const SECOND: &str = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=\n";
@@ -36,11 +36,11 @@ fn wait_for_keys_of(agent: &Agent, file: &str) {
 
 #[test]
 fn reload_reports_whether_it_succeeded() {
-    let place = Place::new();
-    let (config, keys) = (place.join("muster.toml"), place.join("keys"));
+    let dir = TestDir::new();
+    let (config, keys) = (dir.join("muster.toml"), dir.join("keys"));
     write_private(&config, "");
     write_private(&keys, FIRST);
-    let agent = Agent::start_with(&place, "n1", &["--config", &config, "--key-file", &keys]);
+    let agent = Agent::start_with(&dir, "n1", &["--config", &config, "--key-file", &keys]);
     let tags = || stdout(&mut agent.ask(&["tag", "list"]));
     let refusal = || {
         let refused = output(&mut agent.ask(&["reload"]));
@@ -69,8 +69,8 @@ fn reload_reports_whether_it_succeeded() {
 
 #[test]
 fn reload_is_refused_while_the_agent_waits_for_its_app() {
-    let place = Place::new();
-    let socket = place.join("n1.sock");
+    let dir = TestDir::new();
+    let socket = dir.join("n1.sock");
     let mut command = muster(&["agent", "--bind", "127.0.0.1:0", "--require", "web"]);
     let agent = Running::start(command.args(["--socket", &socket]));
     let waits = |line: &str| line.contains("waiting-for-app");
@@ -82,10 +82,10 @@ fn reload_is_refused_while_the_agent_waits_for_its_app() {
 
 #[test]
 fn an_edited_key_file_is_loaded_without_a_signal() {
-    let place = Place::new();
-    let keys = place.join("keys");
+    let dir = TestDir::new();
+    let keys = dir.join("keys");
     write_private(&keys, FIRST);
-    let agent = Agent::start_with(&place, "n1", &["--key-file", &keys]);
+    let agent = Agent::start_with(&dir, "n1", &["--key-file", &keys]);
     write_private(&keys, &[FIRST, SECOND].concat());
     wait_for_keys_of(&agent, &keys);
 }
@@ -93,18 +93,18 @@ fn an_edited_key_file_is_loaded_without_a_signal() {
 /// The kubelet writes a new directory, and renames a symbolic link to it over `..data`.
 #[test]
 fn a_secret_that_the_kubelet_updates_is_loaded() {
-    let place = Place::new();
+    let dir = TestDir::new();
     let project = |version: &str, text: &str| {
-        fs::create_dir(place.join(version)).expect("a folder");
-        write_private(&place.join(&format!("{version}/keys")), text);
-        symlink(version, place.join("..data_tmp")).expect("a link");
-        fs::rename(place.join("..data_tmp"), place.join("..data")).expect("it is replaced");
+        fs::create_dir(dir.join(version)).expect("a folder");
+        write_private(&dir.join(&format!("{version}/keys")), text);
+        symlink(version, dir.join("..data_tmp")).expect("a link");
+        fs::rename(dir.join("..data_tmp"), dir.join("..data")).expect("it is replaced");
     };
     project("..1", FIRST);
-    let keys = place.join("keys");
+    let keys = dir.join("keys");
     symlink("..data/keys", &keys).expect("a link");
-    let agent = Agent::start_with(&place, "n1", &["--key-file", &keys]);
+    let agent = Agent::start_with(&dir, "n1", &["--key-file", &keys]);
     project("..2", &[SECOND, FIRST].concat());
-    fs::remove_dir_all(place.join("..1")).expect("it is ours");
+    fs::remove_dir_all(dir.join("..1")).expect("it is ours");
     wait_for_keys_of(&agent, &keys);
 }

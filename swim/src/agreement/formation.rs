@@ -136,7 +136,7 @@ impl Replica {
         let resolved = self.founding.resolved.unwrap_or(since);
         if cx.now.since(resolved) >= RESOLVE && self.seeks_cluster(cx) {
             self.founding.resolved = Some(cx.now);
-            self.put_out(Output::ResolveSeeds);
+            self.emit(Output::ResolveSeeds);
         }
         let round = self.founding.asking.take();
         if !self.may_found(cx) {

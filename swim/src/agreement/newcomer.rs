@@ -7,9 +7,8 @@
 //! Silence does not show that a cluster is gone: it may be running behind a partition. So every
 //! address that the seeds resolve to must also belong to a live member that is not part of it.
 
-use super::report::Quorum;
 use super::surroundings::{Context, Surroundings};
-use super::{Replica, Roster};
+use super::{Quorum, Replica, Roster};
 use crate::members::{Record, Status};
 
 /// Whether this instance is a member of the view, or has the storage of one of its voters.

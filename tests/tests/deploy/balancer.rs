@@ -183,12 +183,18 @@ impl Client {
     }
 }
 
-/// The only child of a process.
-fn child(process: Pid) -> Pid {
-    let pid = process.as_raw_nonzero();
-    let children = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
-    let child = children.expect("it runs").trim().parse().ok();
-    child.and_then(Pid::from_raw).expect("it has one child")
+/// The command that `muster attach` runs: its only grandchild.
+fn wrapped_command(wrapper: Pid) -> Pid {
+    let children = |process: Pid| -> Vec<Pid> {
+        let pid = process.as_raw_nonzero();
+        let listed = fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
+        let listed = listed.expect("the process runs");
+        let pids = listed.split_whitespace();
+        pids.filter_map(|pid| Pid::from_raw(pid.parse().ok()?))
+            .collect()
+    };
+    let mut grandchildren = children(wrapper).into_iter().flat_map(children);
+    grandchildren.next().expect("the command runs")
 }
 
 /// The command by which the unit starts.
@@ -217,7 +223,7 @@ fn haproxy_follows_the_members_and_loses_no_request() {
     let _third = site.serve(&agents[2], hosts[2]);
     let follower = Running::start(&mut site.command(&agents[0], &unit));
     site.wait_balanced(&mut client, &hosts[..3]);
-    let killed = kill_process(child(first.pid()), Signal::KILL);
+    let killed = kill_process(wrapped_command(first.pid()), Signal::KILL);
     killed.expect("the server runs");
     // A request that it has taken would be lost with it.
     let gone = wait::until(SOON, || match TcpStream::connect((hosts[0], site.port)) {

@@ -168,9 +168,9 @@ fn the_unit_lets_the_agent_give_its_socket_to_a_group() {
 #[test]
 fn an_agent_that_ended_in_order_is_started_again() {
     let shipped = |path| fs::read_to_string(root().join("sidecar/deploy").join(path));
-    let unit = shipped("systemd/muster.service").expect("there is a unit");
-    assert!(unit.contains("\nRestart=always\nRestartSec="), "{unit}");
-    assert!(unit.contains("\nRestartPreventExitStatus=2 3\n"), "{unit}");
+    assert_eq!(unit_setting("Restart"), "always");
+    assert_eq!(unit_setting("RestartSec"), "100ms");
+    assert_eq!(unit_setting("RestartPreventExitStatus"), "2 3");
     let compose = shipped("compose/compose.yaml").expect("there is a compose file");
     let (_, sidecar) = compose.split_once("x-sidecar:").expect("a sidecar");
     let (sidecar, _) = sidecar.split_once("\n\n").expect("an app after it");

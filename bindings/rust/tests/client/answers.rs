@@ -22,7 +22,7 @@ fn members(answers: &[Step]) -> [Result<Members, Error>; 2] {
 }
 
 /// As `members`, with the given timeout.
-fn members_within(timeout: Duration, answers: &[Does]) -> [Result<Members, Error>; 2] {
+fn members_within(timeout: Duration, answers: &[Step]) -> [Result<Members, Error>; 2] {
     let peer = || Peer::new(answers.iter().cloned());
     let (one, other) = (peer(), peer());
     let blocking = Client::at(one.socket()).with_patience(timeout);
@@ -120,7 +120,10 @@ fn a_bad_response_is_an_error_with_its_cause() {
 
 #[test]
 fn a_silent_agent_times_out() {
-    for answered in members_within(SHORT * 10, &[Step::SendsAndWaits("HTTP/1.1 200 OK\r\n".to_owned())]) {
+    for answered in members_within(
+        SHORT * 10,
+        &[Step::SendsAndWaits("HTTP/1.1 200 OK\r\n".to_owned())],
+    ) {
         let error = answered.expect_err("the response is incomplete");
         assert!(
             error.to_string().contains("did not respond within 1000 ms"),

@@ -200,6 +200,7 @@ impl Cluster {
                 | Output::Save { .. }
                 | Output::Answered { .. }
                 | Output::Probe { .. }
+                | Output::ResolveSeeds
                 | Output::StoppedVoting
                 | Output::SuccessorInformed
                 | Output::Decides
