@@ -137,7 +137,8 @@ fn received(running: &Running, before: &mut usize) -> Vec<String> {
 #[test]
 fn a_signal_arrives_once_however_it_is_sent() {
     let host = Host::new();
-    let targets: [(&str, fn(u32, Signal)); 3] = [
+    type Sender = fn(u32, Signal);
+    let targets: [(&str, Sender); 3] = [
         ("to the wrapper", signal),
         ("to its group", signal_group),
         ("to every process", |pid, sent| {
@@ -331,7 +332,8 @@ fn a_command_keeps_its_lock_and_its_guard_while_the_agent_restarts() {
 
 #[test]
 fn no_descendant_outlives_the_lock_whatever_happens_to_the_supervisor() {
-    let faults: [(&str, fn(&Host, u32)); 6] = [
+    type Fault = fn(&Host, u32);
+    let faults: [(&str, Fault); 6] = [
         ("revoked", |host, _| host.revoke()),
         ("killed", |_, pid| signal(pid, Signal::KILL)),
         ("group killed", |_, pid| signal_group(pid, Signal::KILL)),

@@ -81,7 +81,7 @@ fn line_of(who: &str, words: &str, mut gaps: Vec<Duration>) -> String {
 
 /// Has the coordinator of so many members end again and again; after each time it comes back.
 pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
-    let voters = if members < 10 { 3 } else { 5 };
+    let voters = if members < 5 { 3 } else { 5 };
     let mut cluster = Cluster::formed(Options::of(members));
     let mut gaps = Vec::new();
     let mut removed = BTreeSet::new();
@@ -132,7 +132,7 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
 
 /// The same where it stops in order, while all members are asked who decides.
 pub(crate) fn of_stops(members: usize, times: usize) -> String {
-    let voters = if members < 10 { 3 } else { 5 };
+    let voters = if members < 5 { 3 } else { 5 };
     let mut cluster = Cluster::formed(Options::of(members));
     let (mut gaps, mut refused) = (Vec::new(), 0);
     while gaps.len() < times {

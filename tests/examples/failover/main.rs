@@ -17,7 +17,7 @@ use peers::Peer;
 use serde_json::Value;
 
 /// Members of the clusters whose coordinator ends: with three voters, and with five.
-const MEMBERS: [usize; 2] = [5, 10];
+const MEMBERS: [usize; 2] = [4, 10];
 
 /// Each duration must be there by then.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -105,7 +105,7 @@ fn several(value: &str) -> Vec<usize> {
 /// What the coordinator, the other voters and the rest send and receive while nothing happens.
 fn quiet_cluster(members: usize, span: Duration) -> String {
     let cluster = Cluster::formed(Options::of(members));
-    cluster.wait_voters(if members < 10 { 3 } else { 5 });
+    cluster.wait_voters(if members < 5 { 3 } else { 5 });
     let quiet = || wait::throughout(SETTLE, || Ok(()));
     quiet().expect("waiting alone has no complaint");
     let coordinator = cluster.coordinator();

@@ -52,7 +52,7 @@ fn ask(sockets: &[PathBuf], away: &AtomicUsize) -> Asked {
 /// A line of the table for a cluster of this size.
 pub(crate) fn restart(members: usize) -> String {
     let mut cluster = Cluster::formed(Options::of(members));
-    cluster.wait_voters(if members < 10 { 3 } else { 5 });
+    cluster.wait_voters(if members < 5 { 3 } else { 5 });
     wait::throughout(SETTLE, || Ok(())).expect("waiting alone has no complaint");
     let sockets = (1..=members).map(|number| cluster.host(number).socket().to_owned());
     let sockets: Vec<PathBuf> = sockets.collect();

@@ -12,7 +12,7 @@ const LEASE_AND_ELECTION: Duration = Duration::from_secs(8);
 #[test]
 fn a_killed_coordinator_has_a_successor_who_removes_it() {
     let mut cluster = Cluster::formed(Options::of(5));
-    cluster.wait_voters(3);
+    cluster.wait_voters(5);
     let before = cluster.wait_all_agree();
     let old = cluster.coordinator();
     let marks = cluster.marks();
@@ -52,7 +52,7 @@ fn a_killed_coordinator_has_a_successor_who_removes_it() {
 #[test]
 fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
     let cluster = Cluster::formed(Options::of(5));
-    cluster.wait_voters(3);
+    cluster.wait_voters(5);
     let before = cluster.wait_all_agree();
     let old = cluster.coordinator();
     cluster.host(old).pause();

@@ -483,7 +483,7 @@ fn whoever_has_the_key_and_lies_removes_nobody() {
     });
     (1..=5).for_each(|number| cluster.start(number));
     cluster.wait_all_see_all();
-    cluster.wait_voters(3);
+    cluster.wait_voters(5);
     let text = fs::read_to_string(cluster.key_file(1)).expect("the key file can be read");
     let key = text.lines().next().expect("it has a key").trim();
     let key = Key::parse(key).expect("it is one");

@@ -57,7 +57,7 @@ fn members_that_leave_have_left_and_are_not_lost() {
 #[test]
 fn while_the_coordinator_stops_nobody_hears_of_none_or_of_two() {
     let mut cluster = Cluster::formed(Options::of(5));
-    cluster.wait_voters(3);
+    cluster.wait_voters(5);
     let handover = cluster.stop_coordinator();
     assert_eq!(handover.refusals.first(), None);
     assert!(handover.gap.is_some(), "the old one ended first");

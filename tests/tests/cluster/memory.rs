@@ -19,7 +19,7 @@ fn all_killed_at_once_go_on_at_new_addresses_with_the_same_history() {
             );
         }
         let before = second.then(|| {
-            cluster.wait_voters(3);
+            cluster.wait_voters(5);
             let before = (cluster.wait_all_agree(), cluster.lineages());
             (1..=5).for_each(|number| cluster.host_mut(number).kill());
             before
