@@ -20,14 +20,14 @@ const LONGEST_REST: Duration = Duration::from_secs(30);
 pub enum AdvertiseError {
     /// Bound to every address of the host, and there is no seed to look for a route to.
     #[error(
-        "bound to {0}, no address that others can reach is known: give it with --advertise, or bind \
-         to one address with --bind"
+        "cannot determine the address to advertise when bound to {0}: set it with --advertise, or \
+         bind to a specific address with --bind"
     )]
     NoSeed(SocketAddr),
     /// Bound to every address of the host, which has none but loopback, and no seed shows one.
     #[error(
-        "bound to {bind}, no address that others can reach is known, and no seed shows one ({}): \
-         give it with --advertise", .tried.join("; ")
+        "cannot determine the address to advertise when bound to {bind}, because there is no route \
+         to any seed ({}): set it with --advertise", .tried.join("; ")
     )]
     NoRoute {
         /// Where the agent listens.
@@ -153,7 +153,7 @@ async fn find_route(
     route: &impl Fn(SocketAddr) -> io::Result<IpAddr>,
 ) -> io::Result<IpAddr> {
     let mut outcome = Err(io::Error::other(
-        "it has no address that this socket can reach",
+        "none of its addresses can be reached from the bind address",
     ));
     for to in resolve(seed).await?.into_iter().map(plain) {
         // A socket of IPv4 alone does not reach IPv6.
@@ -323,14 +323,14 @@ mod tests {
     fn without_a_choice_the_error_says_what_to_give() {
         assert_eq!(
             chosen(None, "0.0.0.0:7000", &[]).expect_err("no seed"),
-            "bound to 0.0.0.0:7000, no address that others can reach is known: give it with \
-             --advertise, or bind to one address with --bind"
+            "cannot determine the address to advertise when bound to 0.0.0.0:7000: set it with \
+             --advertise, or bind to a specific address with --bind"
         );
         assert_eq!(
             chosen(None, "0.0.0.0:7000", &["gone:7946", "far:7946", "v6:7946"]).expect_err("lost"),
-            "bound to 0.0.0.0:7000, no address that others can reach is known, and no seed shows \
-             one (gone:7946: no such name; far:7946: no route; v6:7946: it has no address that \
-             this socket can reach): give it with --advertise"
+            "cannot determine the address to advertise when bound to 0.0.0.0:7000, because there \
+             is no route to any seed (gone:7946: no such name; far:7946: no route; v6:7946: none \
+             of its addresses can be reached from the bind address): set it with --advertise"
         );
     }
 

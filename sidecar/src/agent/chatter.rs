@@ -86,7 +86,7 @@ impl Chatter {
         tracing::info!(
             events = counts.join(", "),
             members = members.len(),
-            advice = "`muster watch` shows every event as it comes",
+            advice = "use `muster watch` to see every event",
             "events-not-logged"
         );
     }

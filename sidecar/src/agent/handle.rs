@@ -201,21 +201,21 @@ pub enum CommandError {
     #[error(transparent)]
     Recover(#[from] RecoverError),
     /// So many questions are open that no more are taken.
-    #[error("too many questions wait for the coordinator already; try again in a moment")]
+    #[error("too many requests are waiting for the coordinator; try again in a moment")]
     Busy,
     /// The member waits for its app and has begun nothing yet.
     #[error(
-        "this member waits for its app {0:?} before it joins: attach it first, with `muster attach \
-         --name {0}`"
+        "this member is waiting for its app {0:?} before it joins: attach the app first, with \
+         `muster attach --name {0}`"
     )]
     WaitsForApp(String),
     /// The agent is about to end.
-    #[error("this agent is stopping and takes no more commands")]
+    #[error("this agent is stopping and no longer accepts commands")]
     Stopping,
     /// Another member has the name of this one, which waits for it.
     #[error(
-        "another member has the name of this one, which waits for it: `muster status` says where; stop \
-         that one, or start this one under another name"
+        "another member is using this member's name: stop it (`muster status` shows its address), \
+         or restart this agent with a different --name"
     )]
     NameLost,
 }

@@ -75,8 +75,8 @@ pub enum KeyFileError {
     },
     /// It is something else than a file.
     #[error(
-        "the key file {path} is {what}: name a regular file, which is read again and replaced when \
-         the keys change; `muster keys generate FILE` makes one"
+        "the key file {path} is {what}: use a regular file, because the agent rereads it and \
+         replaces it when the keys change; `muster keys generate FILE` creates one"
     )]
     NoFile {
         /// What was named.
@@ -85,15 +85,15 @@ pub enum KeyFileError {
         what: &'static str,
     },
     /// It is longer than any ring.
-    #[error("the key file {path} has more than {} KiB: it is no key file", file::FILE_BYTES / 1024)]
+    #[error("the key file {path} is larger than {} KiB: check that --key-file names the right file", file::FILE_BYTES / 1024)]
     TooLong {
         /// The file.
         path: PathBuf,
     },
     /// Others can read it.
     #[error(
-        "the key file {path} can be read by everybody or changed by others (mode {mode:04o}): run \
-         `chmod 600` on it, and make new keys if anybody may have read it"
+        "the key file {path} is world-readable or writable by other users (mode {mode:04o}): run \
+         `chmod 600` on it, and rotate the keys if someone else may have read it"
     )]
     Open {
         /// The file.
@@ -114,9 +114,9 @@ pub enum KeyFileError {
     /// What should be the number of the changes. Taken for none, the ring of the others would count
     /// before this one, and its keys be lost.
     #[error(
-        "{path}:{line}: behind `# generation` stands a whole number, which counts the changes: put \
-         it back as it was; or take the line out, then the ring of the other members counts before \
-         this one"
+        "{path}:{line}: `# generation` must appear only once, followed by a whole number that \
+         counts the key changes: restore the line, or delete it to let the other members' keyring \
+         take precedence over this one"
     )]
     Generation {
         /// The file.
@@ -126,7 +126,7 @@ pub enum KeyFileError {
     },
     /// What stands behind a key.
     #[error(
-        "{path}:{line}: behind a key stands nothing but `new`, or `until=SECONDS`, a Unix time"
+        "{path}:{line}: a key may be followed only by `new` or by `until=SECONDS` (a Unix time)"
     )]
     Words {
         /// The file.
@@ -141,17 +141,17 @@ fn advice(error: &io::Error) -> &'static str {
     let known = [
         (
             io::ErrorKind::NotFound,
-            "copy that of another member there; for the first one `muster keys generate FILE` makes \
-             it",
+            "copy the key file from another member, or for a new cluster create it with `muster \
+             keys generate FILE`",
         ),
         (
             io::ErrorKind::PermissionDenied,
-            "give it to the user of the agent, with mode 0600",
+            "make the agent's user its owner, with mode 0600",
         ),
     ];
     let found = known.iter().find(|(kind, _)| *kind == error.kind());
     found.map_or(
-        "see to that, or name another one with --key-file",
+        "fix this error, or choose another file with --key-file",
         |(_, words)| words,
     )
 }
@@ -255,7 +255,7 @@ fn on_clock(wall: SystemTime, clock: &Clock) -> Time {
 /// The text of a ring, for its file.
 pub(crate) fn render(ring: &Keyring, clock: &Clock) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(file::FILE_BYTES));
-    text.push_str("# Keys of the cluster; the first one seals. Written by muster.\n");
+    text.push_str("# Cluster keys; the first one encrypts. Written by muster.\n");
     text.push_str(&format!("# {GENERATION} {}\n", ring.generation()));
     for (key, info) in ring.keys().zip(ring.infos()) {
         text.push_str(&key.reveal());

@@ -108,8 +108,8 @@ pub enum AgentError {
     },
     /// Another member answers for this name; this one gave way.
     #[error(
-        "the name {name:?} is taken: another member with it (instance {instance}) answers at {addr}; \
-         stop that one, or give this one another name with --name"
+        "the name {name:?} is taken: another member with that name (instance {instance}) is \
+         running at {addr}; stop it, or choose a different name with --name"
     )]
     NameTaken {
         /// The name.
@@ -120,7 +120,10 @@ pub enum AgentError {
         instance: Instance,
     },
     /// A second signal came while it was leaving.
-    #[error("ended by a second signal ({signal}) before the others had heard the goodbye")]
+    #[error(
+        "terminated by a second signal ({signal}) before the other members had received the \
+             leave message"
+    )]
     Interrupted {
         /// Its name.
         signal: &'static str,
@@ -301,8 +304,8 @@ fn advice(error: &NewError) -> &'static str {
     match error {
         NewError::Config(_) => "",
         NewError::Stored { .. } => {
-            "; it was left as it is: start the version that wrote it, or name an empty directory \
-             with --data-dir, and this member becomes a new voter"
+            "; the data directory was left unchanged: run the version that wrote it, or start as a \
+             new voter by giving an empty directory with --data-dir"
         }
     }
 }

@@ -80,9 +80,7 @@ pub(crate) fn end_with(parent: Parent) -> io::Result<()> {
     set_parent_process_death_signal(Some(DeathSignal::KILL))?;
     // It may have ended before the kernel was asked; then another process is the parent now.
     if expected.is_none() || id() != expected {
-        return Err(io::Error::other(
-            "the process to end with has ended already",
-        ));
+        return Err(io::Error::other("the parent process has already exited"));
     }
     Ok(())
 }

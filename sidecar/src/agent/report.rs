@@ -86,8 +86,9 @@ pub(crate) fn leaving(reason: &str, app: Option<&str>, is_own: bool) {
 pub(crate) fn memory_failed(error: &str) {
     tracing::error!(
         error,
-        consequence = "this member votes no more; it goes on watching and hears every verdict",
-        advice = "make room on the disk or repair it, then restart this agent",
+        consequence = "this member no longer votes; it still monitors other members and receives \
+                       verdicts",
+        advice = "free some disk space or repair the disk, then restart this agent",
         "memory-failed"
     );
 }
@@ -193,8 +194,8 @@ impl AcceptWatch {
             door,
             %error,
             times,
-            advice = "connections wait until others are closed; give this agent more files \
-                      (LimitNOFILE, ulimit -n) if it needs them",
+            advice = "new connections wait until others close; if the agent is out of file \
+                      descriptors, raise its limit (LimitNOFILE, ulimit -n)",
             "accept-failed"
         );
     }
@@ -216,8 +217,8 @@ impl StrangerWatch {
     pub(crate) fn look(&mut self, dropped: &Dropped, from: Option<SocketAddr>, now: Time) {
         let counted = [dropped.key, dropped.unsealed];
         let why = [
-            "it is sealed with a key that this member has not, or no more",
-            "it is not sealed",
+            "the message is encrypted with a key that this member does not have",
+            "the message is not encrypted",
         ];
         for (kind, why) in why.into_iter().enumerate() {
             let is_due = self.told[kind].is_none_or(|told| told + STRANGERS <= now);
@@ -230,9 +231,9 @@ impl StrangerWatch {
                 from = from.map(tracing::field::display),
                 why,
                 times = new,
-                advice = "if it is a member of this cluster, give it the key file of another \
-                          member: it has none, or was away for longer than --key-grace while the \
-                          key changed",
+                advice = "if the sender belongs to this cluster, give it the key file of another \
+                          member: it has no key, or was offline for longer than --key-grace during \
+                          a key rotation",
                 "stranger-refused"
             );
         }
@@ -268,8 +269,8 @@ impl SendWatch {
         } else if lacks {
             let kind = if to.is_ipv6() { "IPv6" } else { "IPv4" };
             let advice = format!(
-                "this host has no way to {kind} addresses, and other members listen at such: give it \
-                 one, or have them --advertise what it can reach"
+                "this host has no route to {kind} addresses, which other members advertise: add a \
+                 route, or set --advertise on those members to addresses that this host can reach"
             );
             tracing::warn!(%to, %error, advice, "send-failed");
         } else {
@@ -330,7 +331,7 @@ mod tests {
             watch.look(near, &unreachable());
         });
         assert!(
-            lines.concat().contains("no way to IPv6 addresses"),
+            lines.concat().contains("no route to IPv6 addresses"),
             "{lines:?}"
         );
         assert_eq!(
@@ -459,7 +460,7 @@ mod tests {
             "{line}"
         );
         assert!(
-            line.contains("votes no more") && line.contains("make room"),
+            line.contains("no longer votes") && line.contains("free some disk space"),
             "{line}"
         );
     }
@@ -494,13 +495,15 @@ mod tests {
                     .to_owned()
             })
             .collect();
-        let unknown = "why=\"it is sealed with a key that this member has not, or no more\"";
+        let unknown = "why=\"the message is encrypted with a key that this member does not have\"";
         assert_eq!(
             said,
             [
                 format!("WARN stranger-refused from=10.0.0.5:7946 {unknown} times=1"),
                 format!("WARN stranger-refused from=10.0.0.5:7946 {unknown} times=7"),
-                "WARN stranger-refused from=10.0.0.5:7946 why=\"it is not sealed\" times=1".into(),
+                "WARN stranger-refused from=10.0.0.5:7946 why=\"the message is not encrypted\" \
+                 times=1"
+                    .into(),
             ]
         );
         assert!(lines[0].contains("give it the key file of another member"));

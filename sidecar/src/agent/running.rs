@@ -80,7 +80,7 @@ pub(crate) struct Running {
 impl Running {
     #[allow(
         clippy::too_many_arguments,
-        reason = "each is made elsewhere, and a struct for one call would say no more"
+        reason = "the arguments come from different places, and there is only one caller"
     )]
     pub(crate) fn new(
         settings: Settings,
@@ -96,7 +96,7 @@ impl Running {
         let (sender, inputs) = bounded(INPUTS);
         let memory = store.map(|store| Writer::start(store, sender.clone()));
         let memory = memory.transpose().map_err(|error| AgentError::System {
-            what: "start the thread that saves",
+            what: "start the storage thread",
             error,
         })?;
         if let Some(memory) = &memory {
@@ -251,7 +251,7 @@ impl Running {
                     node.memory_failed()
                 });
                 if memory_failed && !std::mem::replace(&mut self.memory_failed, true) {
-                    report::memory_failed("the disk of the data directory does not answer");
+                    report::memory_failed("the disk of the data directory is not responding");
                 }
                 self.watch_seeds();
             }
@@ -411,7 +411,7 @@ impl Running {
         self.drain_once();
         while let Some(ticket) = self.unsaved.pop_front() {
             let now = self.handle.clock().now();
-            let why = "the disk did not keep up: too many saves wait for it".to_owned();
+            let why = "the disk is too slow: too many writes are pending".to_owned();
             self.on_saved(ticket, Err(why), now);
             self.drain_once();
         }

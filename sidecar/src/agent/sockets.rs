@@ -110,7 +110,7 @@ impl Batch {
 pub enum SocketsError {
     /// Another process listens there.
     #[error(
-        "{addr} ({protocol}) is in use: another agent may run there; choose another address or port \
+        "{addr} ({protocol}) is in use, possibly by another agent; choose another address or port \
          with --bind"
     )]
     InUse {
@@ -120,7 +120,7 @@ pub enum SocketsError {
         protocol: &'static str,
     },
     /// The address is not one of this host.
-    #[error("{addr} is no address of this host; choose one that is with --bind")]
+    #[error("{addr} is not an address of this host; choose a local address with --bind")]
     NotOurs {
         /// The address.
         addr: SocketAddr,

@@ -71,11 +71,11 @@ fn directory_of_another_member_or_cluster_is_rejected() {
     for ((cluster, name), expected) in [
         (
             ("prod", "n1"),
-            "that of cluster \"muster\", and this is cluster \"prod\"",
+            "belongs to cluster \"muster\", not to cluster \"prod\"",
         ),
         (
             ("muster", "n2"),
-            "that of member \"n1\", and this is member \"n2\"",
+            "belongs to member \"n1\", not to member \"n2\"",
         ),
     ] {
         let (output, text) = refused(&dir, cluster, name, &[]);

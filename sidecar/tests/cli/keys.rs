@@ -226,7 +226,7 @@ fn unwritable_key_file_fails_and_changes_nothing() {
         .stdout
         .line("its log", |line| line.contains("keys-not-kept"));
     assert!(
-        line.contains(&file) && line.contains("let this agent write the file"),
+        line.contains(&file) && line.contains("write access to the file"),
         "{line}"
     );
     fs::rename(dir.join("elsewhere"), dir.join("etc")).expect("it can be moved");

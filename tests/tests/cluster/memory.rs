@@ -167,12 +167,12 @@ fn the_memory_of_another_or_a_damaged_one_is_refused_with_a_clear_text() {
     refused(
         &mut cluster,
         &words("n1", "other"),
-        &["is that of cluster", "other"],
+        &["belongs to cluster", "other"],
     );
     refused(
         &mut cluster,
         &words("n3", "muster"),
-        &["is that of member", "n3"],
+        &["belongs to member", "n3"],
     );
     assert!(
         fs::read(&file).expect("it is there") == bytes,
@@ -183,7 +183,7 @@ fn the_memory_of_another_or_a_damaged_one_is_refused_with_a_clear_text() {
         *byte ^= 0x55;
     }
     fs::write(&file, &damaged).expect("root may write");
-    refused(&mut cluster, &own, &["is damaged", "was left as it is"]);
+    refused(&mut cluster, &own, &["is damaged", "was left unchanged"]);
     assert!(
         fs::read(&file).expect("it is there") == damaged,
         "the file was touched"

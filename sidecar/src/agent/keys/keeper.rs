@@ -61,7 +61,7 @@ pub(crate) struct Keeper {
 /// Why a ring was not written.
 #[derive(Debug, thiserror::Error)]
 enum NotKept {
-    #[error("it was changed by somebody else and has not been read since")]
+    #[error("the file was modified by another process and has not been reloaded yet")]
     Edited,
     #[error(transparent)]
     Unreadable(#[from] KeyFileError),
@@ -125,10 +125,10 @@ impl Keeper {
             tracing::warn!(
                 path = %path.display(),
                 generation,
-                consequence = "no ring is changed so often: members whose own counts far less take \
-                               none of the keys of this one",
-                advice = "put the number of the other members behind `# generation` in the file \
-                          (`muster keys list --output json` there)",
+                consequence = "the generation is implausibly high, so members with a much lower \
+                               one will reject this member's keys",
+                advice = "set `# generation` in the file to the number that `muster keys list \
+                          --output json` shows on another member",
                 "key-file-doubtful"
             );
         }
@@ -233,14 +233,14 @@ fn tell(keep: &Keep, done: Result<(), NotKept>) {
         }
         NotKept::Unreadable(_) => "correct the file, then repeat the change",
         NotKept::Unwritable(_) => {
-            "let this agent write the file and its folder; a file that is mounted by itself cannot \
-             be replaced: mount its folder. `muster doctor` says more"
+            "give the agent write access to the file and its directory; a bind-mounted file cannot \
+             be replaced, so mount its directory instead; run `muster doctor` for details"
         }
     };
     tracing::error!(
         %path,
         %error,
-        consequence = "this member goes on with the keys that it had and tells so",
+        consequence = "this member keeps its previous keys and reports the failure",
         advice,
         "keys-not-kept"
     );

@@ -57,7 +57,7 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
             .replace(&path.display().to_string(), "FILE")
     };
     let good = Key::new([1; 32]).reveal().to_string();
-    assert!(said(&good, 0o644).starts_with("the key file FILE can be read by everybody"));
+    assert!(said(&good, 0o644).starts_with("the key file FILE is world-readable"));
     assert!(said("", 0o600).starts_with("FILE:0: a keyring must have at least one key"));
     let wrong = said("# ours\nsecret-but-wrong\n", 0o600);
     assert!(
@@ -73,26 +73,26 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
         "until=1 new",
     ] {
         let said = said(&format!("{good} {more}"), 0o600);
-        assert!(said.contains("FILE:1: behind a key"), "{more}: {said}");
+        assert!(
+            said.contains("FILE:1: a key may be followed"),
+            "{more}: {said}"
+        );
     }
     for number in ["x", "-1", "99999999999999999999", "", "7 8"] {
         let said = said(&format!("# generation {number}\n{good}"), 0o600);
-        let expected = "FILE:1: behind `# generation` stands a whole number";
+        let expected = "FILE:1: `# generation` must appear only once, followed by a whole number";
         assert!(said.starts_with(expected), "{number}: {said}");
     }
     // However it is written by hand, and once.
     for line in ["#generation x", "# Generation: y", "# GENERATION = -1"] {
         let said = said(&format!("{line}\n{good}"), 0o600);
         assert!(
-            said.starts_with("FILE:1: behind `# generation`"),
+            said.starts_with("FILE:1: `# generation` must"),
             "{line}: {said}"
         );
     }
     let twice = said(&format!("# generation 1\n# generation: 2\n{good}"), 0o600);
-    assert!(
-        twice.starts_with("FILE:2: behind `# generation`"),
-        "{twice}"
-    );
+    assert!(twice.starts_with("FILE:2: `# generation` must"), "{twice}");
     assert!(said(&format!("{good}\n{good}"), 0o600).contains("is already in the keyring"));
     fs::remove_file(&path).expect("it was there");
     let missing = read(&path, &clock).expect_err("nothing is there");

@@ -204,11 +204,11 @@ pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> 
 fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     if bytes.len() < PAGE {
         let count = bytes.len();
-        let what = format!("it has only {count} bytes");
+        let what = format!("it is only {count} bytes long");
         return Err(Unreadable::Damaged(what));
     }
     if bytes[MAGIC] != *MAGIC_BYTES {
-        return Err(Unreadable::damaged("it is no store of Muster"));
+        return Err(Unreadable::damaged("it is not a Muster database"));
     }
     let flags = bytes[GOD_BYTE];
     let is_known = flags & !(SECOND_SLOT | RECOVERY_REQUIRED) == TWO_PHASE;
@@ -216,7 +216,7 @@ fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     let mut known = [REGION, LARGE_REGION].into_iter();
     let region = known.find(|region| bytes[GEOMETRY] == geometry(*region));
     let Some(Region { head, most }) = region.filter(|_| is_known && versions) else {
-        return Err(Unreadable::damaged("its first page makes no sense"));
+        return Err(Unreadable::damaged("its first page is invalid"));
     };
     let number = |at: usize| {
         let digits = bytes[at..at + 4].try_into().expect("four bytes");
@@ -232,7 +232,7 @@ fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     let is_whole = length.is_multiple_of(page) && (beyond == 0 || beyond > region_head);
     let wanted = named * page;
     if !is_whole || wanted > FILE_BYTES {
-        let what = format!("it has {length} bytes and should have {wanted}: it was cut off");
+        let what = format!("it is truncated: {length} bytes instead of {wanted}");
         return Err(Unreadable::Damaged(what));
     }
     Ok(usize::try_from(wanted).unwrap_or(usize::MAX))
@@ -244,7 +244,7 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     let table = match transaction.open_table(HEADER) {
         Ok(table) => table,
         Err(TableError::TableDoesNotExist(_)) => {
-            return Err(Unreadable::damaged("it does not say whose memory it is"));
+            return Err(Unreadable::damaged("its header table is missing"));
         }
         Err(error) => return Err(Unreadable::damaged(error)),
     };
@@ -255,12 +255,14 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     };
     let number = |key: &str| {
         let bytes = value(key)?.try_into().ok();
-        let bytes = bytes.ok_or(Unreadable::Damaged(format!("its {key} is no number")))?;
+        let bytes = bytes.ok_or(Unreadable::Damaged(format!(
+            "its {key} field is not a number"
+        )))?;
         Ok(u64::from_le_bytes(bytes))
     };
     let text = |key: &str| {
         let text = String::from_utf8(value(key)?);
-        text.map_err(|_| Unreadable::Damaged(format!("its {key} is no text")))
+        text.map_err(|_| Unreadable::Damaged(format!("its {key} field is not valid UTF-8")))
     };
     // First of all: what follows may be otherwise in a later one.
     let format = number("format")?;
@@ -272,7 +274,7 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     }
     let seed = Zeroizing::new(value("key")?);
     let seed = seed.as_slice().try_into();
-    let seed = seed.map_err(|_| Unreadable::damaged("its key has another length"))?;
+    let seed = seed.map_err(|_| Unreadable::damaged("its voter key has the wrong length"))?;
     let header = Header {
         format,
         cluster: text("cluster")?,

@@ -7,7 +7,7 @@
 
 #![allow(
     clippy::result_large_err,
-    reason = "redb's errors are large, rare, and go no further than this room"
+    reason = "redb's errors are large, but rare, and do not leave this module"
 )]
 
 mod backend;
@@ -29,7 +29,7 @@ pub(super) use writer::Writer;
 #[derive(Debug, thiserror::Error)]
 pub enum MemoryError {
     /// Something else has that name.
-    #[error("the data directory {} is not a directory: name another one with --data-dir", .dir.display())]
+    #[error("the data directory {} is not a directory: choose another path with --data-dir", .dir.display())]
     NotADirectory {
         /// As it was named.
         dir: PathBuf,
@@ -45,12 +45,12 @@ pub enum MemoryError {
         error: io::Error,
     },
     /// There are no random numbers.
-    #[error("cannot draw the key of a voter: {0}")]
+    #[error("cannot generate a voter key: {0}")]
     Random(io::Error),
     /// Another agent has it.
     #[error(
-        "the data directory {} is in use by {holder}: every member needs one of its own, for two \
-         with one memory could vote twice; name another one with --data-dir",
+        "the data directory {} is in use by {holder}: members that share a directory could vote \
+         twice; choose another one with --data-dir",
         .dir.display()
     )]
     InUse {
@@ -61,8 +61,8 @@ pub enum MemoryError {
     },
     /// It is the memory of somebody else.
     #[error(
-        "the data directory {} is that of {what} {found:?}, and this is {what} {wanted:?}: correct \
-         --{flag}, or name another directory with --data-dir",
+        "the data directory {} belongs to {what} {found:?}, not to {what} {wanted:?}: correct \
+         --{flag}, or choose another directory with --data-dir",
         .dir.display()
     )]
     OfAnother {
@@ -79,8 +79,8 @@ pub enum MemoryError {
     },
     /// A later version of Muster wrote it.
     #[error(
-        "{} has format {found}, written by {writer}, and this one knows formats up to {known}: start \
-         that version, or a later one",
+        "{} has format {found}, written by {writer}, but this version supports formats only up to \
+         {known}: run that version or a later one",
         .file.display()
     )]
     Newer {
@@ -95,9 +95,9 @@ pub enum MemoryError {
     },
     /// An earlier version of Muster wrote it.
     #[error(
-        "{} has format {found}, of voters that could not sign, and its agents do not understand \
-         these: stop all members, move the file away on each, and start them again; they begin a new \
-         history",
+        "{} has the obsolete format {found}, which has no voter keys, and the version that wrote \
+         it is incompatible with this one: stop all members, move the file away on each, and start \
+         them again; they will form a new cluster",
         .file.display()
     )]
     Older {
@@ -108,9 +108,9 @@ pub enum MemoryError {
     },
     /// It is not as it was written.
     #[error(
-        "{} is damaged ({what}) and was left as it is: check the disk, move the file away and start \
-         again; the member then comes back as a new voter and the others replace the old one. Never \
-         put an older copy in its place: it would have forgotten votes",
+        "{} is damaged ({what}) and was left unchanged: check the disk, move the file away and \
+         start again; the member then rejoins as a new voter, which replaces the old one. Never \
+         restore an older copy: it would lack votes that this member has cast",
         .file.display()
     )]
     Damaged {
@@ -123,23 +123,22 @@ pub enum MemoryError {
 
 /// What to do about an error of the system.
 fn advice(error: &io::Error) -> &'static str {
-    let full = "make room on the disk, or name another one with --data-dir";
+    let full = "free some disk space, or choose another directory with --data-dir";
     let known = [
         (
             io::ErrorKind::PermissionDenied,
-            "let the agent's user write there, or name another one with --data-dir",
+            "give the agent's user write access, or choose another directory with --data-dir",
         ),
         (
             io::ErrorKind::ReadOnlyFilesystem,
-            "a voter must write: mount the file system for writing, or name another one with \
-             --data-dir",
+            "mount the file system read-write, or choose another directory with --data-dir",
         ),
         (io::ErrorKind::StorageFull, full),
         (io::ErrorKind::QuotaExceeded, full),
     ];
     let found = known.iter().find(|(kind, _)| *kind == error.kind());
     found.map_or(
-        "see to that, or name another one with --data-dir",
+        "fix this error, or choose another directory with --data-dir",
         |(_, words)| words,
     )
 }

@@ -46,11 +46,11 @@ impl Store {
         make_directory(dir)?;
         let lock = lock(dir)?;
         let path = dir.join(FILE);
-        if !path.try_exists().map_err(system(dir, "look into it"))? {
+        if !path.try_exists().map_err(system(dir, "access it"))? {
             create(dir, cluster, member)?;
         }
         let file = ProcessLocal::open(|| OpenOptions::new().read(true).write(true).open(&path));
-        let file = file.map_err(system(dir, "open its file"))?;
+        let file = file.map_err(system(dir, "open its database"))?;
         let bytes = read(dir, &file)?;
         let unreadable = |why| match why {
             Unreadable::Newer(found, writer) => MemoryError::Newer {
@@ -72,7 +72,7 @@ impl Store {
         };
         let (contents, length) = image::read(bytes).map_err(unreadable)?;
         check_owner(dir, &contents.header, cluster, member)?;
-        lengthen(&file, length).map_err(system(dir, "lengthen its file"))?;
+        lengthen(&file, length).map_err(system(dir, "extend its database"))?;
         let opened =
             FileBackend::lock(file).and_then(|file| image::builder().create_with_backend(file));
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
@@ -82,7 +82,7 @@ impl Store {
             _lock: lock,
         };
         if image::contents(&store.database).as_ref() != Ok(&contents) {
-            let what = "it reads otherwise the second time";
+            let what = "two reads returned different contents";
             return Err(unreadable(Unreadable::damaged(what)));
         }
         let memory = Memory {
@@ -114,7 +114,7 @@ impl Store {
         }
         match opened {
             Err(error @ (MemoryError::System { .. } | MemoryError::NotADirectory { .. })) => {
-                let consequence = "this member forgets how it voted, and its cluster, when it ends";
+                let consequence = "this member will forget its votes and its cluster when it exits";
                 tracing::warn!(%error, consequence, "no-data-directory");
                 Ok(None)
             }
@@ -169,10 +169,10 @@ fn make_directory(dir: &Path) -> Result<(), MemoryError> {
         Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
             return Err(MemoryError::NotADirectory { dir: dir.into() });
         }
-        Err(error) => return Err(system(dir, "look for it")(error)),
+        Err(error) => return Err(system(dir, "access it")(error)),
     }
     let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    made.map_err(system(dir, "make it"))
+    made.map_err(system(dir, "create it"))
 }
 
 /// The lock that lasts as long as the file is open, also through a crash.
@@ -185,7 +185,7 @@ fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
         .truncate(false)
         .mode(0o600);
     let lock = ProcessLocal::open(|| options.open(dir.join(LOCK_FILE)));
-    let lock = lock.map_err(system(dir, "open its lock"))?;
+    let lock = lock.map_err(system(dir, "open its lock file"))?;
     let mut file: &File = &lock;
     match flock(file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => {}
@@ -214,11 +214,11 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
         format: FORMAT,
         cluster: cluster.to_string(),
         member: member.to_string(),
-        key: draw_voter_key().map_err(system(dir, "draw its key"))?,
+        key: draw_voter_key().map_err(system(dir, "generate a voter key"))?,
     };
     let bytes = image::fresh(&header).map_err(|error| MemoryError::System {
         dir: dir.to_owned(),
-        step: "make its file",
+        step: "create its database",
         error: io::Error::other(error),
     })?;
     let (new, path) = (dir.join(NEW_FILE), dir.join(FILE));
@@ -234,7 +234,7 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
     write().map_err(|error| {
         // What is left of it would be overwritten the next time.
         let _ = fs::remove_file(&new);
-        system(dir, "make its file")(error)
+        system(dir, "create its database")(error)
     })
 }
 
@@ -244,11 +244,11 @@ fn read(dir: &Path, file: &File) -> Result<Vec<u8>, MemoryError> {
     let room = usize::try_from(length.min(FILE_BYTES) + 1).unwrap_or(0);
     let mut bytes = Vec::with_capacity(room);
     let count = file.take(FILE_BYTES + 1).read_to_end(&mut bytes);
-    let count = count.map_err(system(dir, "read its file"))? as u64;
+    let count = count.map_err(system(dir, "read its database"))? as u64;
     if count > FILE_BYTES {
         return Err(MemoryError::Damaged {
             file: dir.join(FILE),
-            what: format!("it has more than {FILE_BYTES} bytes"),
+            what: format!("it is larger than {FILE_BYTES} bytes"),
         });
     }
     Ok(bytes)

@@ -118,12 +118,12 @@ fn the_directory_of_another_is_refused_and_left_alone() {
         (
             "test",
             "n1",
-            "that of cluster \"prod\", and this is cluster \"test\": correct --cluster",
+            "belongs to cluster \"prod\", not to cluster \"test\": correct --cluster",
         ),
         (
             "prod",
             "n2",
-            "that of member \"n1\", and this is member \"n2\": correct --name",
+            "belongs to member \"n1\", not to member \"n2\": correct --name",
         ),
     ] {
         let error = Store::open(&dir, &name(cluster), &name(member)).map(|_| ());
@@ -151,7 +151,7 @@ fn what_is_no_directory_is_refused() {
     let (folder, _) = place();
     let file = folder.path().join("file");
     fs::write(&file, "x").expect("written");
-    let expected = "the data directory DIR is not a directory: name another one with --data-dir";
+    let expected = "the data directory DIR is not a directory: choose another path with --data-dir";
     assert_eq!(refused(&file), expected);
     assert_eq!(refused(&file.join("below")), expected);
 }
@@ -288,11 +288,12 @@ fn another_format_is_refused_by_its_number() {
     let (_folder, later) = file_of(FORMAT + 1);
     let version = env!("CARGO_PKG_VERSION");
     let expected = format!(
-        "DIR/voter.redb has format 3, written by muster {version}, and this one knows formats up to 2"
+        "DIR/voter.redb has format 3, written by muster {version}, but this version supports \
+         formats only up to 2"
     );
     assert!(later.starts_with(&expected), "{later}");
     let (_folder, earlier) = file_of(FORMAT - 1);
-    let expected = "DIR/voter.redb has format 1, of voters that could not sign, and its agents";
+    let expected = "DIR/voter.redb has the obsolete format 1, which has no voter keys";
     assert!(earlier.starts_with(expected), "{earlier}");
 }
 
@@ -538,9 +539,9 @@ fn a_disk_without_room_for_a_new_store_is_told() {
     };
     let dir = Path::new(&disk).join("data");
     let text = refused(&dir);
-    let expected = "the data directory DIR: cannot make its file: No space left on device";
+    let expected = "the data directory DIR: cannot create its database: No space left on device";
     assert!(
-        text.starts_with(expected) && text.contains("make room on the disk"),
+        text.starts_with(expected) && text.contains("free some disk space"),
         "{text}"
     );
     assert!(!dir.join("voter.redb").exists() && !dir.join("voter.redb.new").exists());
@@ -553,10 +554,10 @@ fn a_disk_that_is_read_only_is_told() {
         let prepare = "mkdir \"$0/old\" && mount -o remount,ro \"$0\"";
         return on_a_disk_of_its_own(test, "size=4m", prepare);
     };
-    for (dir, step) in [("old", "open its lock"), ("new", "make it")] {
+    for (dir, step) in [("old", "open its lock file"), ("new", "create it")] {
         let text = refused(&Path::new(&disk).join(dir));
         let expected = format!("the data directory DIR: cannot {step}: Read-only file system");
         assert!(text.starts_with(&expected), "{text}");
-        assert!(text.contains("mount the file system for writing"), "{text}");
+        assert!(text.contains("mount the file system read-write"), "{text}");
     }
 }

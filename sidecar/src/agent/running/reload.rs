@@ -84,8 +84,9 @@ impl Running {
             queued.retain(|client| !client.is_closed());
             queued.extend(clients);
             return tracing::warn!(
-                consequence = "the settings are read again when the reload before this one is done",
-                advice = "if that is not soon: does the disk of the key file answer?",
+                consequence = "the settings will be reloaded again when the current reload \
+                               finishes",
+                advice = "if this persists, check that the disk of the key file is responding",
                 "reload-under-way"
             );
         }

@@ -34,8 +34,7 @@ fn a_free_port_is_the_same_for_both_and_then_taken() {
     assert_eq!(tcp, sockets.addr);
     let again = Sockets::open(sockets.addr, &rest()).expect_err("in use");
     let expected = format!(
-        "{} (UDP) is in use: another agent may run there; choose another address or port with \
-         --bind",
+        "{} (UDP) is in use, possibly by another agent; choose another address or port with --bind",
         sockets.addr
     );
     assert_eq!(again.to_string(), expected);
@@ -56,7 +55,7 @@ fn an_address_of_another_host_is_named() {
     let error = Sockets::open(addr("192.0.2.1:0"), &rest()).expect_err("not ours");
     assert_eq!(
         error.to_string(),
-        "192.0.2.1:0 is no address of this host; choose one that is with --bind"
+        "192.0.2.1:0 is not an address of this host; choose a local address with --bind"
     );
 }
 

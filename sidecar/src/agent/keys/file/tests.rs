@@ -37,14 +37,14 @@ fn what_is_no_file_is_told_as_what_it_is_and_nobody_waits_for_it() {
     ] {
         let said = refused(&path);
         assert!(
-            said.contains(what) && said.contains("name a regular file"),
+            said.contains(what) && said.contains("use a regular file"),
             "{said}"
         );
     }
     let long = path("long");
     fs::write(&long, "#".repeat(FILE_BYTES + 1)).expect("it is ours");
     fs::set_permissions(&long, fs::Permissions::from_mode(0o600)).expect("it is ours");
-    assert!(refused(&long).contains("more than 16 KiB"));
+    assert!(refused(&long).contains("larger than 16 KiB"));
 }
 
 #[test]
