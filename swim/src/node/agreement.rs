@@ -1,5 +1,5 @@
-//! The way between a node and its [`Replica`]: what its callers ask about what was agreed, and what
-//! the replica wants done.
+//! Connects a node to its [`Replica`]: forwards queries about the agreed state, and executes the
+//! replica's outputs.
 
 use std::time::Duration;
 
@@ -22,7 +22,7 @@ use crate::members::Name;
 use crate::time::Time;
 use crate::wire::{Message, Question};
 
-/// The answer to a question.
+/// The result of a request that returned a [`Ticket`].
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -50,7 +50,7 @@ use crate::wire::{Message, Question};
 ///
 /// use muster_swim::{Action, Answer};
 ///
-/// // Who waits for which answer.
+/// // The client that is waiting for each ticket.
 /// let mut asked = BTreeMap::new();
 /// asked.insert(node.confirm_view(now), "a client");
 /// while let Some(action) = node.poll_action() {
@@ -68,11 +68,11 @@ pub enum Answer {
     Current(View),
     /// The member was removed in this view, which this node now knows.
     Removed(View),
-    /// Who has which keys, and whether they were changed.
+    /// Which member has which keys, and whether they were changed.
     Keys(KeyReport),
-    /// Which protocol each voter speaks.
+    /// The protocol version of each voter.
     Protocols(Vec<Speaker>),
-    /// It could not be done.
+    /// The request failed.
     Failed(AskError),
 }
 
@@ -87,7 +87,7 @@ impl From<Outcome> for Answer {
 }
 
 impl Node {
-    /// What the replica sees of this node.
+    /// The node state that the replica may read.
     pub(super) fn around(&self, now: Time) -> Surroundings<'_> {
         Surroundings {
             now,
@@ -103,10 +103,10 @@ impl Node {
         }
     }
 
-    /// Has the replica do something, and carries out what it wants.
+    /// Calls the replica and executes its outputs.
     pub(super) fn agree<T>(&mut self, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
         let result = self.ask_replica(act);
-        // Within an outer call only what this one put out is due: that goes on with the rest.
+        // A nested call executes only its own outputs. The outermost call steps the replica.
         let is_nested = std::mem::replace(&mut self.agrees, true);
         self.carry_out_all();
         if !is_nested {
@@ -118,12 +118,12 @@ impl Node {
         result
     }
 
-    /// Asks the coordinator; what that puts out is carried out with the next call.
+    /// Queues a request to the coordinator. The next call of `agree` executes its outputs.
     pub(super) fn ask_for(&mut self, question: Question) -> Ticket {
         self.ask_replica(|replica, cx| replica.ask(question, cx))
     }
 
-    /// Has the replica do something that puts nothing out.
+    /// Calls the replica without executing its outputs.
     pub(super) fn ask_replica<T>(
         &mut self,
         act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T,
@@ -215,7 +215,7 @@ impl Node {
         self.actions.push_back(Action::Answered { ticket, answer });
     }
 
-    /// Fails every question that is not the replica's: this node ends.
+    /// Fails the pending requests that the replica does not own, because this node is stopping.
     pub(super) fn fail_questions(&mut self) {
         let (of_keys, of_releases) = (self.keying.end(), self.releases.end());
         for ticket in of_keys.into_iter().chain(of_releases) {
@@ -223,7 +223,8 @@ impl Node {
         }
     }
 
-    /// A save is on the disk, or failed; then this node never votes again in this life.
+    /// Reports whether an [`Action::Save`] reached the disk. After a failure, this instance never
+    /// votes again.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -250,7 +251,7 @@ impl Node {
     ///     }
     ///     while let Some(action) = node.poll_action() {
     ///         if let Action::Save { ticket, writes } = action {
-    ///             // A program writes them to its disk first.
+    ///             // A real program writes them to disk first.
     ///             saved.push_back(ticket);
     ///         }
     ///     }
@@ -264,8 +265,8 @@ impl Node {
         self.agree(|replica, cx| replica.handle_saved(ticket, done, cx));
     }
 
-    /// Asks the coordinator which view is the last, and waits until this node knows that one too:
-    /// what was committed before the call is then seen here. Answered by
+    /// Asks the coordinator for the latest view, and waits until this node has it too. Everything
+    /// committed before the call is then visible here. Answered by
     /// [`Action::Answered`](super::Action).
     ///
     /// ```
@@ -303,8 +304,8 @@ impl Node {
         self.agree(|replica, cx| replica.ask(Question::Current, cx))
     }
 
-    /// Asks the coordinator to remove a member. Unless `force`, one that answers stays.
-    /// Answered by [`Action::Answered`](super::Action).
+    /// Asks the coordinator to remove a member. A member that still answers is removed only with
+    /// `force`. Answered by [`Action::Answered`](super::Action).
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -348,9 +349,9 @@ impl Node {
         }
     }
 
-    /// Rebuilds a lost quorum: this node alone votes at first, in a new generation of the lineage.
-    /// `survivors` are all members that answer, this one included. Views and epochs jump, so that
-    /// none is ever used twice.
+    /// Recovers from a lost quorum: starts a new generation of the history, with this node as the
+    /// only voter at first. `survivors` lists all members that answer, including this one. View and
+    /// epoch numbers skip ahead, so that none is reused.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -385,8 +386,8 @@ impl Node {
         self.agree(|replica, cx| replica.recover(survivors, cx))
     }
 
-    /// While nobody decides: whether the last one that took the lead may go on in the same epoch,
-    /// as when it has no lease for a moment. `None` before anybody took the lead.
+    /// While there is no coordinator: whether the last one may continue in the same epoch, for
+    /// example after a brief lapse of its lease. `None` if none has been elected yet.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -405,66 +406,66 @@ impl Node {
     /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
     /// # let now = Time::ZERO;
-    /// assert_eq!(node.epoch_may_go_on(), None, "nobody took the lead yet");
+    /// assert_eq!(node.epoch_may_go_on(), None, "no coordinator was elected yet");
     /// node.handle_timeout(now);
-    /// assert_eq!(node.epoch_may_go_on(), Some(true), "this node did, and is there");
-    /// assert_eq!(node.handover_left(now), None, "and it stays");
+    /// assert_eq!(node.epoch_may_go_on(), Some(true), "this node is the coordinator");
+    /// assert_eq!(node.handover_left(now), None, "no handover is in progress");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn epoch_may_go_on(&self) -> Option<bool> {
         self.replica.epoch_may_go_on(&self.around(self.now))
     }
 
-    /// While this node hands the lead over, takes it over, or exchanges its voters: how long it is
-    /// worth waiting for [`Node::agreement`] to name a coordinator. That takes milliseconds as a
-    /// rule. See the example of [`Node::epoch_may_go_on`].
+    /// During a handover or a voter change on this node: how long it is worth waiting for
+    /// [`Node::agreement`] to name a coordinator. That usually takes milliseconds. See the example
+    /// of [`Node::epoch_may_go_on`].
     pub fn handover_left(&self, now: Time) -> Option<Duration> {
         self.replica.handover_left(&self.around(now))
     }
 
-    /// Which point of which history this node has reached; `None` while it is in none. See the
-    /// example of [`Mark`].
+    /// This node's history and its position in it, or `None` if it belongs to no history yet. See
+    /// the example of [`Mark`].
     pub fn mark(&self) -> Option<Mark> {
         self.replica.mark()
     }
 
-    /// Who votes in the last view that this node knows, and with which memory each.
+    /// The voters of the latest known view, with their storage identities.
     #[cfg(feature = "sim")]
     pub(crate) fn electorate(&self) -> Option<&Voters> {
         self.replica.electorate()
     }
 
-    /// How far this node's log is, while it votes.
+    /// The progress of this node's consensus log, while it is a voter.
     #[cfg(feature = "sim")]
     pub(crate) fn voter_log(&self) -> Option<VoterLog> {
         self.replica.voter_log()
     }
 
-    /// Which memory this node votes with, while it can.
+    /// The identity of the storage that this node votes with, while it can vote.
     #[cfg(feature = "sim")]
     pub(crate) fn memory(&self) -> Option<VoterId> {
         self.replica.memory()
     }
 
-    /// What was agreed about a life, and in which view, as far as this node knows.
+    /// The known verdict on an instance, and the view that contains it.
     #[cfg(feature = "sim")]
     pub(crate) fn verdict_on(&self, name: &str, instance: Instance) -> Option<(Verdict, View)> {
         self.replica.verdict_on(name, instance)
     }
 
-    /// The members of the view, in order of their names; see the example of [`Standing`].
+    /// The members of the view, sorted by name. See the example of [`Standing`].
     pub fn standings(&self) -> impl Iterator<Item = &Standing> {
         self.replica.standings()
     }
 
-    /// Whether this node is the coordinator and holds its lease now; see the example of
+    /// Whether this node is the coordinator and currently holds its lease. See the example of
     /// [`Node::agreement`].
     pub fn decides(&self, now: Time) -> bool {
         self.replica.decides(&self.around(now))
     }
 
-    /// Whether a save failed, or its caller did not answer for too long: then this node votes no
-    /// more.
+    /// Whether the storage has failed: a save failed or was not answered in time. This node then no
+    /// longer votes.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -497,7 +498,7 @@ impl Node {
         self.replica.memory_failed()
     }
 
-    /// The agreed state as this node knows it now.
+    /// The agreed state, as far as this node knows it.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -540,14 +541,14 @@ impl Node {
         self.replica.fault_tolerance(&self.around(now))
     }
 
-    /// What is known so far in an open case about a member; only the coordinator has it. See the
+    /// The evidence so far in the open case about a member. Only the coordinator has it. See the
     /// example of [`CaseFile`].
     pub fn open_case(&self, name: &str) -> Option<OpenCase> {
         self.replica.open_case(name)
     }
 
-    /// The last files of cases about a member, newest first, also when it is forgotten; see the
-    /// example of [`CaseFile`].
+    /// The most recent case files about a member, newest first, even if the member was forgotten.
+    /// See the example of [`CaseFile`].
     pub fn case_files(&self, name: &str) -> Vec<CaseFile> {
         self.replica.case_files(name)
     }

@@ -1,7 +1,7 @@
-//! Apps that live beside this node, and what is told of everybody's.
+//! This node's local apps, and the events about the apps of all members.
 //!
-//! To its users an app runs while its member's record says so and the life of that member is not
-//! over by a goodbye or a verdict. Whatever changes either, the difference is told here.
+//! An app counts as running while its member's record says so, and that member's instance has not
+//! ended by a leave message or a verdict. A change in either is turned into events here.
 
 use std::sync::Arc;
 
@@ -17,15 +17,15 @@ use crate::members::{
 };
 use crate::time::Time;
 
-/// What this node keeps of its own apps beside their states.
+/// Bookkeeping for the local apps, in addition to their published states.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Attachments {
     last: Attachment,
-    /// Those that ended, in the order in which they did: the first makes room first.
+    /// The apps that have ended, oldest first, which is the order of eviction.
     ended: Vec<Arc<str>>,
 }
 
-/// A member whose apps may be told when what was agreed has changed.
+/// The state of a member with apps before a view change, to be compared afterwards.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AppStand {
     id: MemberId,
@@ -34,12 +34,12 @@ pub(super) struct AppStand {
 }
 
 impl Node {
-    /// The apps of this node; see the example of [`Node::attach`].
+    /// This node's apps. See the example of [`Node::attach`].
     pub fn apps(&self) -> &Apps {
         &self.me.apps
     }
 
-    /// An app begins to live beside this node. An error changes nothing.
+    /// Attaches a local app. On error, nothing changes.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -103,7 +103,7 @@ impl Node {
         Ok(attachment)
     }
 
-    /// An app reports its health. An error changes nothing. See the example of [`Node::attach`].
+    /// Sets an app's health. On error, nothing changes. See the example of [`Node::attach`].
     pub fn report_app(
         &mut self,
         app: &str,
@@ -118,8 +118,8 @@ impl Node {
         self.put_app(app, App { attachment, state }, now)
     }
 
-    /// An app ended: this attachment of it, or whichever runs. An error changes nothing. See the
-    /// example of [`Node::attach`].
+    /// Marks an app as ended: the given attachment, or the current one if `None`. On error, nothing
+    /// changes. See the example of [`Node::attach`].
     pub fn end_app(
         &mut self,
         app: &str,
@@ -135,7 +135,7 @@ impl Node {
         Ok(())
     }
 
-    /// The attachment of an app that runs, when it is the one that is asked for.
+    /// The attachment of a running app. Fails if `asked` names a different one.
     fn running(&self, app: &str, asked: Option<Attachment>) -> Result<Attachment, AppError> {
         let held = self.me.apps.get(app).filter(|held| held.is_up());
         let held = held.map(|held| held.attachment);
@@ -143,7 +143,7 @@ impl Node {
         held.ok_or_else(|| AppError::NotAttached(app.to_owned()))
     }
 
-    /// Publishes what became of an app. What ended first makes room.
+    /// Publishes an app's new state, evicting the oldest ended apps if there is no room.
     fn put_app(&mut self, name: &str, app: App, now: Time) -> Result<(), AppError> {
         let is_down = !app.is_up();
         let mut ended = self.attachments.ended.clone();
@@ -166,7 +166,7 @@ impl Node {
             Lifecycle::Joining | Lifecycle::Member => true,
             Lifecycle::Leaving | Lifecycle::Left | Lifecycle::Removed => false,
         };
-        // Once the node is leaving its last word stands.
+        // The record no longer changes once the node is leaving.
         if lives && apps != self.me.apps {
             self.me.apps = apps;
             self.publish_urgently(now);
@@ -174,7 +174,7 @@ impl Node {
         Ok(())
     }
 
-    /// This node said something new of itself, where it said `before`.
+    /// Emits the app events for a change of this node's own record from `before`.
     pub(super) fn tell_own_apps(&mut self, before: &MemberInfo, now: Time) {
         if before.apps.is_empty() && self.me.apps.is_empty() {
             return;
@@ -195,8 +195,7 @@ impl Node {
         self.tell_apps_up(&me, now);
     }
 
-    /// A newer record of a member was accepted, or another status, where `before` was held: this
-    /// tells of the life before, if it was another one.
+    /// Emits `AppDown` for the apps of the instance `old`, which `instance` has replaced.
     pub(super) fn tell_apps_replaced(&mut self, old: &MemberInfo, instance: Instance, now: Time) {
         if !is_over(old.state) {
             let cause = AppDownCause::MemberReplaced { instance };
@@ -204,7 +203,8 @@ impl Node {
         }
     }
 
-    /// And this of the present life; `before` is what was held of it, and whether it was over.
+    /// Emits the app events for a member's current instance. `before` is its previous record, and
+    /// whether the instance had already ended.
     pub(super) fn tell_apps(
         &mut self,
         before: Option<(&Record, bool)>,
@@ -232,8 +232,8 @@ impl Node {
         }
     }
 
-    /// The members among those whose standing may change that have apps, each once: a cut may name
-    /// one of them more often.
+    /// Selects the members that have apps from those whose state may change. Duplicates are
+    /// dropped, because a cut can name a member more than once.
     pub(super) fn app_stands(&self, stands: &[VisibleState]) -> Vec<AppStand> {
         let mut seen = HashSet::new();
         let stand = |stand: &VisibleState| {
@@ -247,12 +247,12 @@ impl Node {
         stands.iter().filter_map(stand).collect()
     }
 
-    /// Something else was agreed about some members.
+    /// Emits the app events for the members whose verdict has changed since `before`.
     pub(super) fn tell_apps_after(&mut self, before: Vec<AppStand>, now: Time) {
         for stand in before {
             let info = self.describe(self.table.info(self.table.member(stand.id)));
             let over = is_over(info.state);
-            // Of itself this node tells when a new life begins, which follows a verdict on the old.
+            // This node reports its own apps when it starts the instance that follows a verdict.
             if over == stand.over || info.is_self || info.instance != stand.instance {
                 continue;
             }
@@ -264,7 +264,7 @@ impl Node {
         }
     }
 
-    /// Tells that all that ran beside a life ended with it.
+    /// Emits `AppDown` for all running apps of an instance that has ended.
     pub(super) fn tell_apps_gone(&mut self, member: &MemberInfo, cause: AppDownCause, now: Time) {
         for (app, state) in member.apps.running() {
             let kind = EventKind::AppDown {
@@ -301,7 +301,7 @@ impl Node {
         }
     }
 
-    /// Why the apps of a life that is over run no more.
+    /// Why the apps of an ended instance are down.
     fn end_of(&self, member: &MemberInfo) -> AppDownCause {
         let roster = self.replica.roster();
         let standing = roster.and_then(|roster| roster.standing(member.name.as_str()));
@@ -315,7 +315,7 @@ impl Node {
     }
 }
 
-/// Whether a life in this state has ended, and with it all that lived beside it.
+/// Whether an instance in this state has ended, and its apps with it.
 pub(super) fn is_over(state: State) -> bool {
     match state {
         State::Dead | State::Left => true,

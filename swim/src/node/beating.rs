@@ -1,10 +1,10 @@
-//! The beats of a period: one ping to the successor on each ring, at the moment that it asked for
-//! (design: Watching, periods are spread).
+//! Beats: in each period, one ping to the successor on each ring, at the time that the successor
+//! asked for (design: Watching, periods are spread).
 //!
-//! Each beat and its ack prove two members alive, and both miss the other when it does not come.
-//! So what counts is how long a member is in no exchange at all. It knows of all that it will take
-//! part in: it tells each predecessor to come next amid the longest time without one. The others
-//! need not know of each other, nor agree on a clock.
+//! A beat and its ack prove both members alive, and both notice if it is missing. Detection time
+//! therefore depends on how long a member goes without any exchange. A member knows all of its
+//! upcoming exchanges, so it asks each predecessor to send the next beat in the middle of the
+//! longest gap. The predecessors need no knowledge of each other, and no common clock.
 
 use std::time::Duration;
 
@@ -17,11 +17,11 @@ use crate::members::{Name, Status};
 use crate::time::Time;
 use crate::wire::{Header, Message};
 
-/// There is one early probe in so many periods at most: a fortieth of the usual ones.
+/// At most one early probe is sent in this many periods, which adds a fortieth to the usual probes.
 const EARLY_PROBE_PERIODS: u32 = 10;
 
 impl Node {
-    /// Random phases, so that members started together do not ping in step.
+    /// Starts the beats at random phases, so that members started together do not ping in step.
     pub(super) fn begin_beats(&mut self, now: Time) {
         if self.config.rings == 0 {
             return;
@@ -32,7 +32,7 @@ impl Node {
         }
     }
 
-    /// The successor on a ring is due.
+    /// The beat to the successor on a ring is due.
     pub(super) fn on_beat(&mut self, ring: usize, now: Time) {
         self.set_timer(Timer::Beat(ring), now + self.config.period);
         if self.lifecycle == Lifecycle::Leaving {
@@ -48,15 +48,16 @@ impl Node {
         self.tend_links(now);
     }
 
-    /// On which rings this node watches a member.
+    /// The rings on which `name` is this node's successor.
     pub(super) fn watched_on(&self, name: &Name) -> SmallVec<[usize; limits::RINGS]> {
         let rings = self.table.rings();
         let watched = (0..rings.ring_count()).filter(|ring| rings.successor(*ring) == Some(name));
         watched.collect()
     }
 
-    /// A member is gone, after which this node watches another one on these rings: whoever lost all
-    /// that watched it must not wait a whole period more. Not at once: many may be gone.
+    /// Brings the next beat forward on rings whose successor is gone. The new successor may have
+    /// lost all its monitors, and must not wait another full period. The delay is random because
+    /// many members may have failed at once.
     pub(super) fn take_over(&mut self, rings: &[usize], now: Time) {
         for &ring in rings {
             let soon = now + self.rng.up_to(self.config.period / 4);
@@ -70,9 +71,9 @@ impl Node {
         }
     }
 
-    /// A member is suspected: whoever comes after it on a ring may have lost all that watch it by
-    /// now, and is looked at by the one before, long before the rings change. Who hears nobody
-    /// would so come to suspect all.
+    /// Probes the member after a suspected successor, long before the rings change, because that
+    /// member may have lost all its monitors. An isolated node skips this, or it would end up
+    /// suspecting everyone.
     pub(super) fn look_past(&mut self, suspect: &Name, now: Time) {
         if self.is_isolated() {
             return;
@@ -90,8 +91,9 @@ impl Node {
         }
     }
 
-    /// A member has fallen silent. Hosts seldom do so alone: they share racks, switches and power.
-    /// Whoever hears of it probes its successor on the first ring, so every member is probed now.
+    /// Probes the successor on the first ring after another member has stopped answering. Hosts
+    /// share racks, switches and power, so they rarely fail alone. Every member that learns of the
+    /// suspicion does this, so every member is probed immediately.
     pub(super) fn probe_early(&mut self, suspect: &Name, now: Time) {
         if self.is_isolated() || !self.is_decided_soon(now) || now < self.next_early_probe {
             return;
@@ -118,8 +120,8 @@ impl Node {
         self.send_to_life(target, to, instance, message);
     }
 
-    /// A beat arrived: says in how many milliseconds the next one is wanted, and expects it then.
-    /// Zero to one who is not the predecessor on that ring: as it likes.
+    /// Schedules and expects the next beat after one has arrived. Returns the milliseconds until
+    /// then, or zero (no preference) if the sender is not the predecessor on that ring.
     pub(super) fn appoint(&mut self, ring: u8, header: &Header<'_>, now: Time) -> u32 {
         let (place, rings) = (usize::from(ring), self.table.rings());
         let predecessor = (place < rings.ring_count()).then(|| rings.predecessor(place));
@@ -136,8 +138,8 @@ impl Node {
         u32::try_from(wait.as_millis()).unwrap_or(u32::MAX)
     }
 
-    /// How long until a moment amid the longest time without an exchange. That with the predecessor
-    /// on `ring` is the one that is to be placed.
+    /// The time until the middle of the longest gap between exchanges. The exchange with the
+    /// predecessor on `ring` is left out, because it is the one being scheduled.
     fn longest_silence(&self, ring: usize, now: Time) -> Duration {
         let rings = 0..self.config.rings;
         let come = rings.clone().filter(|other| *other != ring);
@@ -147,7 +149,7 @@ impl Node {
         amid_longest(&exchanges, self.config.period, now)
     }
 
-    /// The successor on a ring says when the next beat is best sent.
+    /// Schedules the next beat for the time that the successor asked for.
     pub(super) fn keep_appointment(&mut self, seq: u32, from: &str, next_ms: u32, now: Time) {
         let Some(round) = self.probes.get(seq) else {
             return;
@@ -156,12 +158,12 @@ impl Node {
             return;
         };
         let period = self.config.period;
-        // Whatever it asks for: the cost is bounded, and so is the time without a look.
+        // Clamping bounds both the cost and the time between probes, whatever was requested.
         let wait = Duration::from_millis(next_ms.into()).clamp(period / 2, period * 3 / 2);
         self.set_timer(Timer::Beat(ring.into()), now + wait);
     }
 
-    /// Wakes when the first beat is overdue.
+    /// Sets the timer for the first expected beat to become overdue.
     fn await_beats(&mut self, now: Time) {
         let patience = self.config.period * 3 / 2;
         for ring in 0..self.config.rings {
@@ -177,7 +179,7 @@ impl Node {
         }
     }
 
-    /// A beat that does not come is evidence too: not yet to accuse, but to ask.
+    /// A missing beat is enough evidence to probe its sender, but not to suspect it.
     pub(super) fn on_overdue(&mut self, now: Time) {
         let grace = self.grace();
         let again = now + self.config.period;
@@ -187,17 +189,16 @@ impl Node {
         self.await_beats(now);
     }
 
-    /// How much later than asked for a beat may come: its way, and what the sender's timers are
-    /// late on a busy host.
+    /// How late a beat may be. Allows for network delay, and for late timers on a busy sender.
     fn grace(&self) -> Duration {
         self.health.stretch(self.config.probe_timeout_min * 2)
     }
 }
 
-/// How long until a moment in the middle third of the longest time without any of these, each of
-/// which is repeated every period: half a period to one and a half, and as near to one as can be.
-/// Were it always the very middle, those that wait for each other would never settle, and come more
-/// often than once in a period.
+/// The time until the middle third of the longest gap between `exchanges`, each of which repeats
+/// every period. The result is between 0.5 and 1.5 periods, and as close to one period as possible.
+/// Aiming at the exact middle would keep neighbours adjusting to each other forever, and sending
+/// more than once a period.
 fn amid_longest(exchanges: &[Time], period: Duration, now: Time) -> Duration {
     let each = u64::try_from(period.as_nanos())
         .unwrap_or(u64::MAX / 4)

@@ -1,4 +1,4 @@
-//! Calls of this node, and calls to it: streams of their own, opened when they are needed.
+//! Calls from and to this node. They use dedicated streams, which are opened on demand.
 
 use super::streams::Purpose;
 use super::{Node, Timer};
@@ -14,8 +14,8 @@ use crate::time::Time;
 use crate::wire::CallMessage;
 
 impl Node {
-    /// Calls members. What becomes of it comes by [`Node::poll_call`], at the deadline at the
-    /// latest.
+    /// Calls one or more members. [`Node::poll_call`] returns the outcome, at the latest at the
+    /// deadline.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -53,7 +53,7 @@ impl Node {
     /// };
     /// let id = node.call(call, now)?;
     /// drain(&mut node);
-    /// // Nobody attends to the topic.
+    /// // The topic has no consumer.
     /// let Some(CallNews::Told { call, outcome, .. }) = node.poll_call() else { panic!() };
     /// assert_eq!((call, outcome), (id, CallOutcome::NotDone(NotDone::NoConsumer)));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -65,7 +65,7 @@ impl Node {
         self.calls_do(|calls, cx| calls.call(call, coordinator, pick, cx))
     }
 
-    /// Nobody waits for a call any more: where it has not begun it never will.
+    /// Cancels a call. Where it has not begun yet, it never will.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -118,9 +118,9 @@ impl Node {
         self.calls_do(|calls, cx| calls.give_up(call, cx));
     }
 
-    /// Somebody beside this node takes calls of a topic, so many at a time.
+    /// Registers a local consumer for a topic, which handles up to `room` calls at a time.
     ///
-    /// Here a member calls itself, and so hears both sides:
+    /// In this example a member calls itself, so it sees both sides:
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -178,7 +178,7 @@ impl Node {
         self.calls_do(|calls, cx| calls.attend(topic, room, cx.now))
     }
 
-    /// It takes no more, and whatever it had begun has no outcome.
+    /// Removes a consumer. The calls that it had begun get an unknown outcome.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -224,7 +224,7 @@ impl Node {
     /// while let Some(news) = node.poll_call() {
     ///     match news {
     ///         CallNews::Offered { offer, .. } => node.begin_call(offer.id, now)?,
-    ///         // Its process is gone before it has answered.
+    ///         // The consumer dies before it answers.
     ///         CallNews::Begun { .. } => node.dismiss(consumer, now),
     ///         CallNews::Told { outcome, .. } => told = Some(outcome),
     ///         CallNews::Over { .. } => {}
@@ -239,14 +239,14 @@ impl Node {
         self.calls_do(|calls, cx| calls.dismiss(consumer, cx.now));
     }
 
-    /// A consumer wants to begin what it was offered; it may once [`CallNews::Begun`] says so. See
+    /// Asks to begin an offered call. The consumer may act once [`CallNews::Begun`] allows it. See
     /// the example of [`Node::attend`].
     pub fn begin_call(&mut self, offer: OfferId, now: Time) -> Result<(), OfferError> {
         self.enter(now);
         self.calls_do(|calls, cx| calls.begin_offer(offer, cx.now))
     }
 
-    /// It is done with it: 0 is success. See the example of [`Node::attend`].
+    /// Answers a call that has begun. Status 0 means success. See the example of [`Node::attend`].
     pub fn answer_call(
         &mut self,
         offer: OfferId,
@@ -258,8 +258,8 @@ impl Node {
         self.calls_do(|calls, cx| calls.answer_offer(offer, status, body, cx.now))
     }
 
-    /// The next thing that callers and consumers are to hear. There is none where nobody calls. See
-    /// the example of [`Node::attend`].
+    /// The next notification for local callers and consumers. There are none unless calls are used.
+    /// See the example of [`Node::attend`].
     #[must_use]
     pub fn poll_call(&mut self) -> Option<CallNews> {
         let mut news = self.calls.poll_news()?;
@@ -290,13 +290,13 @@ impl Node {
         }
     }
 
-    /// Whether it was agreed that the last known life of a member is over.
+    /// Whether a verdict has ended the member's last known instance.
     fn is_gone(&self, name: &Name) -> bool {
         let verdict = self.info_of(name.as_str()).and_then(|info| info.verdict);
         matches!(verdict, Some(Verdict::Dead | Verdict::Left))
     }
 
-    /// Has the calls do something, and carries out what they want.
+    /// Runs `act` on the call state and executes its outputs.
     pub(super) fn calls_do<T>(
         &mut self,
         act: impl FnOnce(&mut Calls, &Surroundings<'_>) -> T,
@@ -347,7 +347,7 @@ impl Node {
         }
     }
 
-    /// Members call each other about ledgers and locks.
+    /// Dispatches the internal calls that members use for ledgers and locks.
     fn on_inner_call(&mut self, inner: Internal) {
         match inner {
             Internal::Outcome {
@@ -386,12 +386,12 @@ impl Node {
         self.calls_do(|calls, cx| calls.handle_timeout(cx));
     }
 
-    /// A stream to a member that is called can be spoken on.
+    /// A stream to a called member is ready for frames.
     pub(super) fn on_call_open(&mut self, stream: StreamId) {
         self.calls_do(|calls, cx| calls.on_callee_connected(stream, cx));
     }
 
-    /// Somebody opened a stream to call this node.
+    /// A member opened a stream to call this node.
     pub(super) fn on_hello(
         &mut self,
         stream: StreamId,
@@ -408,18 +408,18 @@ impl Node {
         if let Some(purpose) = self.streams.purpose_mut(stream) {
             *purpose = Purpose::Called;
         }
-        // It stands without a word, as long as its caller wants.
+        // The stream may stay idle for as long as the caller wants.
         self.timers.cancel(&Timer::Stream(stream));
         let me = self.me.instance;
         self.calls_do(|calls, cx| calls.on_caller(stream, (from, instance), me, cx.now));
     }
 
-    /// A caller says something.
+    /// Handles a message from a caller.
     pub(super) fn on_called(&mut self, stream: StreamId, message: CallMessage) {
         self.calls_do(|calls, cx| calls.on_caller_stream(stream, message, cx.now));
     }
 
-    /// A member that is called says something.
+    /// Handles a message from a called member.
     pub(super) fn on_call_said(&mut self, stream: StreamId, message: CallMessage) {
         self.timers.cancel(&Timer::Stream(stream));
         self.calls_do(|calls, cx| calls.on_callee_stream(stream, message, cx));
@@ -433,7 +433,7 @@ impl Node {
         self.calls_do(|calls, _| calls.on_caller_closed(stream));
     }
 
-    /// A life is over: who waits for it hears so at once.
+    /// Ends the calls that involve an instance that is gone, without waiting for their deadlines.
     pub(super) fn end_calls_of(&mut self, name: &Name, instance: Instance) {
         if !self.calls.is_idle() {
             self.calls_do(|calls, cx| calls.handle_gone(name, instance, cx));

@@ -1,4 +1,4 @@
-//! Streams on which agreed views are asked for and told.
+//! Catch-up streams, on which agreed views are requested and sent.
 
 use super::Node;
 use super::streams::Purpose;
@@ -17,7 +17,7 @@ impl Node {
         }
     }
 
-    /// Somebody is behind, or of another history.
+    /// Serves a member that is behind or belongs to another history.
     pub(super) fn on_catch(
         &mut self,
         stream: StreamId,
@@ -40,7 +40,8 @@ impl Node {
         }
     }
 
-    /// A part of a roster, the last one with what was signed; true with the last one.
+    /// Handles one part of a roster; the last part carries the signature. Returns whether the
+    /// stream is finished.
     pub(super) fn on_roster(
         &mut self,
         stream: StreamId,
@@ -66,7 +67,7 @@ impl Node {
         true
     }
 
-    /// The catching up that runs on this stream.
+    /// The roster parts received so far, if this is a catch-up stream.
     fn catch_on(&mut self, stream: StreamId) -> Option<&mut RosterParts> {
         match self.streams.purpose_mut(stream)? {
             Purpose::Catch(catch) => Some(catch),

@@ -1,5 +1,6 @@
-//! A name belongs to the member that answers for it. So whoever joins asks first which member has
-//! its name, and then that one whether it answers; before that nobody hears of the newcomer.
+//! A name belongs to the live member that answers under it. A joining node therefore first asks a
+//! seed which member has its name, and then probes that member. Until then, it does not announce
+//! itself.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,38 +15,38 @@ use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::{Entry, Frame, FrameKind, Message, Refusal};
 
-/// How far this node is with its name.
+/// The state of this node's claim to its name.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Claim {
-    /// Nobody was asked yet.
+    /// No seed has been asked yet.
     #[default]
     Open,
-    /// Whoever has it is asked whether it answers.
+    /// The holder of the name is being probed.
     Asked,
-    /// It is this node's, as far as others could tell.
+    /// The name belongs to this node, as far as the others know.
     Own,
-    /// It was this node's, and by now another one answers for it.
+    /// This node had the name, but another member now answers under it.
     Lost(Holder),
 }
 
-/// The member that has this node's name.
+/// The member that holds this node's name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Holder {
     pub(super) addr: SocketAddr,
     instance: Instance,
 }
 
-/// How often it is asked whether it still answers.
+/// The interval between probes of the holder.
 const ASKED: Duration = Duration::from_secs(10);
 
 impl Node {
-    /// Whether a seed is to be asked for the name before it is told of this node.
+    /// Whether to ask a seed about the name before announcing this node to it.
     pub(super) fn asks_for_name(&self) -> bool {
         self.can_ask_for_name() && (self.claim != Claim::Own || self.looks_for_ways())
     }
 
-    /// Whether this node knows that question: members without verdicts and of the first release do
-    /// not.
+    /// Whether this node supports the name check. It requires verdicts, and the first release lacks
+    /// it.
     fn can_ask_for_name(&self) -> bool {
         self.config.parts.verdicts && self.config.protocol >= FrameKind::WhoHas.since()
     }
@@ -57,7 +58,7 @@ impl Node {
         }
     }
 
-    /// Somebody who joins asks for its name, and hears where the voters are, too.
+    /// Answers a joining node's name check. The answer also lists the voters.
     pub(super) fn on_who_has(&mut self, stream: StreamId, cluster: &Name, name: &Name, now: Time) {
         if *cluster != self.cluster {
             self.stats.dropped.cluster += 1;
@@ -67,7 +68,7 @@ impl Node {
         self.send_bytes(stream, frames);
     }
 
-    /// A seed tells who has this node's name.
+    /// Handles a seed's answer to the name check.
     pub(super) fn on_name_told(
         &mut self,
         stream: StreamId,
@@ -92,7 +93,7 @@ impl Node {
             }
             return self.end_stream(stream, StreamEnd::Closed, true, now);
         }
-        // At this address it was a former life of this node.
+        // A record with this node's address belongs to one of its own earlier instances.
         let other = held.filter(|(addr, _, status)| {
             !is_self && *addr != self.me.addr && matches!(status, Status::Alive | Status::Suspect)
         });
@@ -117,7 +118,7 @@ impl Node {
         }
     }
 
-    /// Until it is known whose the name is, no seed is told of this node.
+    /// Aborts a pull, because no seed may learn of this node until the name check is done.
     fn refuse_pull(&mut self, stream: StreamId, now: Time) {
         if let Some(pull) = self.pull_on(stream) {
             pull.refused = Some(SeedError::Unanswered);
@@ -125,8 +126,8 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// Whoever has the name is asked whether it answers, as any stream probe asks: it says nothing
-    /// of who asks.
+    /// Probes the holder of the name with an ordinary stream probe, which does not reveal the
+    /// sender.
     pub(super) fn ask_holder(&mut self, stream: StreamId, target: Instance) {
         let ping: Frame = Frame::Ping {
             cluster: self.cluster.clone(),
@@ -136,8 +137,8 @@ impl Node {
         self.send_frame(stream, &ping);
     }
 
-    /// For a node that takes the place of one that [lost its name](Node::lost_name): it waits for
-    /// the name, too, and does not end while another member has it.
+    /// Makes this node wait for its name, instead of stopping, while another member holds it. Call
+    /// it on a node that replaces one that [lost its name](Node::lost_name).
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -156,33 +157,34 @@ impl Node {
     /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
     /// # let now = Time::ZERO;
-    /// // In the life before, its program was told `Action::Stopped(Stop::NameFree)`.
+    /// // The previous node ended with `Action::Stopped(Stop::NameFree)`.
     /// node.insist();
     /// node.join(&["bert.example:7946".to_owned()], now)?;
-    /// assert!(node.waits_for_name(), "no seed has told yet whose the name is");
-    /// assert!(!node.lost_name(), "in this life it never had it");
+    /// assert!(node.waits_for_name(), "no seed has answered the name check yet");
+    /// assert!(!node.lost_name(), "this instance never had the name");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn insist(&mut self) {
         self.should_ping_again = true;
     }
 
-    /// Whether this node had its name until another member answered for it, as when it was cut off
-    /// and replaced. It speaks to nobody then but to that one, now and then, and ends with
-    /// [`Stop::NameFree`] once that does not answer. See the example of [`Node::insist`].
+    /// Whether another member has taken this node's name, for example while this node was cut off.
+    /// The node then only probes that member periodically, and stops with [`Stop::NameFree`] once
+    /// it no longer answers.
     pub fn lost_name(&self) -> bool {
         self.holder().is_some()
     }
 
-    /// The same, or it took the place of such a one and does not know yet whose the name is; see
-    /// the example of [`Node::insist`].
+    /// Whether this node has [lost its name](Node::lost_name), or replaces such a node and does not
+    /// know yet who holds the name. See the example of [`Node::insist`].
     pub fn waits_for_name(&self) -> bool {
         let joins = self.lifecycle == Lifecycle::Joining;
         self.lost_name() || self.should_ping_again && joins && self.claim != Claim::Own
     }
 
-    /// Datagrams for its former life still come to one that waits for its name. Whatever it did
-    /// about them would show a newer life, and the member that has the name would give way.
+    /// Whether to ignore a message. A node that waits for its name still receives datagrams for its
+    /// earlier instance. Any reaction would reveal a newer instance, and the current holder would
+    /// give up the name.
     pub(super) fn hides_from(&self, message: &Message) -> bool {
         let is_for_this_life = matches!(
             message,
@@ -192,7 +194,7 @@ impl Node {
         self.waits_for_name() && !is_for_this_life
     }
 
-    /// Somebody pings this very life. So others have found it, and know it under its name.
+    /// A ping for this exact instance shows that others already know it under its name.
     pub(super) fn on_known_by_name(&mut self) {
         if self.waits_for_name() && self.claim == Claim::Open {
             self.claim = Claim::Own;
@@ -207,19 +209,20 @@ impl Node {
         }
     }
 
-    /// It does: this node is the one too many. A newcomer ends; one that had the name waits for it.
+    /// Gives up the name, because its holder has answered. A newcomer stops; a node that had the
+    /// name waits for it.
     pub(super) fn give_way(&mut self, addr: SocketAddr, instance: Instance, now: Time) {
         let before = std::mem::replace(&mut self.claim, Claim::Lost(Holder { addr, instance }));
         if !matches!(before, Claim::Lost(_)) {
             self.lifecycle = Lifecycle::Removed;
             let (me, cause) = (self.me(), RemovedCause::NameTaken { addr, instance });
             self.tell(me.clone(), EventKind::SelfRemoved { cause }, now);
-            // Of one that has said goodbye they ended with that.
+            // If this node has sent its leave message, its apps are already reported as down.
             if !is_over(me.state) {
                 self.tell_apps_gone(&me, AppDownCause::MemberReplaced { instance }, now);
             }
         }
-        // Where nobody asks for a name first, two that waited for it would take it by turns.
+        // Without the name check, two waiting nodes would keep taking the name from each other.
         let waits = self.can_ask_for_name() && (before != Claim::Asked || self.should_ping_again);
         if !waits {
             self.claim = before;
@@ -229,9 +232,9 @@ impl Node {
         self.timers.set(Timer::Namesake, now + ASKED);
     }
 
-    /// For a life that can be a member no more: if this node had its name, and somebody has become
-    /// a member under it since, that one is to be asked first. So the next life begins as a
-    /// newcomer.
+    /// Called when this instance can no longer be a member. If this node had its name and a newer
+    /// instance has been admitted under it, that one must be probed first. The node then stops, to
+    /// restart as a newcomer, and this returns true.
     pub(super) fn gives_name_up(&mut self, now: Time) -> bool {
         let had_name = self.membership.was_removed && self.can_ask_for_name();
         let (name, instance) = (self.me.name.as_str(), self.me.instance);
@@ -246,8 +249,8 @@ impl Node {
         true
     }
 
-    /// Another process speaks as this life: this machine was copied, or is the copy. As a newcomer
-    /// it asks whose the name is.
+    /// Another process is using this instance number, so the machine was cloned. Stops, to restart
+    /// as a newcomer and repeat the name check.
     pub(super) fn begin_as_newcomer(&mut self, now: Time) {
         let (me, instance) = (self.me(), self.me.instance);
         self.lifecycle = Lifecycle::Removed;
@@ -258,12 +261,12 @@ impl Node {
         self.stop(Stop::NameFree);
     }
 
-    /// Whether the other one still has the name.
+    /// Checks whether the holder is still alive.
     pub(super) fn ask_holder_again(&mut self, Holder { addr, instance }: Holder, now: Time) {
         self.open_stream(addr, Purpose::Holder { addr, instance }, now);
     }
 
-    /// It does not, or is another life by now: the name is free.
+    /// The holder did not answer, or has restarted, so the name is free.
     pub(super) fn on_holder_gone(&mut self, now: Time) {
         match self.claim {
             Claim::Asked => {
@@ -278,8 +281,9 @@ impl Node {
         }
     }
 
-    /// A seed that closes the stream when it is asked for a name is of a release that cannot tell.
-    /// Who lost its name goes on to ask: among three of one name each would take it from the next.
+    /// The seed closed the stream on the name check, so its release does not support it. A node
+    /// that lost its name keeps asking: otherwise three nodes with one name would take it from each
+    /// other in turn.
     pub(super) fn on_name_untold(&mut self, seed: &str, now: Time) {
         if self.should_ping_again {
             return self.on_seed_tried(seed, Err(SeedError::Earlier), now);

@@ -1,40 +1,40 @@
-//! What came of datagrams from and to each buddy, way by way.
+//! Datagram connectivity with each buddy, per direction.
 //!
-//! The protocol does not decide by it: a round that a relay or a stream has saved is a good round.
-//! It is for those who look for what is wrong with their network, where one way may be closed.
+//! The protocol does not use this: a probe round also succeeds through a relay or a stream. It
+//! exists to diagnose networks in which one direction is blocked.
 
 use super::Node;
 use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
 
-/// What is known of the datagrams between this node and one of its buddies.
+/// Datagram connectivity between this node and one of its buddies.
 ///
 /// ```
 /// use muster_swim::{ContactInfo, Name, Time};
 ///
-/// /// Whether a buddy is heard that does not answer: the way to it may be closed.
+/// /// Whether a buddy sends but does not answer: the outbound direction may be blocked.
 /// fn is_one_way(contact: &ContactInfo) -> bool {
 ///     contact.unanswered.is_some_and(|since| contact.heard > Some(since))
 /// }
 /// # let name = Name::new("bert")?;
 /// let contact = ContactInfo { name, heard: None, answered: None, unanswered: Some(Time::ZERO) };
-/// assert!(!is_one_way(&contact), "nothing comes from it either");
+/// assert!(!is_one_way(&contact), "no datagram arrives from it either");
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ContactInfo {
     /// The buddy.
     pub name: Name,
-    /// When a datagram of it came last, whatever for: the way from it to this node is open.
+    /// When any datagram last arrived from it, which shows that the inbound direction works.
     pub heard: Option<Time>,
-    /// When it last answered a ping without a relay: both ways are open.
+    /// When it last answered a direct ping, which shows that both directions work.
     pub answered: Option<Time>,
-    /// When the first ping left that it has not answered so since.
+    /// When the first ping since its last direct answer was sent.
     pub unanswered: Option<Time>,
 }
 
-/// A buddy, or one that was.
+/// A current or former buddy.
 #[derive(Debug)]
 struct Contact {
     name: Name,
@@ -53,7 +53,7 @@ impl Contacts {
         self.0.len()
     }
 
-    /// Asserts what must always hold.
+    /// Asserts the invariants.
     pub(super) fn check_invariants(&self) {
         assert!(self.0.len() <= limits::CONTACTS);
         let mut names: Vec<&Name> = self.0.iter().map(|contact| &contact.name).collect();
@@ -64,8 +64,8 @@ impl Contacts {
 }
 
 impl Node {
-    /// What is known of the datagrams between this node and its buddies, in order of their names;
-    /// see the example of [`Node::handle_datagram`].
+    /// Datagram connectivity with each buddy, sorted by name. See the example of
+    /// [`Node::handle_datagram`].
     pub fn contacts(&self) -> Vec<ContactInfo> {
         let buddies = self.table.rings().buddies().into_iter();
         let info = |name: Name| {
@@ -80,28 +80,28 @@ impl Node {
         buddies.map(info).collect()
     }
 
-    /// A datagram of `from` came.
+    /// Records a datagram from `from`.
     pub(super) fn on_heard(&mut self, from: &str, now: Time) {
         if let Some(contact) = self.contact(from) {
             contact.heard = Some(now);
         }
     }
 
-    /// A ping leaves for `to`.
+    /// Records a ping to `to`.
     pub(super) fn on_asked(&mut self, to: &str, now: Time) {
         if let Some(contact) = self.contact(to) {
             contact.unanswered.get_or_insert(now);
         }
     }
 
-    /// `from` has answered a ping itself.
+    /// Records a direct answer from `from`.
     pub(super) fn on_answered(&mut self, from: &str, now: Time) {
         if let Some(contact) = self.contact(from) {
             (contact.answered, contact.unanswered) = (Some(now), None);
         }
     }
 
-    /// What is kept of a buddy; `None` of anybody else.
+    /// The entry for a buddy, created on demand. `None` for any other member.
     fn contact(&mut self, name: &str) -> Option<&mut Contact> {
         let rings = self.table.rings();
         let places = (0..rings.ring_count())

@@ -1,4 +1,4 @@
-//! Datagrams that arrive: decoded whole, then one `on_<message>` each.
+//! Incoming datagrams. Each is decoded completely, then dispatched to an `on_<message>` method.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -17,10 +17,10 @@ use crate::wire::encryption::Origin;
 use crate::wire::{self, CoordinatorMessage, Datagram, DropReason, Header, Message, Update};
 
 impl Node {
-    /// A datagram arrived from `from`. What is not a valid one of this cluster is dropped and
-    /// counted in [`Stats::dropped`](crate::Stats).
+    /// Handles a datagram from `from`. A datagram that is invalid or from another cluster is
+    /// dropped, and counted in [`Stats::dropped`](crate::Stats).
     ///
-    /// The members bert and anna know each other. Here `sent` drains a node:
+    /// In this example, bert and anna know each other, and `sent` drains a node:
     ///
     /// ```
     /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -37,7 +37,7 @@ impl Node {
     /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
     /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
     /// # }
-    /// # /// Drains a node, and gives what it sends on its stream.
+    /// # /// Drains a node, and returns the bytes that it sends on its stream.
     /// # fn sent(node: &mut Node) -> Vec<u8> {
     /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
     /// #     while node.poll_event().is_some() {}
@@ -73,7 +73,7 @@ impl Node {
     /// # meet(&mut anna, &mut bert, now)?;
     /// let mut datagram = Vec::new();
     /// while bert.poll_transmit(&mut datagram).is_none() {
-    ///     now = bert.poll_timeout().expect("it is not done").at;
+    ///     now = bert.poll_timeout().expect("the node is running").at;
     ///     bert.handle_timeout(now);
     /// }
     /// sent(&mut bert);
@@ -101,7 +101,7 @@ impl Node {
         self.opened = plain;
     }
 
-    /// The same, as it was before it was sealed, in `length` bytes.
+    /// Handles a decrypted datagram. `length` is its size on the wire.
     fn on_datagram(
         &mut self,
         from: SocketAddr,
@@ -127,12 +127,13 @@ impl Node {
         }
         let shown = Rank::new(header.instance, header.incarnation, Status::Alive);
         if shown.is_implausible(None) {
-            // Before it is heard: what no life has been must keep no true one out.
+            // Before the replay check records it: an implausible instance must not lock out the
+            // real one.
             self.stats.dropped.absurd += 1;
             return;
         }
         if header.from == self.me.name.as_str() && header.instance == self.me.instance {
-            // Our own: the address of a seed, or of a member that moved, led back here.
+            // Our own datagram: the address of a seed, or of a member that moved, leads here.
             self.stats.dropped.unexpected += 1;
             return;
         }
@@ -198,13 +199,13 @@ impl Node {
             }
         }
         if brings_view {
-            // Only now: what came along is not asked for.
+            // The header is handled last, so that the cut in this datagram is not requested again.
             self.heed_header(&header, is_past, from, now);
         }
     }
 
-    /// Whether a sealed datagram is heard, which says that it is of this sender. Of its own name a
-    /// member hears older lives too: it is how they learn that the name is taken.
+    /// Runs the replay check on an encrypted datagram. Older instances of this node's own name are
+    /// accepted, because that is how they learn that the name is taken.
     fn hear(&mut self, origin: Origin, header: &Header<'_>) -> Result<(), DropReason> {
         let is_mine = header.from == self.me.name.as_str();
         let current = self.known_life(header).filter(|_| !is_mine);
@@ -212,23 +213,24 @@ impl Node {
             .hear(origin, header.from, header.instance, current)
     }
 
-    /// The life that this node knows of a datagram's sender, if what it knows can be true.
+    /// The sender's instance in the member table, if that entry is plausible.
     fn known_life(&self, header: &Header<'_>) -> Option<Instance> {
         let held = &self.table.get(header.from)?.statement;
         let shown = (header.instance, header.incarnation);
         (!held.rank().is_implausible(Some(shown))).then_some(held.record.instance)
     }
 
-    /// Whether its sender has begun a newer life since, as far as this node knows: then nothing
-    /// that it shows is so any more. It is answered, and hears of that life; its own answers are of
-    /// one life anyway. And messages are of a voter: one that leaves hands on its vote, also while
-    /// its successor is there already.
+    /// Whether a newer instance of the sender is known, which makes the header obsolete. Such a
+    /// sender is still answered, and notified of the newer instance. Its acks are accepted, because
+    /// they refer to one instance. So are its consensus messages: a leaving voter hands over its
+    /// vote even if its next instance is already running.
     fn is_past(&self, header: &Header<'_>) -> bool {
         let known = self.known_life(header);
         known.is_some_and(|known| known > header.instance)
     }
 
-    /// What the sender says of itself by sending.
+    /// Acts on what the header reveals about the sender: its version, its view and its table
+    /// digest.
     fn heed_header(&mut self, header: &Header<'_>, is_past: bool, from: SocketAddr, now: Time) {
         let rank = Rank::new(header.instance, header.incarnation, Status::Alive);
         if header.from == self.me.name.as_str() {
@@ -256,8 +258,9 @@ impl Node {
         self.compare_digest(digest, header.outlook, from, now);
     }
 
-    /// Where the sender of a datagram takes streams: where it says, while it is in the life that we
-    /// know; a new life may have moved.
+    /// The address at which the sender accepts streams. This is its advertised address if the
+    /// instance is the known one, and otherwise the source address, because a new instance may have
+    /// moved.
     pub(super) fn listens_at(&self, header: &Header<'_>, from: SocketAddr) -> SocketAddr {
         let known = self
             .table
@@ -316,7 +319,7 @@ impl Node {
         }
     }
 
-    /// The life we pinged is not at its address any more.
+    /// The pinged instance is no longer at its address.
     fn on_wrong(&mut self, seq: u32, header: &Header<'_>, from: SocketAddr, now: Time) {
         if self.on_namesake_gone(seq, now) {
             return;
@@ -326,7 +329,7 @@ impl Node {
         };
         let watches = round.purpose == Purpose::Watch;
         if watches && round.target.as_str() == header.from {
-            // It was restarted: its own new record supersedes the old life.
+            // It has restarted, and its new record supersedes the old instance.
             self.end_round(seq);
             self.pull_news(from, now);
         } else {
@@ -334,14 +337,15 @@ impl Node {
         }
     }
 
-    /// A member has lived later than it knows, under a clock that was ahead. It goes past that.
+    /// Notifies a member that it once had a higher instance number, from a clock that was ahead.
+    /// The member then moves past that number.
     pub(super) fn tell_later_life(&mut self, name: &Name, life: Instance) {
         let Some(member) = self.table.get(name.as_str()) else {
             return;
         };
         let held = &member.statement.record;
         let (to, receiver) = (held.addr, NameHash::of(name.as_str()));
-        // Nothing else of that life is known, nor matters to its successor.
+        // Nothing else is known about that instance, and the member needs nothing else.
         let later = Record {
             instance: life,
             tags: Tags::default(),
@@ -361,7 +365,8 @@ impl Node {
         });
     }
 
-    /// What the member `name`, which claims this life and version, must hear about itself.
+    /// The update that `name` must receive about itself, if the table outranks the instance and
+    /// incarnation that it claims.
     pub(super) fn word_for(
         &self,
         name: &str,

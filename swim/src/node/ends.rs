@@ -1,9 +1,9 @@
-//! The links between voters, and when their end frees the lease of a coordinator that was killed.
+//! Decides when a closed link between voters releases the lease of a killed coordinator.
 //!
-//! The kernel of a process that dies ends its links in order, and then refuses new ones. A process
-//! that is only stopped keeps its links, and a firewall can forge a reset and a refusal, but no
-//! orderly end. A proxy between two hosts can do even that: so each voter names both ends of the
-//! link as it sees them, and where the other one sees them otherwise, a lease runs out as usual.
+//! When a process dies, its kernel closes its links cleanly and refuses new ones. A suspended
+//! process keeps its links. A firewall can forge a reset and a refusal, but not a clean close. A
+//! proxy can do even that, so each voter sends both endpoints of the link as it sees them. If the
+//! two sides disagree, the lease has to expire as usual.
 
 use std::net::SocketAddr;
 
@@ -15,28 +15,28 @@ use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::{Frame, FrameKind};
 
-/// Both ends of a stream, as this side sees them.
+/// The endpoints of a stream, as seen from this side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ends {
     pub(super) own: SocketAddr,
     pub(super) other: SocketAddr,
 }
 
-/// What two voters said of their ends of a link.
+/// The state of the endpoint exchange on a link between two voters.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Named {
-    /// This node has named them.
+    /// This node has sent its endpoints.
     told: bool,
-    /// The other one named those that are seen here.
+    /// The peer's endpoints match the ones seen here.
     pub(super) fits: bool,
 }
 
 impl Node {
-    /// The addresses of a stream, this side's own first, as the kernel tells them. To be called, if
-    /// at all, before the first bytes come.
+    /// Sets the local and remote address of a stream, as the kernel reports them. This is optional,
+    /// but must happen before the first bytes arrive.
     ///
-    /// Voters tell each other these. Where they fit, nothing stands between the two, and the end of
-    /// the stream tells that a process was killed.
+    /// Voters exchange these addresses. If they match, there is no proxy in between, so a clean
+    /// close of the stream shows that a process was killed.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -64,8 +64,7 @@ impl Node {
         self.streams.set_ends(stream, Ends { own, other });
     }
 
-    /// Names the ends of this node's links with other voters, once it is known that they understand
-    /// that.
+    /// Sends the endpoints on the links to other voters, once those are known to support the frame.
     pub(super) fn name_ends(&mut self, now: Time) {
         let unnamed = self.unnamed_links();
         if unnamed.is_empty() {
@@ -89,7 +88,7 @@ impl Node {
         }
     }
 
-    /// Links with other voters on which this node has not named the ends.
+    /// The links to other voters on which this node has not sent its endpoints yet.
     fn unnamed_links(&self) -> Vec<(Name, StreamId)> {
         if !self.replica.votes() {
             return Vec::new();
@@ -106,7 +105,7 @@ impl Node {
         links.collect()
     }
 
-    /// The other side names the ends of a link.
+    /// Compares the peer's endpoints of a link with the local ones.
     pub(super) fn on_link_end(&mut self, stream: StreamId, with: &Name, theirs: Ends) {
         let seen = self.streams.ends(stream);
         let fits = seen
@@ -116,8 +115,8 @@ impl Node {
         }
     }
 
-    /// The host of a life refuses new streams. If the process ended its links as only its kernel
-    /// can, it is gone, and with it a lease that this voter granted it.
+    /// An instance's host refuses new streams. If its links were also closed as only its kernel can
+    /// close them, the process is gone, and this voter releases the lease that it granted.
     pub(super) fn on_process_refused(&mut self, name: &Name, instance: Instance, now: Time) {
         if self.links.was_killed(name, instance, now) {
             self.agree(|replica, cx| replica.on_process_gone(name, instance, cx));
@@ -125,14 +124,14 @@ impl Node {
     }
 }
 
-/// The same address, also where one side speaks IPv4 on a socket for both kinds.
+/// Compares two addresses, treating an IPv4-mapped IPv6 address as its IPv4 address.
 fn is_same(one: SocketAddr, other: SocketAddr) -> bool {
     let plain = |addr: SocketAddr| (addr.ip().to_canonical(), addr.port());
     plain(one) == plain(other)
 }
 
 impl Stage {
-    /// The stream of a link that stands.
+    /// The stream of an established link.
     pub(super) fn standing(self) -> Option<StreamId> {
         match self {
             Stage::Up(stream) => Some(stream),

@@ -1,4 +1,4 @@
-//! Nodes of a simulation that begin as one cluster, without joining.
+//! Starts simulated nodes as an already formed cluster, without joining.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use crate::agreement::{Change, Cut, Lineage, Roster, Voter, Voters};
 use crate::members::{Statement, Status, Table};
 use crate::time::Time;
 
-/// What all members of such a cluster know at its start.
+/// The initial state that all members of such a cluster share.
 #[derive(Debug)]
 pub(crate) struct Formed {
     table: Table,
@@ -16,7 +16,8 @@ pub(crate) struct Formed {
 }
 
 impl Formed {
-    /// Of nodes that were just made. The founder votes alone, and finds other voters as ever.
+    /// Builds the state from newly created nodes. The founder is the only voter, and appoints
+    /// others as usual.
     pub(crate) fn of<'a>(founder: &Node, others: impl Iterator<Item = &'a Node>) -> Formed {
         let mut table = founder.table.clone();
         for other in others {
@@ -31,7 +32,7 @@ impl Formed {
 }
 
 impl Node {
-    /// Takes its place in that cluster. No event tells of those who are there already.
+    /// Makes this node a member of that cluster, without events for the initial members.
     pub(crate) fn begin_in(&mut self, formed: &Formed, now: Time) {
         self.enter(now);
         self.table = formed.table.seen_by(&self.me.name);
@@ -46,7 +47,7 @@ impl Node {
     }
 }
 
-/// The view that admits all.
+/// The view that admits all members.
 fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
     let voter = Voter {
         name: founder.me.name.clone(),
@@ -61,7 +62,7 @@ fn first_view(founder: &Node, table: &Table) -> Arc<Roster> {
     });
     let cut = Cut {
         changes: changes.collect(),
-        // It stands in no log, so the founder's begins after it.
+        // This cut is in no log, so the founder's log starts after it.
         voters: Some(Voters {
             configuration: roster.head.voters.configuration + 1,
             voters: vec![voter],

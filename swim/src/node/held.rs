@@ -1,38 +1,38 @@
-//! A prober that is a thread of its own and stops in a send that blocks, as memberlist's does.
+//! Models a prober thread that blocks in a send, as memberlist's does.
 //!
-//! For the simulator only: what the papers measured can be had no other way. While it is held, the
-//! first probe that comes due sends into the block and then nothing of the prober moves until it is
-//! let go; all other timers run.
+//! Only the simulator uses this, to reproduce the measurements of the papers. While the prober is
+//! held, the first probe that is due blocks in its send, and the prober does nothing more until it
+//! is released. All other timers keep running.
 
 use super::{Node, Timer};
 use crate::detector::Stage;
 use crate::time::Time;
 
-/// How far the prober is.
+/// The state of the prober thread.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Prober {
     held: bool,
-    /// It has sent something that is held.
+    /// It is blocked in a send.
     stuck: bool,
-    /// What came due meanwhile, in order.
+    /// The timers that expired while it was blocked, in order.
     due: Vec<Timer>,
 }
 
 impl Prober {
-    /// Whether this timer came due and waits for the prober.
+    /// Whether this timer has expired and is waiting for the prober.
     pub(super) fn holds(&self, timer: &Timer) -> bool {
         self.due.contains(timer)
     }
 }
 
 impl Node {
-    /// From now on what the prober sends is held.
+    /// Makes the prober block in its next send.
     pub fn hold_prober(&mut self) {
         self.prober.held = true;
     }
 
-    /// What was held is out: the prober goes on. A round whose time is over by then asks its relays
-    /// and fails without waiting for them.
+    /// Unblocks the prober. A round that has timed out in the meantime sends to its relays, and
+    /// fails without waiting for them.
     pub fn release_prober(&mut self, now: Time) {
         self.enter(now);
         let Prober { due, .. } = std::mem::take(&mut self.prober);
@@ -54,7 +54,7 @@ impl Node {
         if widens {
             self.widen_round(seq, now);
         }
-        // Those that were asked before have had their time.
+        // Relays that were asked before the block have already timed out.
         if over || !widens {
             self.on_round_failed(seq, None, now);
         }

@@ -1,5 +1,5 @@
-//! Whether this node hears anybody at all: one that does not knows nothing of others, and troubles
-//! nobody with what it finds (design: Accuracy).
+//! Tracks whether this node receives any traffic. An isolated node cannot judge others, so it does
+//! not report its failed probes (design: Accuracy).
 
 use super::Node;
 use crate::agreement::Replica;
@@ -7,26 +7,24 @@ use crate::detector::{Round, Stage};
 use crate::event::Silence;
 use crate::time::Time;
 
-/// What came of the network lately.
 #[derive(Debug, Default)]
 pub(super) struct Isolation {
-    /// When anybody was last heard.
+    /// When anything was last received.
     last: Time,
-    /// A round failed in which nobody at all was heard, nor since.
+    /// A round failed, and nothing has been received since it began.
     isolated: bool,
-    /// When that was over the last time.
+    /// When the last isolation ended.
     resumed: Time,
 }
 
 impl Isolation {
-    /// Whether nobody at all is heard.
     pub(super) fn is_isolated(&self) -> bool {
         self.isolated
     }
 }
 
 impl Node {
-    /// Somebody was heard, whatever it said.
+    /// Records incoming traffic of any kind, which ends an isolation.
     pub(super) fn hear_somebody(&mut self, now: Time) {
         self.isolation.last = now;
         if std::mem::take(&mut self.isolation.isolated) {
@@ -36,14 +34,14 @@ impl Node {
         }
     }
 
-    /// Whether a round began while nobody was heard, and somebody is now: it is to be held anew.
+    /// Whether a round began before the last isolation ended, and so must be repeated.
     pub(super) fn is_out_of_isolation(&self, round: &Round) -> bool {
         !self.isolation.isolated && round.sent < self.isolation.resumed
     }
 
-    /// A round failed. When none of the relays was heard either, nor anybody else for longer than a
-    /// quiet moment, it says more of this node than of its target. Without relays nobody is
-    /// isolated, nor where nobody decides ever: SWIM and Lifeguard know nothing of it.
+    /// Checks for isolation after a failed round. If the relays did not answer either, and nothing
+    /// else has arrived for a while, the fault is more likely here than at the target. This needs
+    /// relays, and is disabled without verdicts, because SWIM and Lifeguard have no such rule.
     pub(super) fn listen_after(&mut self, round: &Round, silence: Silence, now: Time) {
         if !self.config.parts.verdicts {
             return;
@@ -54,12 +52,12 @@ impl Node {
                 let quiet = now.since(self.isolation.last) >= self.config.probe_timeout_max * 2;
                 self.isolation.isolated |= relayed && quiet && self.isolation.last <= round.sent;
             }
-            // The host of the target was heard.
+            // The target's host responded.
             Silence::Refused | Silence::Replaced => self.hear_somebody(now),
         }
     }
 
-    /// Whether nobody at all is heard.
+    /// Whether this node receives no traffic at all.
     pub(super) fn is_isolated(&self) -> bool {
         self.isolation.is_isolated()
     }

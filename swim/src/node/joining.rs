@@ -1,4 +1,4 @@
-//! Seeds: tried until they answer, looked at now and then for ever.
+//! Seeds. Each is retried until it answers, and checked periodically from then on.
 
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -14,7 +14,7 @@ use crate::limits;
 use crate::members::Status;
 use crate::time::Time;
 
-/// A seed and what became of it.
+/// A seed and its status.
 ///
 /// ```
 /// use muster_swim::{SeedError, SeedInfo};
@@ -29,13 +29,13 @@ use crate::time::Time;
 pub struct SeedInfo {
     /// `host:port`.
     pub seed: String,
-    /// Whether it answered once, or turned out to be this node.
+    /// Whether it has ever answered, or turned out to be this node.
     pub joined: bool,
-    /// What its last try met, if it failed.
+    /// The error of the last attempt, if that failed.
     pub last_error: Option<SeedError>,
 }
 
-/// Why a seed is refused or did not work. The node goes on; failed seeds are tried again.
+/// Why a seed is invalid or could not be joined. The node keeps running, and retries failed seeds.
 ///
 /// ```
 /// use muster_swim::SeedError;
@@ -54,35 +54,35 @@ pub enum SeedError {
     /// The node is leaving or has left.
     #[error("this member is leaving")]
     Stopped,
-    /// Its name has no address.
+    /// Its name does not resolve.
     #[error("its name does not resolve")]
     Unresolved,
-    /// Nobody listens there.
+    /// Nothing listens at its address.
     #[error("it refuses connections: is a muster agent running there?")]
     Refused,
-    /// No answer in time.
+    /// It did not answer in time.
     #[error("it does not answer")]
     Unanswered,
-    /// It let this node speak, and then nothing came.
+    /// It accepted the request, but sent no answer.
     #[error(
         "it accepted the connection but did not answer: either it hangs, or the network drops \
          large packets; make sure that packets of 1,280 bytes get through"
     )]
     Stalled,
-    /// It, or voters of its cluster, listen at addresses of a kind to which this host has no way.
+    /// This host has no route to the address family of the seed, or of a voter in its cluster.
     #[error(
         "this host has no route to the address family (IPv4 or IPv6) of the seed or of its \
          voters: add a route, bind to [::] to use both families, or have them --advertise an \
          address that this host can reach"
     )]
     NoWay,
-    /// It has no way to the address that this node tells others.
+    /// It has no route to the address that this node advertises.
     #[error(
         "it has no route to the address family (IPv4 or IPv6) that this member advertises: \
          --advertise an address that it can reach, or --bind both members to [::]"
     )]
     NoWayBack,
-    /// It cannot tell whose the name of this node is.
+    /// Its release cannot check whether this node's name is in use.
     #[error(
         "it runs an earlier release, which cannot check whether this member's name is in use: \
          upgrade it, or restart this member to take over the name"
@@ -91,14 +91,14 @@ pub enum SeedError {
     /// It belongs to another cluster.
     #[error("it belongs to another cluster")]
     OtherCluster,
-    /// It cannot open what this node says, or all is sealed there and nothing here.
+    /// It cannot decrypt this node's traffic, or it requires encryption and this node has no key.
     #[error(
         "it uses a different key or --cluster name: on both hosts, compare --cluster, the output \
          of `muster keys list`, and whether --key-file is set; if this member missed a key \
          rotation by more than --key-grace, copy the key file from another member"
     )]
     OtherKey,
-    /// It takes nobody in.
+    /// It is not accepting members.
     #[error(
         "it is not accepting members: its member table is full, it has received too many requests, or it is leaving"
     )]
@@ -108,18 +108,18 @@ pub enum SeedError {
 #[derive(Clone, Debug, Default)]
 struct Seed {
     joined: bool,
-    /// It stands for this node alone.
+    /// It resolves only to this node.
     own: bool,
-    /// Nobody named it: a voter was there when it was last saved.
+    /// It is a voter's address from storage, not a configured seed.
     remembered: bool,
-    /// The one host that it stands for, of all hosts that have this list of seeds the same one;
-    /// `None` before it was resolved, and when it stands for several.
+    /// The single host that it resolves to, which is the same on all members with this seed list.
+    /// `None` until it is resolved, or if it resolves to several hosts.
     host: Option<SocketAddr>,
     listing: Listing,
-    /// Addresses that are tried next, unless the node has joined by then.
+    /// The addresses to try next, unless the node has joined by then.
     untried: Vec<SocketAddr>,
     failures: u32,
-    /// Streams of the present try that are not over.
+    /// The number of open streams in the current attempt.
     trying: u32,
     last_error: Option<SeedError>,
 }
@@ -131,12 +131,12 @@ pub(super) struct Seeds {
 }
 
 impl Seeds {
-    /// Those that somebody named.
+    /// The configured seeds.
     fn named(&self) -> impl Iterator<Item = (&String, &Seed)> {
         self.known.iter().filter(|(_, seed)| !seed.remembered)
     }
 
-    /// Those that have not answered.
+    /// The configured seeds that have not answered.
     fn silent(&self) -> impl Iterator<Item = &str> {
         let silent = self.named().filter(|(_, seed)| !seed.joined && !seed.own);
         silent.map(|(name, _)| name.as_str())
@@ -178,9 +178,9 @@ impl SeedHosts for Seeds {
 }
 
 impl Node {
-    /// Adds seeds (`host:port`) and tries them at once. All are checked before any is added. Each
-    /// is tried, with growing pauses, until it has answered once; after that it is looked at now
-    /// and then, so that a cluster that fell apart finds itself again.
+    /// Adds seeds (`host:port`) and tries them immediately. If any is invalid, none is added. Each
+    /// seed is retried with backoff until it has answered once. After that it is checked
+    /// periodically, so that a partitioned cluster heals.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -246,8 +246,7 @@ impl Node {
         Ok(())
     }
 
-    /// The seeds and what became of them, in order of their names; see the example of
-    /// [`Node::join`].
+    /// The seeds and their status, sorted by name. See the example of [`Node::join`].
     pub fn seeds(&self) -> Vec<SeedInfo> {
         let info = |(name, seed): (&String, &Seed)| SeedInfo {
             seed: name.clone(),
@@ -257,15 +256,15 @@ impl Node {
         self.seeds.named().map(info).collect()
     }
 
-    /// What the last try of each seed met, if it failed. Copies nothing: one can look often. See
-    /// the example of [`StreamEnd`](crate::StreamEnd).
+    /// Each seed with the error of its last attempt, if any. This does not allocate, so it can be
+    /// called often. See the example of [`StreamEnd`](crate::StreamEnd).
     pub fn seed_errors(&self) -> impl Iterator<Item = (&str, Option<&SeedError>)> {
         let named = self.seeds.named();
         named.map(|(name, seed)| (name.as_str(), seed.last_error.as_ref()))
     }
 
-    /// Tries the addresses at which voters were when they were last saved, as it does seeds: so
-    /// voters that start again find each other when no seed answers.
+    /// Tries the stored addresses of the voters like seeds, so that restarted voters find each
+    /// other even if no seed answers.
     pub(super) fn try_remembered(
         &mut self,
         addresses: impl Iterator<Item = SocketAddr>,
@@ -286,7 +285,7 @@ impl Node {
         self.actions.push_back(Action::Resolve {
             seed: seed.to_owned(),
         });
-        // Should no answer come at all, it is tried again all the same.
+        // Retry even if the lookup never returns.
         self.set_timer(Timer::Seed(seed.to_owned()), now + 2 * limits::STREAM_IDLE);
     }
 
@@ -296,14 +295,14 @@ impl Node {
             return;
         };
         if known.remembered && self.replica.quorum(&self.around(now)) == Quorum::Held {
-            // The voters have found each other, wherever they are now.
+            // The voters have found each other, so the stored address is no longer needed.
             self.seeds.known.remove(seed);
         } else {
             self.try_seed(seed, now);
         }
     }
 
-    /// The addresses of a seed that was to be resolved; none when its name has none. See the
+    /// Answers an [`Action::Resolve`]. `addresses` is empty if the name did not resolve. See the
     /// example of [`Node::join`].
     pub fn handle_resolved(&mut self, seed: &str, addresses: &[SocketAddr], now: Time) {
         self.enter(now);
@@ -328,7 +327,7 @@ impl Node {
         others.dedup();
         let me = self.me.addr;
         others.retain(|addr| !is_own(*addr, me));
-        // Members that answer need no stream to be found, but one to be asked for a name.
+        // Known live members need no stream, except for the name check.
         let present = match self.waits_for_name() {
             true => BTreeSet::new(),
             false => self.present_addresses(&others),
@@ -353,7 +352,7 @@ impl Node {
         self.try_addresses(seed, others, if joined { 1 } else { SEED_STREAMS }, now);
     }
 
-    /// Tries `count` of the addresses now, and leaves the rest for later.
+    /// Tries `count` of the addresses now, and keeps the rest for later.
     fn try_addresses(&mut self, seed: &str, mut rest: Vec<SocketAddr>, count: usize, now: Time) {
         let mut opened = 0;
         for _ in 0..count.min(rest.len()) {
@@ -371,8 +370,8 @@ impl Node {
         }
     }
 
-    /// Addresses that have not answered by now may be stale. And a member that is in no cluster
-    /// may have answered, while a cluster runs at another address.
+    /// Tries more addresses of a seed. Those that have not answered yet may be stale. A member that
+    /// did answer may belong to no cluster, while a cluster runs at another address.
     pub(super) fn try_more_addresses(&mut self, seed: &str, now: Time) {
         let seeks = self.replica.seeks_cluster(&self.around(now));
         let known = self.seeds.known.get_mut(seed);
@@ -387,7 +386,7 @@ impl Node {
             self.streams.count(is_match) > 0
         };
         rest.retain(|addr| !present.contains(addr) && !pulls(&|pull| pull.addr == *addr));
-        // A cluster that is slow to send its state must not be asked for many copies of it.
+        // Do not request many copies of the state from a cluster that is slow to send it.
         let count = if pulls(&|pull| pull.spoke) {
             1
         } else {
@@ -402,7 +401,7 @@ impl Node {
             .extend(seeds.map(|seed| Action::Resolve { seed }));
     }
 
-    /// Those of the addresses at which a present member listens.
+    /// The subset of `addresses` at which a live member listens.
     pub(super) fn present_addresses(&self, addresses: &[SocketAddr]) -> BTreeSet<SocketAddr> {
         let mut present = BTreeSet::new();
         for held in self.table.iter().map(|member| &member.statement) {
@@ -416,7 +415,7 @@ impl Node {
         present
     }
 
-    /// One stream to a seed is over, or there was nobody to open one to.
+    /// Records the outcome of one stream to a seed, or of an attempt that opened none.
     pub(super) fn on_seed_tried(&mut self, seed: &str, outcome: Result<(), SeedError>, now: Time) {
         let Some(known) = self.seeds.known.get_mut(seed) else {
             return;
@@ -435,7 +434,7 @@ impl Node {
                 self.timers.cancel(&Timer::Seed(seed.to_owned()));
                 self.end_joining();
             }
-            // A stale address says nothing about a name whose other addresses work.
+            // One stale address is no error for a name whose other addresses work.
             Err(SeedError::Unanswered | SeedError::Refused)
                 if known.joined && known.listing.addresses.len() > 1 => {}
             Err(error) => {
@@ -451,7 +450,7 @@ impl Node {
         }
     }
 
-    /// A seed is asked again at once, in another way.
+    /// Retries a seed immediately, without counting a failure.
     pub(super) fn try_seed_anew(&mut self, seed: &str, now: Time) {
         if let Some(known) = self.seeds.known.get_mut(seed) {
             known.trying = known.trying.saturating_sub(1);
@@ -459,7 +458,7 @@ impl Node {
         }
     }
 
-    /// A stream to a seed ended at this node itself: the host has several addresses.
+    /// A stream to a seed reached this node itself, through another address of its host.
     pub(super) fn on_seed_led_back(&mut self, seed: &str, now: Time) {
         if let Some(known) = self.seeds.known.get_mut(seed) {
             known.trying = known.trying.saturating_sub(1);
@@ -467,7 +466,7 @@ impl Node {
         self.on_own_seed(seed, now);
     }
 
-    /// Tries all seeds that have not answered yet, now.
+    /// Immediately retries all seeds that have not answered.
     pub(super) fn try_seeds_again(&mut self, now: Time) {
         let known = self.seeds.known.iter();
         let silent = known.filter(|(_, seed)| !seed.joined && !seed.own);
@@ -482,7 +481,8 @@ impl Node {
         self.seeds.silent()
     }
 
-    /// A seed that is only this node so far: others may come to stand under its name.
+    /// The seed resolves only to this node. It is retried, because other hosts may appear under its
+    /// name.
     fn on_own_seed(&mut self, seed: &str, now: Time) {
         let Some(known) = self.seeds.known.get_mut(seed) else {
             return;
@@ -502,9 +502,9 @@ impl Node {
         }
     }
 
-    /// Joining ends with the first other member, however they met. A node whose every seed is
-    /// itself has nobody to wait for either. For one that waits for its name hearsay of others is
-    /// not enough: it shows itself to no seed, so none of them may know it.
+    /// Ends the joining state once another member is known, however they met, or once every seed
+    /// has answered or is this node. A node that waits for its name has not announced itself to any
+    /// seed, so it is not enough that it has learned of other members.
     pub(super) fn end_joining(&mut self) {
         let alone = self.table.counted() == 1 || self.waits_for_name();
         let mut named = self.seeds.named();
@@ -514,7 +514,7 @@ impl Node {
         }
     }
 
-    /// Looks at one of the seeds that answered before: the cluster may have forgotten it.
+    /// Checks a random seed that has answered before, because the cluster may have forgotten it.
     pub(super) fn check_some_seed(&mut self) {
         let joined: Vec<&String> = self
             .seeds
@@ -530,14 +530,15 @@ impl Node {
     }
 }
 
-/// Whether an address leads to the node at `me`: loopback with its port does, for many hosts keep
-/// their own name as 127.0.1.1.
+/// Whether an address leads to the node at `me`. A loopback address with the same port does,
+/// because many hosts resolve their own name to 127.0.1.1.
 fn is_own(addr: SocketAddr, me: SocketAddr) -> bool {
     let loops = addr.ip().is_loopback() && !me.ip().is_loopback();
     addr == me || loops && addr.port() == me.port()
 }
 
-/// The host behind the addresses of a name: of the kind that the others speak, too.
+/// The single host behind a name's addresses, if there is one. Addresses of this node's own family
+/// are preferred, because the other members use it too.
 fn host_of(addresses: &[SocketAddr], ipv4: bool) -> Option<SocketAddr> {
     let of_kind: BTreeSet<&SocketAddr> = addresses
         .iter()
@@ -551,14 +552,14 @@ fn host_of(addresses: &[SocketAddr], ipv4: bool) -> Option<SocketAddr> {
     (all.len() == 1).then(|| all.first().map(|addr| **addr))?
 }
 
-/// Addresses of one seed that are tried first: a name may stand for a whole cluster.
+/// How many addresses of a seed are tried at first. A name may resolve to a whole cluster.
 const SEED_STREAMS: usize = 2;
 
 /// After each such delay without success, up to [`SEED_BATCH`] more addresses are tried.
 const SEED_STAGGER: Duration = Duration::from_millis(250);
 const SEED_BATCH: usize = 16;
 
-/// The pause after so many failures: from one second, doubled, to the longest.
+/// The delay after `failures` failures: one second, doubling up to `longest`.
 fn backoff(failures: u32, longest: Duration) -> Duration {
     let doubled = Duration::from_secs(1) * 2u32.pow(failures.saturating_sub(1).min(16));
     doubled.min(longest)

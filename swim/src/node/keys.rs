@@ -1,9 +1,9 @@
-//! The keys of the cluster: which this node has, how a change reaches all, and who has which.
+//! Cluster keys: this node's keyring, and the distribution of key changes.
 //!
-//! A ring is changed by one member and offered to all that are present, each on a stream; each
-//! keeps it before it says so. Who was away is told when it pulls: it opens the stream with a key
-//! that is not the primary one any more, but still opens. Whom a change did not reach otherwise
-//! asks for it, once others seal with a key that it lacks.
+//! One member changes the keyring and offers it to every present member on a stream. Each stores it
+//! before it answers. A member that was away receives the keyring when it pulls, because it opens
+//! the stream with a key that is still accepted but no longer primary. A member that missed a
+//! change in any other way requests the keyring once others encrypt with a key that it lacks.
 
 mod change;
 mod lacking;
@@ -27,43 +27,43 @@ use crate::time::Time;
 use crate::wire::Frame;
 use crate::wire::encryption::{HeldKeys, Key, KeyError, Keyring, Plaintext, WireKey};
 
-/// One member is told of our keys.
+/// An offer of this node's keyring to one member.
 #[derive(Debug)]
 pub(super) struct Offer {
     addr: SocketAddr,
-    /// Who is asked in the round that is under way, if it belongs to one.
+    /// The member, if the offer is part of the current round.
     to: Option<Name>,
-    /// The place in the ring of the key that seals its stream: others came before that the other
-    /// side cannot read.
+    /// The index in the keyring of the key that encrypts the stream. The peer has rejected the keys
+    /// before it.
     pub(super) key: usize,
 }
 
-/// What is under way.
+/// The key operations in progress.
 #[derive(Debug, Default)]
 pub(super) struct Keying {
     last: u64,
-    /// Rings that the caller keeps, and what follows when it has.
+    /// The keyrings that the caller is storing, each with the next step.
     kept: BTreeMap<KeyTicket, (Keyring, Then)>,
-    /// A question to all; one at a time.
+    /// The current query of all members. Only one runs at a time.
     round: Option<Round>,
-    /// Until then nobody is asked for a key that this node lacks.
+    /// No member is asked for a missing key before this time.
     patient_until: Time,
 }
 
 #[derive(Debug)]
 enum Then {
-    /// All others are told.
+    /// Offer the keyring to all other members.
     Offer,
-    /// Who offered it is answered.
+    /// Answer the member that offered it.
     Answer(StreamId),
 }
 
 #[derive(Debug)]
 struct Round {
-    /// Who is told of the end, unless this node asks on its own account.
+    /// The request to answer at the end, or `None` if this node started the round itself.
     ticket: Option<Ticket>,
     change: KeyChange,
-    /// What follows when nothing was refused.
+    /// The change to make next, unless this one is refused.
     next: Option<KeyChange>,
     waiting: BTreeSet<Name>,
     open: BTreeSet<Name>,
@@ -71,7 +71,7 @@ struct Round {
 }
 
 impl Keying {
-    /// Nothing is under way any more; gives who waits.
+    /// Aborts all operations, and returns the ticket that is waiting for an answer.
     pub(super) fn end(&mut self) -> Option<Ticket> {
         self.kept.clear();
         self.round.take()?.ticket
@@ -79,7 +79,7 @@ impl Keying {
 }
 
 impl Node {
-    /// Takes these keys from now on, or none: at the start, and when the caller's file has changed.
+    /// Sets the keyring, or removes it. Call this at startup and when the key file changes.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -116,17 +116,17 @@ impl Node {
         self.take_ring(keyring, plaintext, now);
     }
 
-    /// The keys that this node has; see the example of [`Node::set_keys`].
+    /// This node's keyring. See the example of [`Node::set_keys`].
     pub fn keyring(&self) -> Option<&Keyring> {
         self.seal.keyring()
     }
 
-    /// What it does about traffic that is not sealed; see the example of [`Node::set_keys`].
+    /// How this node treats unencrypted traffic. See the example of [`Node::set_keys`].
     pub fn plaintext(&self) -> Plaintext {
         self.seal.plaintext()
     }
 
-    /// Changes the keys of all members that are present, or in the view. Answered by
+    /// Changes the keys on all members that are present or in the view. Answered by
     /// [`Action::Answered`](super::Action) with an [`Answer::Keys`]. See the example of
     /// [`KeyReport`].
     pub fn change_keys(&mut self, change: KeyChange, now: Time) -> Ticket {
@@ -137,7 +137,7 @@ impl Node {
         } else if self.keying.round.is_some() {
             Some(KeyRefusal::Busy)
         } else {
-            // What cannot be is said before anybody is asked.
+            // Reject an impossible change before contacting any member.
             self.changed_ring(&change, false, now)
                 .err()
                 .map(KeyRefusal::Key)
@@ -170,8 +170,8 @@ impl Node {
         self.begin_offering(now);
     }
 
-    /// Somebody who was away seals with a key that nobody here has: all are given it before any of
-    /// them seals with it, as if it had been added and used here.
+    /// Adopts an unknown primary key from a member that was away. The key is installed on all
+    /// members before any of them encrypts with it, as if it had been added and activated here.
     fn adopt_key(&mut self, key: Key, now: Time) {
         if self.keying.round.is_none() {
             let then = KeyChange::Use(key.id());
@@ -179,7 +179,7 @@ impl Node {
         }
     }
 
-    /// The caller kept a ring, or could not.
+    /// Reports whether the keyring of an [`Action::KeepKeys`] was stored.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -209,7 +209,7 @@ impl Node {
     /// # drain(&mut node);
     /// node.change_keys(KeyChange::Add(Key::new([2; 32])), now);
     /// let Some(Action::KeepKeys { ticket, ring }) = node.poll_action() else { panic!() };
-    /// // A program writes the ring to its file first.
+    /// // A real program writes the keyring to its key file first.
     /// node.handle_keys_kept(ticket, true, now);
     /// assert_eq!(node.keyring(), Some(&ring));
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -236,7 +236,7 @@ impl Node {
 
     fn take_ring(&mut self, ring: Option<Keyring>, plaintext: Plaintext, now: Time) {
         if ring.is_some() && self.seal.keyring().is_none() {
-            // An old answer, said again, must not fit a ping of this life.
+            // A replayed ack must not match a ping of this instance.
             self.last_seq = self.seal.draw();
         }
         self.seal.set(ring, plaintext);
@@ -253,7 +253,7 @@ impl Node {
         }
     }
 
-    /// The time of a key is over.
+    /// The grace period of a removed key has expired.
     pub(super) fn on_keys_timeout(&mut self, now: Time) {
         if self.seal.expire(now)
             && let Some(ring) = self.seal.keyring().cloned()
@@ -275,8 +275,8 @@ impl Node {
         self.actions.push_back(Action::KeepKeys { ticket, ring });
     }
 
-    /// The ring after a change; `None`: it is as it should be. `is_lacked`: somebody who answered
-    /// has not what this change is to bring, for its ring was changed as often in another way.
+    /// The keyring after `change`, or `None` if it needs no change. `is_lacked` means that a member
+    /// answered without the change, because its keyring has diverged at the same generation.
     fn changed_ring(
         &self,
         change: &KeyChange,
@@ -301,8 +301,9 @@ impl Node {
         }
     }
 
-    /// Offers our ring to all that are present, and asks which they have. Who is only unreachable
-    /// from here, and is a member still, is asked too: it may go on elsewhere with the key it has.
+    /// Offers the keyring to all present members, and asks which keys they have. Unreachable
+    /// members that are still in the view are included, because they may be running with their old
+    /// key.
     fn begin_offering(&mut self, now: Time) {
         let others = self.table.iter().filter(|member| {
             let record = &member.statement.record;
@@ -360,8 +361,8 @@ impl Node {
         }
     }
 
-    /// The other side cannot read the key of a stream: it, or this node, was away while keys were
-    /// changed. It is told of ours under the next older one, and both then have the newer ring.
+    /// The peer rejected the key of a stream, so one of the two missed a key change. Offers the
+    /// keyring under the next older key, after which both have the newer keyring.
     pub(super) fn on_key_unread(&mut self, stream: StreamId, now: Time) {
         let next = match self.streams.purpose_mut(stream) {
             Some(Purpose::Pull(pull)) => {
@@ -388,7 +389,7 @@ impl Node {
         }
     }
 
-    /// A change of somebody else's was kept, for which our own has waited.
+    /// Resumes a round that was waiting for another member's change to be stored.
     fn look_again(&mut self, now: Time) {
         let round = self.keying.round.as_ref();
         let is_heard = round.is_some_and(|round| round.open.is_empty() && round.waiting.is_empty());
@@ -397,10 +398,10 @@ impl Node {
         }
     }
 
-    /// All have answered, or had their time: the change is made, or told.
+    /// All members have answered or timed out. Applies the change, or reports the result.
     fn on_round_heard(&mut self, now: Time) {
         if !self.keying.kept.is_empty() {
-            // A newer ring is on its way to the disk: a change of ours begins with that one.
+            // A newer keyring is being stored, and this change must be based on it.
             return;
         }
         let Some(round) = &self.keying.round else {
@@ -437,7 +438,7 @@ impl Node {
         }
         match self.changed_ring(&change, is_lacked, now) {
             Ok(Some(ring)) => {
-                // Only to tell all and hear of it: the change is made once.
+                // The change is applied once. The next pass only distributes and verifies it.
                 if let Some(round) = &mut self.keying.round {
                     round.change = KeyChange::Look;
                 }
@@ -480,7 +481,7 @@ impl Node {
         })
     }
 
-    /// Keys are told on sealed streams only.
+    /// Sends the keyring, but only on an encrypted stream.
     fn tell_keys(&mut self, stream: StreamId, now: Time) {
         if self.streams.key(stream).is_some()
             && let Some(frame) = self.keys_frame(now)
@@ -489,7 +490,8 @@ impl Node {
         }
     }
 
-    /// Who opens a stream under a key that is not the primary one may have been away.
+    /// Sends the keyring to a peer that opened a stream with a non-primary key, because it may have
+    /// missed a change.
     pub(super) fn tell_keys_if_behind(&mut self, stream: StreamId, now: Time) {
         let primary = self.seal.keyring().map(Keyring::primary);
         if self
@@ -501,17 +503,17 @@ impl Node {
         }
     }
 
-    /// The stream of an offer can be spoken on.
+    /// The stream of an offer is ready for frames.
     pub(super) fn offer_keys(&mut self, stream: StreamId, now: Time) {
         if self.streams.key(stream).is_some() {
             self.tell_keys(stream, now);
         } else {
-            // There are no keys any more.
+            // The keyring was removed in the meantime.
             self.end_stream(stream, StreamEnd::Closed, true, now);
         }
     }
 
-    /// Somebody tells of its keys.
+    /// Handles a keyring that a peer offers.
     pub(super) fn on_keys(
         &mut self,
         stream: StreamId,
@@ -533,7 +535,7 @@ impl Node {
             self.stats.dropped.unsealed += 1;
             return self.end_stream(stream, StreamEnd::Closed, true, now);
         }
-        // What is being kept was taken already: nothing older is kept after it.
+        // A keyring that is being stored counts as accepted: no older one may be stored after it.
         let mut kept = self.keying.kept.values();
         let is_late = kept.any(|(kept, _)| !ring.outranks(kept));
         let (is_news, is_old) = (ring.outranks(ours) && !is_late, ours.outranks(&ring));
@@ -552,7 +554,7 @@ impl Node {
         }
     }
 
-    /// Answers an offer.
+    /// Answers an offer with the IDs of this node's keys.
     fn say_keys(&mut self, stream: StreamId) {
         let serves = matches!(self.streams.purpose(stream), Some(Purpose::Serve(_)));
         if let Some(held) = self.held_keys().filter(|_| serves) {
@@ -560,7 +562,7 @@ impl Node {
         }
     }
 
-    /// A member says which keys it has.
+    /// Records which keys a member has.
     pub(super) fn on_keys_held(&mut self, stream: StreamId, held: HeldKeys, now: Time) {
         if let (Some(Purpose::Keys(offer)), Some(round)) =
             (self.streams.purpose(stream), &mut self.keying.round)
@@ -572,7 +574,7 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// A stream on which keys were offered is over.
+    /// The stream of an offer has closed.
     pub(super) fn on_offer_over(&mut self, offer: Offer, now: Time) {
         if let (Some(round), Some(to)) = (&mut self.keying.round, offer.to) {
             round.open.remove(&to);

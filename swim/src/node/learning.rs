@@ -1,4 +1,5 @@
-//! Learning: what others say of members, what it changes here, and how it is passed on.
+//! Merges updates about members into the table, emits the resulting events, and gossips the
+//! changes.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,20 +19,20 @@ use crate::time::Time;
 use crate::wire::{Entry, Header, Update};
 
 impl Node {
-    /// Takes its records and rosters from the same sources as other nodes.
+    /// Shares the record and roster caches with other simulated nodes.
     #[cfg(feature = "sim")]
     pub(crate) fn share(&mut self, records: Records, rosters: RosterCache) {
         self.records = records;
         self.replica.share(rosters);
     }
 
-    /// Makes room for so many members, that are known to come.
+    /// Reserves table capacity for an expected number of members.
     #[cfg(feature = "sim")]
     pub(crate) fn reserve(&mut self, members: usize) {
         self.table.reserve(members);
     }
 
-    /// An update from a datagram. `known` is the number of its subject, if it had one just before.
+    /// Handles an update from a datagram. `known` is its subject's ID, looked up just before.
     pub(super) fn learn(
         &mut self,
         update: Update<RecordRef<'_>, NameRef<'_>>,
@@ -58,7 +59,7 @@ impl Node {
                     return;
                 }
                 if self.lacks_record(name, rank) {
-                    // Somebody knows a record that we missed, or that no datagram holds.
+                    // The sender has a record that we missed, or that is too large for a datagram.
                     return self.pull_news(self.listens_at(header, from), now);
                 }
                 self.on_claim(name, rank, (by.as_str(), &refused), now);
@@ -70,7 +71,8 @@ impl Node {
         }
     }
 
-    /// Whether a word about another member is beyond belief; `known` is its number, if it has one.
+    /// Whether a rank claimed for another member is implausible; counts it if so. `known` is the
+    /// member's ID, if it has one.
     fn refuses_as_absurd(&mut self, rank: Rank, known: Option<MemberId>) -> bool {
         let held = known.map(|id| &self.table.member(id).statement.record);
         let absurd = rank.is_implausible(held.map(|held| (held.instance, held.incarnation)));
@@ -78,9 +80,9 @@ impl Node {
         absurd
     }
 
-    /// A goodbye in a datagram of the member itself, not by hearsay: only such a one is as good as
-    /// a verdict to the coordinator. With the key everybody can speak in its name, but not from
-    /// where it is.
+    /// Handles a leave message that comes directly from the member. Only such a message is as good
+    /// as a verdict to the coordinator: anyone with the key can use a member's name, but not its
+    /// address.
     fn on_own_goodbye(&mut self, name: &str, rank: Rank, from: SocketAddr) {
         let Some(member) = self.table.get(name) else {
             return;
@@ -95,8 +97,8 @@ impl Node {
         }
     }
 
-    /// What somebody else said first of a member is beyond belief, now that it speaks for itself:
-    /// it is asked for its record anew.
+    /// Drops a second-hand entry that the member's own datagram shows to be implausible, and pulls
+    /// its record again.
     pub(super) fn unlearn(&mut self, name: &Name, from: SocketAddr, now: Time) {
         self.stats.dropped.absurd += 1;
         self.timers.cancel(&Timer::Suspicion(name.clone()));
@@ -108,7 +110,7 @@ impl Node {
         self.pull_news(from, now);
     }
 
-    /// A member is alive, by its own word.
+    /// Handles a member's own record, which says that it is alive.
     fn learn_record(&mut self, record: &RecordRef<'_>, known: Option<MemberId>, now: Time) {
         let (name, rank) = (record.name.as_str(), rank_of(record, Status::Alive));
         if name == self.me.name.as_str() {
@@ -118,7 +120,7 @@ impl Node {
             return;
         }
         let held = known.map(|id| &self.table.member(id).statement);
-        // Of one version there may be two records, of two that began at one instant.
+        // Two processes that started at the same instant can have different records of one version.
         if held.is_some_and(|held| rank < held.rank() || record.matches(&held.record)) {
             return;
         }
@@ -127,7 +129,7 @@ impl Node {
         self.accept(Statement { record, status }, None, now);
     }
 
-    /// A member from another table, read over a stream.
+    /// Handles an entry of another member's table, received on a stream.
     pub(super) fn learn_entry(
         &mut self,
         entry: &Entry<RecordRef<'_>>,
@@ -147,11 +149,11 @@ impl Node {
         let held = self.table.get(name).map(|member| member.statement.status);
         let present = matches!(held, Some(Status::Alive | Status::Suspect));
         match status {
-            // Nothing to take back: a goodbye of somebody we never met.
+            // A member that this node never knew has left, so there is nothing to remove.
             Status::Left if held.is_none() => {}
             Status::Suspect | Status::Unreachable | Status::Left
                 if self.refuses_as_absurd(rank, known) => {}
-            // Forgotten here, and soon there.
+            // Already forgotten here, and soon at the sender too.
             Status::Unreachable if self.forgotten.get(name).is_some_and(|old| rank <= *old) => {}
             Status::Unreachable if held.is_none() && lost_for >= self.config.forget_after => {}
             Status::Unreachable if !present => {
@@ -170,7 +172,7 @@ impl Node {
         }
     }
 
-    /// A member that was lost long ago is forgotten so much earlier.
+    /// Backdates the loss of a member by `lost_for`, so that it is forgotten that much earlier.
     fn on_lost_before(&mut self, name: &Name, rank: Rank, lost_for: Duration, now: Time) {
         let held = self.table.get_mut(name.as_str());
         let Some(member) = held.filter(|held| held.statement.rank() == rank) else {
@@ -184,7 +186,7 @@ impl Node {
         self.set_timer(Timer::Forget(name.clone()), now + left);
     }
 
-    /// Whether `rank` speaks of a version that we do not have. A goodbye needs none.
+    /// Whether `rank` refers to a record that this node lacks. A leave message needs no record.
     fn lacks_record(&self, name: &str, rank: Rank) -> bool {
         let held = self.table.get(name);
         let Some(held) = held.map(|member| &member.statement.record) else {
@@ -206,7 +208,7 @@ impl Node {
         let Some(held) = self.table.get(name).map(|member| &member.statement) else {
             return;
         };
-        // Of an older life or version it says nothing any more.
+        // A claim about an older instance or incarnation is obsolete.
         if rank.instance != held.record.instance || rank < held.rank() {
             return;
         }
@@ -228,7 +230,8 @@ impl Node {
         }
     }
 
-    /// Merges a statement about another member; if it counts: events, timers, gossip.
+    /// Merges a statement about another member. If it is new, emits events, sets timers and gossips
+    /// it.
     pub(super) fn accept(
         &mut self,
         statement: Statement,
@@ -237,12 +240,12 @@ impl Node {
     ) {
         debug_assert_ne!(
             statement.record.name, self.me.name,
-            "only we speak for ourselves"
+            "a node never accepts a statement about itself"
         );
         debug_assert_ne!(
             statement.status,
             Status::Suspect,
-            "suspicion has its own way in"
+            "suspicions are merged by `suspect`"
         );
         let name = statement.record.name.clone();
         let status = statement.status;
@@ -259,7 +262,7 @@ impl Node {
                 return;
             }
             Merge::New(id) => {
-                // Whoever found whom: it is not alone any more.
+                // This node is no longer alone, whichever side made contact.
                 self.end_joining();
                 (id, None)
             }
@@ -307,7 +310,7 @@ impl Node {
         }
     }
 
-    /// Tells what the change from `before` means.
+    /// Emits the events for the change from `before`.
     fn announce(
         &mut self,
         id: MemberId,
@@ -367,7 +370,7 @@ impl Node {
                 let cause = cause.unwrap_or(UnreachableCause::Told { by });
                 self.tell(info.clone(), EventKind::Unreachable { cause }, now);
             }
-            // The verdict was told when it fell, of a life that was known then.
+            // The instance was known when the verdict arrived, so its event was emitted then.
             Status::Left
                 if held.is_some()
                     && matches!(info.verdict, Some(Verdict::Left | Verdict::Dead)) => {}
@@ -393,8 +396,8 @@ impl Node {
         self.tell_apps(held, &info, now);
     }
 
-    /// What was agreed about a life before its record came. The first cut of a voter that restarted
-    /// may say that it takes the lead, the next one that it is a member.
+    /// Emits the events for what was agreed about an instance before its record arrived. A
+    /// restarted voter may become coordinator in one cut, and be admitted only in the next.
     fn tell_agreed(&mut self, info: &MemberInfo, now: Time) {
         if info.verdict == Some(Verdict::Up) {
             self.tell(info.clone(), EventKind::Up, now);
@@ -409,7 +412,7 @@ impl Node {
         }
     }
 
-    /// A coordinator hears of what changed about a member, and of its refutations.
+    /// Notifies the replica, if it is the coordinator, of a member's change or refutation.
     fn tell_leader(&mut self, name: &Name, before: Option<&Statement>, id: MemberId) {
         if !self.replica.has_term() {
             return;
@@ -427,8 +430,8 @@ impl Node {
         self.note_for_leader(name);
     }
 
-    /// Where the table is full a newcomer takes the place of whoever has been gone for the longest
-    /// time, unless that one is in the view.
+    /// If the table is full, evicts the member that has been gone the longest and is not in the
+    /// view.
     pub(super) fn make_room_for(&mut self, name: &Name, now: Time) {
         let in_view = |held: &Statement| {
             self.replica
@@ -442,8 +445,8 @@ impl Node {
         }
     }
 
-    /// A lost or departed member is forgotten. That it was lost is remembered for a while longer:
-    /// others forget it at their own time, and must not bring it back meanwhile.
+    /// Forgets a member that is unreachable or has left. An unreachable member leaves a tombstone,
+    /// because others forget it at different times and must not reintroduce it.
     pub(super) fn on_forget_timeout(&mut self, name: &Name, now: Time) {
         if self.forgotten.remove(name).is_some() {
             return;
@@ -457,8 +460,8 @@ impl Node {
                 .replica
                 .succeeds_a_member(name.as_str(), held.record.instance)
         {
-            // Members of the view are not forgotten, however long nobody can decide about them. Nor
-            // are lives that came after them and went: the older one would count again.
+            // Members of the view are never forgotten, however long a verdict takes. Nor are their
+            // later instances, or the older instance would count again.
             return self.set_timer(Timer::Forget(name.clone()), now + self.config.forget_after);
         }
         if let Some(id) = self.table.id(name.as_str()) {
@@ -474,8 +477,8 @@ impl Node {
     }
 }
 
-/// The record that a goodbye goes with. When it was said of a later version than is known, what
-/// else that one said is of no use any more, but its number is.
+/// The record to store with a leave message. If the message refers to a later incarnation than the
+/// known one, only that number matters, not the rest of that record.
 fn at_version(held: Arc<Record>, rank: Rank) -> Arc<Record> {
     if held.incarnation == rank.incarnation {
         return held;

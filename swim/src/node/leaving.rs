@@ -1,4 +1,4 @@
-//! Leaving: a goodbye to the buddies, who pass it on.
+//! Leaving: the node sends a leave message to its buddies, which gossip it.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::members::{Name, NameHash, Statement, Status};
 use crate::time::Time;
 use crate::wire::Message;
 
-/// Who was told goodbye, and who acked it.
+/// The members that were sent the leave message, and those that acknowledged it.
 #[derive(Clone, Debug)]
 struct Goodbye {
     asked: BTreeSet<Name>,
@@ -22,28 +22,27 @@ struct Goodbye {
     until: Time,
 }
 
-/// How far this node is with leaving.
+/// The progress of leaving.
 #[derive(Debug, Default)]
 pub(super) struct Parting {
     goodbye: Option<Goodbye>,
-    /// Until when another one is to vote in its place, before it leaves for good.
+    /// When leaving permanently: the deadline for another member to take over the voter slot.
     retires_until: Option<Time>,
-    /// Since when it hands on the ledgers that it holds for others, and has its programs give their
-    /// locks back.
+    /// When this node began to hand over its ledger copies and to revoke its programs' locks.
     hands_on_since: Option<Time>,
 }
 
-/// So long a program that has lost its lock, since this member leaves, may take to end. After that
-/// the next one waits for the whole lease.
+/// How long a program has to release a lock that it lost because this member is leaving. After
+/// that, the next waiter has to wait for the full lease.
 const LETS_GO: Duration = Duration::from_secs(2);
 
-/// How often one that leaves for good looks whether another one votes in its place.
+/// How often a leaving node checks whether its voter slot, ledgers and locks are handed over.
 const REPLACED: Duration = Duration::from_millis(50);
 
 impl Node {
-    /// Says goodbye to the buddies, once what became of an app just before is on its way to all;
-    /// [`Action::Stopped`](super::Action) follows once they acked, and
-    /// in any case after the leave timeout. Repeated calls are harmless.
+    /// Stops gracefully: sends the leave message to the buddies, after any recent app change has
+    /// been gossiped. [`Action::Stopped`](super::Action) follows once they have acknowledged it, or
+    /// after the leave timeout. Repeated calls are harmless.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -70,7 +69,7 @@ impl Node {
     /// use muster_swim::{Action, Lifecycle, Stop};
     ///
     /// node.leave(now);
-    /// // Alone it has nobody to say goodbye to.
+    /// // With no other members, the node stops immediately.
     /// assert_eq!(node.poll_action(), Some(Action::Stopped(Stop::Left)));
     /// assert_eq!(node.lifecycle(), Lifecycle::Left);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -84,15 +83,15 @@ impl Node {
         }
     }
 
-    /// Nobody is to hear a goodbye: the name is another one's.
+    /// Stops without a leave message, because the name belongs to another member.
     fn end_nameless(&mut self) {
         self.lifecycle = Lifecycle::Left;
         self.claim = Claim::Own;
         self.stop(Stop::Left);
     }
 
-    /// Goes once others hold the ledgers that it held of those that are gone, and no program beside
-    /// it has a lock.
+    /// Proceeds to leave once the orphaned ledgers are handed over and no local program holds a
+    /// lock.
     fn hand_on(&mut self, now: Time) {
         let since = match self.parting.hands_on_since {
             Some(since) => since,
@@ -128,10 +127,11 @@ impl Node {
         self.stop_locks();
         self.calls_do(|calls, cx| calls.handle_leaving(cx));
         self.lifecycle = Lifecycle::Leaving;
-        // Whoever else has our name: it may have it now.
+        // A leaving node no longer contests its name.
         self.namesake = None;
         self.timers.cancel(&Timer::Namesake);
-        // A goodbye takes the place of the record in what is passed on.
+        // The leave message replaces the record in the gossip queue, so let the record spread
+        // first.
         let known = self.known_at().filter(|known| *known > now);
         match known {
             Some(known) => self.set_timer(Timer::Leave, known),
@@ -139,8 +139,8 @@ impl Node {
         }
     }
 
-    /// Leaves for good: another member gets its vote before it goes. One that only stops, and is to
-    /// be started again, calls [`leave`](Node::leave).
+    /// Leaves permanently, after handing this node's voter slot to another member. To stop for a
+    /// restart, call [`leave`](Node::leave).
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -168,7 +168,7 @@ impl Node {
     ///
     /// node.retire(now);
     /// drain(&mut node);
-    /// // Its program goes on until there is nothing to wait for.
+    /// // Keep driving the node until it has no deadline left.
     /// while let Some(deadline) = node.poll_timeout() {
     ///     node.handle_timeout(deadline.at);
     ///     drain(&mut node);
@@ -223,8 +223,9 @@ impl Node {
         self.say_goodbye(now);
     }
 
-    /// A goodbye counts as a verdict only with those that heard it from the leaver itself, and any
-    /// voter may be the next to decide. Only the one that does is waited for.
+    /// Sends the leave message to all voters. It counts as a verdict only where it arrived
+    /// directly, and any voter may be the next coordinator. Only the current coordinator's ack is
+    /// awaited.
     fn tell_voters(&mut self, seq: u32) {
         let waited_for = self.unaware_buddies(&BTreeSet::new());
         for voter in self.replica.other_voters(&self.around(self.now)) {
@@ -234,7 +235,8 @@ impl Node {
         }
     }
 
-    /// Buddies that may be stalled find the goodbye when they go on; nobody waits for their acks.
+    /// Sends the leave message to suspected buddies, which will find it if they are merely stalled.
+    /// Their acks are not awaited.
     fn tell_suspects(&mut self, seq: u32) {
         for buddy in self.table.rings().buddies() {
             let member = self.table.get(buddy.as_str());
@@ -244,9 +246,9 @@ impl Node {
         }
     }
 
-    /// The buddies, and the coordinator, that do not know yet. When one of them says goodbye as
-    /// well, others are buddies in its place: of many that leave together the last word must not be
-    /// told to leavers only.
+    /// The buddies and the coordinator that have not acknowledged yet. A buddy that is also leaving
+    /// is replaced by the next one, so that members that leave together do not notify only each
+    /// other.
     fn unaware_buddies(&self, acked: &BTreeSet<Name>) -> BTreeSet<Name> {
         let waits = |name: &Name| {
             let member = self.table.get(name.as_str());
@@ -270,7 +272,7 @@ impl Node {
         self.go_on_leaving(now);
     }
 
-    /// Tells those that were not told yet, or ends when all know.
+    /// Sends the leave message to those that lack it, or stops once all have acknowledged it.
     pub(super) fn go_on_leaving(&mut self, now: Time) {
         let Some(goodbye) = self.parting.goodbye.clone() else {
             return;
@@ -294,7 +296,7 @@ impl Node {
         }
     }
 
-    /// The ping begins with the goodbye, so that its ack says that it was heard.
+    /// Sends a ping with the leave message as its first update, so that the ack confirms receipt.
     fn ping_goodbye(&mut self, buddy: &Name, seq: u32) {
         let Some(member) = self.table.get(buddy.as_str()) else {
             return;

@@ -1,4 +1,4 @@
-//! Ledgers of this node and of others: what they want of the other parts is carried out here.
+//! The node's ledger API, and the execution of the outputs of [`Ledgers`].
 
 use std::time::Duration;
 
@@ -13,12 +13,13 @@ use crate::members::{App, AppError, AppHealth, Attachment, Instance, Name};
 use crate::time::Time;
 use crate::wire::Question;
 
-/// How long a member may take to answer another one.
+/// The timeout of a ledger request to another member.
 const ANSWERS: Duration = Duration::from_secs(3);
 
 impl Node {
-    /// Writes what a program beside this node has in hand, to be read after its death. It is
-    /// written once [`Node::poll_ledger`] says so: then as many others hold it as were wanted.
+    /// Writes a local program's work in progress, so that it can be read after the program dies.
+    /// The write is complete when [`Node::poll_ledger`] answers it: the requested number of other
+    /// members then hold a copy.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -53,7 +54,7 @@ impl Node {
     /// };
     /// let ticket = node.write_ledger(ledger, now)?;
     /// drain(&mut node);
-    /// // There is nobody else here who could hold it.
+    /// // There is no other member to hold a copy.
     /// let (answered, answer) = node.poll_ledger().ok_or("no answer")?;
     /// assert_eq!(answered, ticket);
     /// assert!(matches!(answer?, LedgerAnswer::Written { copies: 0, .. }));
@@ -148,13 +149,13 @@ impl Node {
         })
     }
 
-    /// Finds all ledgers that were left behind.
+    /// Lists all orphaned ledgers.
     pub fn list_ledgers(&mut self, now: Time) -> LedgerTicket {
         self.enter(now);
         self.ledgers_do(Ledgers::list)
     }
 
-    /// Finds what a member wrote last. With that a ledger whose writer is gone is closed.
+    /// Reads a member's last write. If the writer is gone, this closes the ledger.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -193,13 +194,13 @@ impl Node {
         self.ledgers_do(|ledgers, cx| ledgers.read(pick, cx))
     }
 
-    /// Has nobody hold a ledger any more: somebody took over what was in it.
+    /// Deletes a ledger from all its holders, after its work has been taken over.
     pub fn drop_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
         self.enter(now);
         self.ledgers_do(|ledgers, cx| ledgers.be_done(pick, cx))
     }
 
-    /// The next answer to a question about ledgers. There is none where nobody asks.
+    /// The next answer to a ledger request. There are none unless ledgers are used.
     #[must_use]
     pub fn poll_ledger(&mut self) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
         let (ticket, answer) = self.ledgers.poll_answer()?;
@@ -212,13 +213,13 @@ impl Node {
         Some((ticket, answer))
     }
 
-    /// How many ledgers this node holds for others.
+    /// The number of ledger copies that this node holds for others.
     #[cfg(feature = "sim")]
     pub(crate) fn held_ledgers(&self) -> usize {
         self.ledgers.held()
     }
 
-    /// Has the ledgers do something, and carries out what they want.
+    /// Runs `act` on the ledger state and executes its outputs.
     pub(super) fn ledgers_do<T>(&mut self, act: impl FnOnce(&mut Ledgers, &Scene<'_>) -> T) -> T {
         let mut ledgers = std::mem::take(&mut self.ledgers);
         let scene = Scene {
@@ -246,15 +247,15 @@ impl Node {
         result
     }
 
-    /// Asks the coordinator for the last view, for the ledgers.
+    /// Asks the coordinator for the latest view, on behalf of the ledgers.
     fn confirm_life(&mut self) {
         let ticket = self.ask_for(Question::Current);
         self.ledgers.await_answer(ticket);
-        // It may be answered already.
+        // The answer may already be available.
         self.agree(|_, _| ());
     }
 
-    /// Whether an answer is for the ledgers, which have it then.
+    /// Passes an answer to the ledgers if they requested it, and returns whether they did.
     pub(super) fn takes_answer(&mut self, ticket: Ticket, is_known: bool) -> bool {
         if !self.ledgers.takes_answer(ticket) {
             return false;
@@ -267,14 +268,14 @@ impl Node {
         self.ledgers_do(Ledgers::handle_timeout);
     }
 
-    /// Who is a member has changed. `gone`: a life that is over.
+    /// Notifies the ledgers of a membership change. `gone` is an instance that has ended.
     pub(super) fn tell_ledgers(&mut self, gone: Option<(&Name, Instance)>) {
         if !self.ledgers.is_idle() || gone.is_some() {
             self.ledgers_do(|ledgers, cx| ledgers.handle_members(gone, cx));
         }
     }
 
-    /// An app is gone, and with it who wrote its ledger.
+    /// Orphans the ledger of an app that has ended.
     pub(super) fn leave_ledger_behind(&mut self, attachment: Attachment) {
         self.ledgers_do(|ledgers, cx| ledgers.handle_app_gone(attachment, cx));
     }

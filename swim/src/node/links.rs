@@ -1,11 +1,11 @@
-//! Buddy links: one idle stream for each edge of a ring, whose end tells more than silence
-//! (design: Watching; JGroups' FD_SOCK2 is a ring of such sockets).
+//! Buddy links: one idle stream along each edge of a ring. A closed link is stronger evidence than
+//! a missing ack (design: Watching; JGroups' FD_SOCK2 is a ring of such sockets).
 //!
-//! A member opens links to its successors, a voter also to the voters after it by name. Nothing is
-//! sent on a link but its opening and its end, so a quiet one costs nothing. When a process dies
-//! its kernel closes its links, and all buddies know within a round trip. They believe nothing
-//! yet: they ask, by datagram and by a new stream at once. Links break for other reasons as well;
-//! an answer ends the matter, and the link is opened again, later and later.
+//! A member opens links to its successors. A voter also opens links to the voters that follow it by
+//! name. Frames are sent only to open and close a link, so an idle link costs nothing. When a
+//! process dies, its kernel closes its links, and all its buddies notice within one round trip.
+//! Links also break for other reasons, so the buddies first probe the member by datagram and by a
+//! new stream. If it answers, the link is reopened with exponential backoff.
 
 mod info;
 
@@ -25,45 +25,43 @@ use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::{Frame, Refusal};
 
-/// A link that broke or could not be opened is opened again after so long, and after twice as long
-/// each time it breaks again.
+/// The delay before a failed link is reopened. It doubles with each further failure.
 const AGAIN: Duration = Duration::from_secs(1);
 
-/// It is tried at least so often.
+/// The upper limit of that delay.
 const AGAIN_MAX: Duration = Duration::from_secs(300);
 
-/// A link that stood for so long had nothing against it: what was before is forgotten.
+/// The backoff is reset when a link has been up for this long.
 const STEADY: Duration = Duration::from_secs(600);
 
-/// A link of somebody who is no member, as far as this node knows, is kept for so long: it may
-/// have just joined.
+/// How long a link from an unknown member is kept, because that member may have just joined.
 const STRANGER: Duration = Duration::from_secs(10);
 
-/// For how long a process that ended a link in order, and was not heard since, may be gone.
+/// How long a clean close counts as evidence that a process is gone, unless the process answers.
 const ENDED: Duration = Duration::from_secs(10);
 
-/// The links of a node, by who is at the other end.
+/// A node's links, by peer name.
 #[derive(Debug, Default)]
 pub(super) struct Links {
     /// Opened by this node.
     ours: BTreeMap<Name, Ours>,
     /// Opened by others, at most [`limits::LINKS`].
     theirs: BTreeMap<Name, Theirs>,
-    /// Lives that ended a link in order and have not answered since: mostly none.
+    /// Instances that closed a link cleanly and have not answered since. Usually empty.
     ended: BTreeMap<Name, Ended>,
 }
 
-/// A life that ended a link in order.
+/// An instance that closed a link cleanly.
 #[derive(Clone, Copy, Debug)]
 struct Ended {
     instance: Instance,
     at: Time,
-    /// Nothing stood between the two: only the kernel of the process can have done it.
+    /// There was no proxy in between, so only the peer's kernel can have closed it.
     by_kernel: bool,
 }
 
 impl Links {
-    /// The links with somebody that stand.
+    /// The established links with a member.
     pub(super) fn standing(&self, with: &Name) -> impl Iterator<Item = (StreamId, Named)> {
         let ours = self.ours.get(with);
         let ours = ours.and_then(|link| Some((link.stage.standing()?, link.named)));
@@ -72,7 +70,7 @@ impl Links {
             .chain(theirs.map(|link| (link.stream, link.named)))
     }
 
-    /// What was said of the ends of a link that stands.
+    /// The endpoint exchange of an established link.
     pub(super) fn named_mut(&mut self, with: &Name, stream: StreamId) -> Option<&mut Named> {
         let ours = self.ours.get_mut(with);
         let ours = ours.filter(|link| link.stage.standing() == Some(stream));
@@ -82,7 +80,8 @@ impl Links {
         ours.map(|link| &mut link.named).or(theirs)
     }
 
-    /// Whether a life ended its links lately, as only the kernel of a dead process can.
+    /// Whether an instance's link was recently closed as only the kernel of a dead process closes
+    /// it.
     pub(super) fn was_killed(&self, name: &Name, instance: Instance, now: Time) -> bool {
         let ended = self.ended.get(name);
         ended.is_some_and(|of| of.instance == instance && of.by_kernel && now.since(of.at) < ENDED)
@@ -94,7 +93,7 @@ struct Ours {
     instance: Instance,
     stage: Stage,
     since: Time,
-    /// How often in a row it broke or could not be opened.
+    /// The number of consecutive failures.
     breaks: u32,
     named: Named,
 }
@@ -107,7 +106,7 @@ pub(super) enum Stage {
 }
 
 impl Ours {
-    /// Whether nothing is to be done about it now.
+    /// Whether the link needs no action now.
     fn waits(&self, now: Time) -> bool {
         match self.stage {
             Stage::Opening(_) | Stage::Up(_) => true,
@@ -133,7 +132,7 @@ struct Theirs {
     named: Named,
 }
 
-/// A life that is to have a link.
+/// An instance that this node should have a link to.
 #[derive(Clone, Copy, Debug)]
 struct Wanted {
     instance: Instance,
@@ -141,7 +140,7 @@ struct Wanted {
 }
 
 impl Node {
-    /// The links of this node, those that it opens first; see the example of [`LinkInfo`].
+    /// This node's links, outbound ones first. See the example of [`LinkInfo`].
     pub fn links(&self) -> Vec<LinkInfo> {
         let ours = self.links.ours.iter().map(|(name, link)| LinkInfo {
             name: name.clone(),
@@ -162,8 +161,8 @@ impl Node {
         ours.chain(theirs).collect()
     }
 
-    /// With each probe of the period: links follow the rings, so that a crowd that joins or goes
-    /// opens and closes few of them.
+    /// Opens and closes links to match the rings. This runs with each beat, not with each
+    /// membership change, so that a mass join or leave changes few links.
     pub(super) fn tend_links(&mut self, now: Time) {
         if !self.config.parts.links {
             return;
@@ -201,7 +200,7 @@ impl Node {
         }
     }
 
-    /// Whether there is nothing to do, as mostly: found without allocating anything.
+    /// Checks, without allocating, for the usual case that no link needs to change.
     fn links_are_as_wanted(&self, now: Time) -> bool {
         let mut wanted = self.wanted_links();
         let all_wait = wanted.all(|(name, wanted)| {
@@ -220,8 +219,8 @@ impl Node {
             .any(|(wanted, life)| wanted == name && life.instance == instance)
     }
 
-    /// This node's successors, and of voters those that have the other half of all pairs; some
-    /// more than once.
+    /// This node's successors and, for a voter, the voters that follow it by name. May contain
+    /// duplicates.
     fn wanted_links(&self) -> impl Iterator<Item = (&Name, Wanted)> {
         let rings = self.table.rings();
         let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring));
@@ -252,7 +251,7 @@ impl Node {
         self.links.ours.insert(name.clone(), link);
     }
 
-    /// The stream of a link that this node opens is there.
+    /// Sends the opening frame of an outbound link.
     pub(super) fn introduce(&mut self, stream: StreamId, to: &Name) {
         let Some(link) = self.links.ours.get(to) else {
             return;
@@ -266,7 +265,7 @@ impl Node {
         self.send_frame(stream, &frame);
     }
 
-    /// The other side let it stand.
+    /// The peer has accepted the link.
     pub(super) fn on_linked(&mut self, stream: StreamId, to: &Name, now: Time) {
         if let Some(link) = self.links.ours.get_mut(to)
             && link.stage == Stage::Opening(stream)
@@ -277,7 +276,7 @@ impl Node {
         }
     }
 
-    /// Somebody wants this stream to stand as a link.
+    /// Handles a peer's request to use this stream as a link.
     pub(super) fn on_link(
         &mut self,
         stream: StreamId,
@@ -326,7 +325,7 @@ impl Node {
         self.name_ends(now);
     }
 
-    /// The other side ends the link in peace.
+    /// The peer has closed the link deliberately.
     pub(super) fn on_unlink(&mut self, stream: StreamId, with: &Name, now: Time) {
         if let Some(link) = self.links.ours.get_mut(with)
             && link.stage.stream() == Some(stream)
@@ -337,7 +336,7 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// The other side does not let it stand.
+    /// The peer has refused the link.
     pub(super) fn on_link_refused(
         &mut self,
         stream: StreamId,
@@ -345,7 +344,7 @@ impl Node {
         refusal: Refusal,
         now: Time,
     ) {
-        // Another life answers there: what became of this one is a question for a probe.
+        // Another instance answers at that address, so the expected one must be probed.
         let end = match refusal {
             Refusal::Instance => StreamEnd::Refused,
             Refusal::Cluster | Refusal::Full | Refusal::NoWay => StreamEnd::Failed,
@@ -354,7 +353,7 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// The stream of a link that this node opened is over, if it still was its stream.
+    /// Handles the end of an outbound link's stream, unless the link has a newer stream.
     pub(super) fn on_our_link_over(
         &mut self,
         stream: StreamId,
@@ -386,7 +385,7 @@ impl Node {
         }
     }
 
-    /// The stream of a link that another one opened is over, if it still was its stream.
+    /// Handles the end of an inbound link's stream, unless the link has a newer stream.
     pub(super) fn on_their_link_over(
         &mut self,
         stream: StreamId,
@@ -409,8 +408,8 @@ impl Node {
         self.links.theirs.remove(by)
     }
 
-    /// A link ended in order and without a word, as the kernel ends those of a process that died. A
-    /// firewall can forge a reset and a refusal, but not that.
+    /// Records a clean close without an `Unlink` frame, which is how the kernel closes the links of
+    /// a dead process. A firewall can forge a reset or a refusal, but not this.
     pub(super) fn on_link_ended(
         &mut self,
         name: &Name,
@@ -418,7 +417,7 @@ impl Node {
         named: Named,
         now: Time,
     ) {
-        // Of two links with one life each may tell it.
+        // With two links to one instance, either may provide the evidence.
         let by_kernel = named.fits || self.links.was_killed(name, instance, now);
         let ended = &mut self.links.ended;
         ended.retain(|_, ended| now.since(ended.at) < ENDED);
@@ -434,22 +433,22 @@ impl Node {
         }
     }
 
-    /// Whether a refusal says that this life is gone. Where there are no links it always does.
+    /// Whether a refusal proves that this instance is gone. With links disabled, it always does.
     pub(super) fn has_ended(&self, name: &Name, instance: Instance, now: Time) -> bool {
         let ended = self.links.ended.get(name);
         let recent = ended.is_some_and(|of| of.instance == instance && now.since(of.at) < ENDED);
         recent || !self.config.parts.links
     }
 
-    /// It answers after all.
+    /// The member has answered, so its closed link is no longer evidence.
     pub(super) fn on_ended_answers(&mut self, name: &Name) {
         if !self.links.ended.is_empty() {
             self.links.ended.remove(name);
         }
     }
 
-    /// The kernel ended a stream of this life, or refused one: is its process there? It is asked
-    /// by datagram and by stream at once.
+    /// Probes an instance by datagram and by stream at once, after its host closed or refused a
+    /// link.
     fn challenge(&mut self, name: &Name, instance: Instance, now: Time) {
         let held = self
             .table
@@ -466,7 +465,7 @@ impl Node {
         }
     }
 
-    /// Links of lives that are gone, and of those that never came.
+    /// Closes inbound links from instances that are gone or never became known.
     fn drop_strangers(&mut self, now: Time) {
         let theirs = self.links.theirs.iter();
         let strangers: Vec<(Name, StreamId)> = theirs
@@ -488,13 +487,13 @@ impl Node {
         !present && now.since(link.since) >= STRANGER
     }
 
-    /// Says that a link ends because it is not needed, and ends it.
+    /// Closes a link after notifying the peer that this is deliberate.
     fn unlink(&mut self, stream: StreamId, now: Time) {
         self.send_frame(stream, &Frame::Unlink);
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// This node is done: nobody is to wonder about its links.
+    /// Closes all links deliberately, so that this node's shutdown does not look like a crash.
     pub(super) fn unlink_all(&mut self, now: Time) {
         let links = std::mem::take(&mut self.links);
         let ours = links.ours.into_values();
@@ -520,14 +519,14 @@ impl Node {
             let opening = matches!(link.stage, Stage::Opening(_));
             assert_eq!(
                 waits, opening,
-                "only a link to {name} that opens may time out"
+                "the link to {name} has a timeout only while it is opening"
             );
         }
         for (name, link) in &self.links.theirs {
             let purpose = self.streams.purpose(link.stream);
             assert!(
                 matches!(purpose, Some(Purpose::Linked { by }) if by == name),
-                "the link of {name} has a stream"
+                "the link from {name} has a stream"
             );
         }
     }

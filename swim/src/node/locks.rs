@@ -1,5 +1,4 @@
-//! Locks of the programs beside this node, and of others while it decides: what they want of the
-//! other parts is carried out here.
+//! The node's lock API, and the execution of the outputs of [`Locks`].
 
 use super::releases::Ask;
 use super::{Node, Timer};
@@ -12,15 +11,14 @@ use crate::locks::{
 use crate::members::Name;
 use crate::time::Time;
 
-/// The first protocol whose members know locks.
+/// The first protocol version that supports locks.
 const SINCE: u8 = 4;
 
-/// The first one whose coordinators check the secret of a resumed lock.
+/// The first protocol version in which the coordinator checks the secret of a resumed lock.
 const RESUME_SINCE: u8 = 5;
 
 impl Node {
-    /// A program beside this node wants a lock, to be the only one that has it. What becomes of it
-    /// comes by [`Node::poll_lock`].
+    /// Requests an exclusive lock for a local program. [`Node::poll_lock`] reports the progress.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -52,7 +50,7 @@ impl Node {
     /// drain(&mut node);
     /// let Some(LockNews::Held { until, .. }) = node.poll_lock() else { panic!() };
     /// assert!(until > now);
-    /// // It is renewed only while its program reads what it is told.
+    /// // The lock is renewed only while the program reads its notifications.
     /// node.note_lock_read(lock);
     /// node.unlock(lock, now);
     /// # drain(&mut node);
@@ -81,11 +79,11 @@ impl Node {
         self.locks.secret(lock, &self.me.name)
     }
 
-    /// Continues a lock that was held through an earlier node of the same name, whose lease lasts
-    /// `until` then. The first news is [`LockNews::Held`] with the same token, or
+    /// Resumes a lock that was held through an earlier node of the same name, with a lease that
+    /// expires at `until`. The first notification is [`LockNews::Held`] with the same token, or
     /// [`LockNews::Lost`].
     ///
-    /// The program must not have released the lock, nor have read that it is lost.
+    /// The program must not have released the lock, or read that it was lost.
     pub fn resume_lock(
         &mut self,
         lock: NewLock,
@@ -97,20 +95,20 @@ impl Node {
         self.locks_do(|locks, cx| locks.resume(lock, secret, until, cx))
     }
 
-    /// The program has read the last that it was told of its lock; see the example of
+    /// Records that the program has read the latest notification about its lock. See the example of
     /// [`Node::lock`].
     pub fn note_lock_read(&mut self, lock: LockId) {
         self.locks.note_read(lock);
     }
 
-    /// The program has ended, or wants the lock no more; see the example of [`Node::lock`].
+    /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].
     pub fn unlock(&mut self, lock: LockId, now: Time) {
         self.enter(now);
         self.locks_do(|locks, cx| locks.free(lock, cx));
     }
 
-    /// The next thing that programs which want locks are to hear. There is none where nobody wants
-    /// or watches any. See the example of [`Node::lock`].
+    /// The next notification for programs that request or watch locks. There are none unless locks
+    /// are used. See the example of [`Node::lock`].
     #[must_use]
     pub fn poll_lock(&mut self) -> Option<LockNews> {
         let news = self.locks.poll_news()?;
@@ -122,7 +120,7 @@ impl Node {
         Some(news)
     }
 
-    /// Finds who has which lock: one, or all that are known. Answered by
+    /// Looks up the holder of one lock, or of all known locks. Answered by
     /// [`Node::poll_lock_answer`].
     ///
     /// ```
@@ -172,7 +170,7 @@ impl Node {
         self.locks_do(|locks, cx| locks.list(name, cx))
     }
 
-    /// Has the holder of a lock publish something; see the example of [`Node::list_locks`].
+    /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].
     pub fn publish_lock(
         &mut self,
         name: Name,
@@ -184,21 +182,21 @@ impl Node {
         self.locks_do(|locks, cx| locks.publish(name, token, value, cx))
     }
 
-    /// Takes a lock away from its holder, from this one only if there is a token. The next one has
-    /// it when that has closed its request. See the example of [`Node::list_locks`].
+    /// Revokes a lock; with `token`, only from that holder. The next waiter acquires the lock once
+    /// the holder has closed its request. See the example of [`Node::list_locks`].
     pub fn take_lock(&mut self, name: Name, token: Option<Token>, now: Time) -> LockTicket {
         self.enter(now);
         self.locks_do(|locks, cx| locks.take(name, token, cx))
     }
 
-    /// The next answer to a question about locks. There is none where nobody asks. See the example
-    /// of [`Node::list_locks`].
+    /// The next answer to a list, publish or revoke request. See the example of
+    /// [`Node::list_locks`].
     #[must_use]
     pub fn poll_lock_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
         self.locks.poll_answer()
     }
 
-    /// From now on somebody beside this node wants to hear who has which lock, or nobody does.
+    /// Enables or disables notifications about changes of lock holders.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -244,7 +242,7 @@ impl Node {
         self.locks_do(|locks, cx| locks.watch(is_wanted, cx));
     }
 
-    /// Has the locks do something, and carries out what they want.
+    /// Runs `act` on the lock state and executes its outputs.
     pub(super) fn locks_do<T>(&mut self, act: impl FnOnce(&mut Locks, &LockContext<'_>) -> T) -> T {
         let mut locks = std::mem::take(&mut self.locks);
         let result = act(&mut locks, &self.lock_scene());
@@ -316,7 +314,7 @@ impl Node {
         self.locks_do(Locks::handle_timeout);
     }
 
-    /// Who decides may have changed.
+    /// Notifies the locks that the coordinator may have changed.
     pub(super) fn tell_locks(&mut self) {
         if !self.locks.is_idle() {
             self.locks_do(Locks::handle_leader);

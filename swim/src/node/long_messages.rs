@@ -1,5 +1,5 @@
-//! What may arrive on a stream is known before it is stored: only voters' messages are large, and
-//! they are held of a few at a time.
+//! Checks a frame's kind before its body is buffered. Only consensus messages are large, and only a
+//! few per voter are buffered at a time.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,14 +10,13 @@ use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::{ConsensusHead, FrameKind, FrameReader};
 
-/// Streams on which a message has begun to arrive, by the number of the voter that writes it,
-/// oldest first.
+/// The streams with a partly received consensus message, by voter index, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct LongMessages(BTreeMap<usize, VecDeque<StreamId>>);
 
 impl LongMessages {
-    /// A message of this voter has begun to arrive. Gives the one that makes room for it: the
-    /// oldest, for its voter has written others since, or it does not get on.
+    /// Registers a partly received message. If the voter is over its limit, returns its oldest
+    /// stream to close, whose message is superseded or stuck.
     fn on_begun(&mut self, voter: usize, stream: StreamId) -> Option<StreamId> {
         let streams = self.0.entry(voter).or_default();
         if streams.contains(&stream) {
@@ -38,7 +37,7 @@ impl LongMessages {
 }
 
 impl Purpose {
-    /// Whether a frame of this kind may come on such a stream.
+    /// Whether a frame of this kind is valid on such a stream.
     fn expects(&self, kind: FrameKind) -> bool {
         match kind {
             FrameKind::Ping
@@ -111,7 +110,7 @@ impl Purpose {
 }
 
 impl Node {
-    /// A frame has begun to arrive and is not whole yet: the stream ends if it is not wanted.
+    /// Closes the stream if its partly received frame is not acceptable.
     pub(super) fn on_begun(&mut self, stream: StreamId, reader: &FrameReader, now: Time) {
         let (Some(kind), Some(purpose)) = (reader.begun(), self.streams.purpose_mut(stream)) else {
             return;

@@ -1,13 +1,13 @@
-//! The node: one member's whole protocol behind four kinds of method.
+//! The node: one member's complete protocol state machine.
 //!
-//! A datagram takes this way: [`Node::handle_datagram`] opens and decodes it -> `learn` takes each
-//! piece of news (`learning`) -> `heed_header` compares what its sender shows (`syncing`) -> one
-//! `on_<message>`: pings and acks belong to `probing`, all that is agreed to the
-//! `Replica`, whose outputs are carried out in `agreement`. What follows is
-//! queued in `outputs`: [`Node::poll_transmit`], [`Node::poll_action`], [`Node::poll_event`],
+//! [`Node::handle_datagram`] decrypts and decodes a datagram. `learn` merges each of its updates
+//! (`learning`), and `heed_header` compares the sender's state with the local one (`syncing`). The
+//! message then goes to an `on_<message>` method: pings and acks to `probing`, and everything about
+//! the agreed state to the `Replica`, whose outputs `agreement` executes. The results are queued in
+//! `outputs` for [`Node::poll_transmit`], [`Node::poll_action`], [`Node::poll_event`] and
 //! [`Node::poll_timeout`].
 //!
-//! Each part below has its state in one field, which its own file changes.
+//! Each submodule keeps its state in its own field of the node.
 
 mod agreement;
 mod apps;
@@ -111,7 +111,7 @@ use timers::Timer;
 use views::Membership;
 use ways::Ways;
 
-/// Who a node is. Fixed for its life, but for the instance, which can only grow, and the tags.
+/// A node's identity. Only the tags and the instance can change, and the instance only increases.
 ///
 /// ```
 /// use muster_swim::{Identity, Instance, Name, Tags};
@@ -128,28 +128,28 @@ use ways::Ways;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Identity {
-    /// The cluster; traffic of another one is refused.
+    /// The cluster name. Traffic from other clusters is rejected.
     pub cluster: Name,
-    /// Unique in the cluster.
+    /// The member name, which is unique in the cluster.
     pub name: Name,
-    /// Where others reach it: never an unspecified address or port 0.
+    /// The advertised address. It must not be unspecified or have port 0.
     pub addr: SocketAddr,
-    /// Its life: microseconds of Unix time at its start.
+    /// The instance: the start time, in microseconds of Unix time.
     pub instance: Instance,
-    /// What it publishes from the start.
+    /// The initial tags.
     pub tags: Tags,
 }
 
-/// One member's protocol, sans-IO: no clock, socket, thread or randomness of its own.
+/// One member's protocol, sans-IO: it has no clock, socket, thread or randomness of its own.
 ///
-/// Four kinds of method only: getters, `handle_*` (network and time), commands (verbs), `poll_*`
-/// (outputs). **The draining rule:** after any `handle_*` or command call [`Node::poll_transmit`],
-/// [`Node::poll_action`] and [`Node::poll_event`] until each gives `None`, then re-arm the one
-/// timer from [`Node::poll_timeout`]. Debug builds assert it.
+/// There are four kinds of method: getters, `handle_*` (network and time), commands (verbs) and
+/// `poll_*` (outputs). **The draining rule:** after any `handle_*` method or command, call
+/// [`Node::poll_transmit`], [`Node::poll_action`] and [`Node::poll_event`] until each returns
+/// `None`, then re-arm the timer from [`Node::poll_timeout`]. Debug builds assert this.
 ///
-/// `now` must not run backwards; the node measures by it how late it is woken.
+/// `now` must be monotonic. The node also uses it to measure how late it is woken.
 ///
-/// In the examples of its methods `drain` stands for what a program does after each call:
+/// In the examples, `drain` stands for what a program does after each call:
 ///
 /// ```
 /// # use muster_swim::Node;
@@ -164,23 +164,23 @@ pub struct Node {
     config: Config,
     cluster: Name,
     cluster_id: ClusterId,
-    /// What this node says of itself; the table holds the same.
+    /// This node's own record. The table holds a copy.
     me: Record,
     lifecycle: Lifecycle,
     rng: Rng,
     timers: Timers<Timer>,
 
-    // The members, and who watches whom
+    // Membership and failure detection
     table: Table,
     records: Records,
     health: Health,
     probes: Probes,
     relays: Relays,
     expected: Expected,
-    /// From when on a silent member has this node probe ahead of its beat again.
+    /// The earliest time for the next early probe.
     next_early_probe: Time,
 
-    // What is passed on, and read from others
+    // Communication with other members
     news: News,
     streams: Streams,
     links: Links,
@@ -192,44 +192,44 @@ pub struct Node {
     seeds: Seeds,
     syncing: Syncing,
     rates: RateLimiter,
-    /// Lost members that were forgotten, and at which rank.
+    /// Tombstones of forgotten unreachable members, with their last rank.
     forgotten: HashMap<Name, Rank>,
 
-    // This node itself: its name, its apps, its end
+    // This node's own name, apps and shutdown
     parting: Parting,
     claim: Claim,
     ways: Ways,
-    /// Whether it waits for its name also when it never had it.
+    /// Whether to wait for the name even if this node never had it; see [`Node::insist`].
     should_ping_again: bool,
     namesake: Option<Namesake>,
     attachments: Attachments,
-    /// When others were last told something of this node that its goodbye must not overtake.
+    /// When this node last published a change that its leave message must not overtake.
     published: Option<Time>,
 
-    // What is agreed
+    // The agreed state
     replica: Replica,
-    /// Whether what the replica wants is being carried out.
+    /// Whether the replica's outputs are being executed.
     agrees: bool,
     membership: Membership,
 
-    // Keys and releases
+    // Keys and protocol versions
     seal: Crypto,
     keying: Keying,
     releases: Releases,
 
-    // This call
-    /// Room for the datagram that was just opened.
+    // The current call
+    /// A reusable buffer for the decrypted datagram.
     opened: Vec<u8>,
-    /// When it was last called: what is sent now was true then.
+    /// The time of the latest call.
     now: Time,
-    /// Number of the last ping sent, whatever for.
+    /// The sequence number of the last ping of any kind.
     last_seq: u32,
     #[cfg(feature = "sim")]
     prober: held::Prober,
 
-    // What follows from it
+    // Outputs
     transmits: VecDeque<Outgoing>,
-    /// Whether they wait for [`Timer::Handover`].
+    /// Whether datagrams are held back until [`Timer::Handover`].
     holds_datagrams: bool,
     actions: VecDeque<Action>,
     events: VecDeque<Event>,
@@ -237,8 +237,8 @@ pub struct Node {
 }
 
 impl Node {
-    /// A node that is a cluster of its own until it joins one. Refuses the first setting that is
-    /// out of its range ([`Config::check`] names all).
+    /// Creates a node, which is a cluster of one until it joins another. Fails with the first
+    /// setting that is out of range; [`Config::check`] lists all of them.
     ///
     /// ```
     /// use muster_swim::{Config, Identity, Instance, Memory, Name, NewError, Node};
@@ -251,7 +251,7 @@ impl Node {
     ///     instance: Instance(1),
     ///     tags: Tags::default(),
     /// };
-    /// // In a program the key and the seed are random.
+    /// // A real program uses a random key and seed.
     /// let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
     /// let node = Node::new(Config::lan(), identity, memory.clone(), 1, Time::ZERO)?;
     /// assert_eq!(node.config(), &Config::lan());
@@ -366,21 +366,22 @@ impl Node {
             let known = node.agree(|replica, cx| replica.restore(&memory, cx))?;
             node.try_remembered(known.into_iter(), now);
             node.on_new_view(now);
-            // What was stored may have condemned lives as new as this one: nobody knows of it yet.
+            // Stored verdicts may have forced a new instance. Nobody knows this node yet, so drop
+            // the events.
             node.events.clear();
             if memory.id() != VoterId::NEVER {
-                // Not before it was told of its seeds.
+                // This only schedules the search, so the caller can add seeds first.
                 node.agree(Replica::look_for_founders);
             }
         }
         Ok(node)
     }
 
-    /// Time has passed: does all that is due. Early, late and repeated calls are harmless. See the
-    /// example of [`Node::poll_timeout`].
+    /// Runs all expired timers. Early, late and repeated calls are harmless. See the example of
+    /// [`Node::poll_timeout`].
     pub fn handle_timeout(&mut self, now: Time) {
         self.enter(now);
-        // What fires may set new timers, but none for this very instant in a circle.
+        // A handler may set new timers, but never in an endless cycle for the same instant.
         loop {
             let own = self.timers.first().map(|(at, _)| at);
             let of_replica = self.replica.poll_timeout().map(|(at, _)| at);
@@ -424,7 +425,8 @@ impl Node {
         }
     }
 
-    /// Every `handle_*` and command begins here: the draining rule, and the measure of lateness.
+    /// The start of every `handle_*` method and command: checks the draining rule and measures
+    /// lateness.
     fn enter(&mut self, now: Time) {
         self.now = now;
         self.agree(|replica, cx| replica.notice_lapse(cx));
@@ -442,7 +444,7 @@ impl Node {
         }
     }
 
-    /// This node was not woken in time: what it failed to hear meanwhile speaks against nobody
+    /// This node was woken late, so answers that it missed must not count against other members
     /// (Lifeguard section IV-A; design: Watching).
     fn on_late(&mut self, late: Duration, now: Time) {
         self.stats.late += 1;
@@ -457,15 +459,15 @@ impl Node {
         self.replica.handle_lateness(late, now);
     }
 
-    /// Wake-ups that come later than this count as late: well above a busy host's scheduling,
-    /// well below the time in which an answer is due.
+    /// The delay beyond which a wake-up counts as late. It is well above the scheduling delay of a
+    /// busy host, and well below the probe timeout.
     fn late_limit(&self) -> Duration {
         self.config
             .probe_timeout_min
             .max(self.config.probe_timeout_max / 5)
     }
 
-    /// Something speaks against this node's own judgement.
+    /// Worsens the local health score.
     fn doubt_self(&mut self, by: u8) {
         if self.config.parts.local_health {
             self.health.worsen(by);
@@ -477,12 +479,12 @@ impl Node {
         self.last_seq
     }
 
-    /// Whether this node still speaks to others.
+    /// Whether this node still communicates with others.
     fn is_active(&self) -> bool {
         self.lifecycle.is_active()
     }
 
-    /// Asserts what must always hold. Slow: for the simulator and tests.
+    /// Asserts the invariants. This is slow, and meant for the simulator and tests.
     pub fn check_invariants(&self) {
         self.table.check_invariants();
         self.news.queue.check_invariants();
@@ -493,7 +495,7 @@ impl Node {
             .expect("the table holds this node");
         assert_eq!(
             *held.statement.record, self.me,
-            "the table says of this node what it says itself"
+            "the table holds this node's current record"
         );
         assert!(self.streams.len() <= limits::STREAMS);
         self.check_links();
@@ -509,8 +511,8 @@ impl Node {
             return;
         }
         if !self.is_active() {
-            assert_eq!(self.poll_timeout(), None, "its timers end with it");
-            assert_eq!(self.streams.len(), 0, "its streams end with it");
+            assert_eq!(self.poll_timeout(), None, "a stopped node has no timers");
+            assert_eq!(self.streams.len(), 0, "a stopped node has no streams");
             return;
         }
         self.probes.check_invariants(|seq| {
@@ -525,7 +527,7 @@ impl Node {
             let name = &member.statement.record.name;
             assert!(
                 self.timers.is_set(&Timer::Suspicion(name.clone())),
-                "the suspicion of {name} ends some time"
+                "the suspicion of {name} has a timer"
             );
         }
     }

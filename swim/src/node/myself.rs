@@ -1,4 +1,4 @@
-//! This node about itself: its tags, its refutations, and another one with its name.
+//! This node's own record: its tags, its refutations, and conflicts over its name.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::members::{Incarnation, Instance, NameHash, Rank, Statement, Status, T
 use crate::time::Time;
 use crate::wire::Message;
 
-/// A newer instance with our name, asked whether it is alive.
+/// A newer instance with this node's name, which is being pinged.
 #[derive(Clone, Debug)]
 pub(super) struct Namesake {
     addr: SocketAddr,
@@ -19,17 +19,19 @@ pub(super) struct Namesake {
     tries: u32,
 }
 
-/// Pings to a namesake before it counts as gone.
+/// The number of unanswered pings after which a namesake counts as gone.
 const NAMESAKE_TRIES: u32 = 3;
 
-/// A new life is up to so many microseconds after the one that it goes past.
+/// The largest random step, in microseconds, by which a new instance exceeds the one that it
+/// supersedes.
 const LIFE_STEP_US: usize = 1_000_000;
 
-/// The same where that is its own. It must not overtake a process that took its name meanwhile.
+/// The same limit when superseding this node's own instance. It is small, so as not to overtake a
+/// process that has taken the name in the meantime.
 const OWN_LIFE_STEP_US: usize = 1_000;
 
 impl Node {
-    /// Sets a tag. An error changes nothing.
+    /// Sets a tag. On error, nothing changes.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -68,15 +70,15 @@ impl Node {
         Ok(())
     }
 
-    /// Removes a tag; false when there was none. See the example of [`Node::set_tag`].
+    /// Removes a tag, and returns whether it existed. See the example of [`Node::set_tag`].
     pub fn remove_tag(&mut self, key: &str, now: Time) -> bool {
         let present = self.me.tags.value(key).is_some();
         self.set_tags(self.me.tags.without(key), now);
         present
     }
 
-    /// Replaces all tags. Changes nothing once the node is leaving: its last word stands. See the
-    /// example of [`Node::set_tag`].
+    /// Replaces all tags. Has no effect once the node is leaving. See the example of
+    /// [`Node::set_tag`].
     pub fn set_tags(&mut self, tags: Tags, now: Time) {
         self.enter(now);
         let stays = match self.lifecycle {
@@ -92,14 +94,14 @@ impl Node {
         self.tell(me, EventKind::Updated, now);
     }
 
-    /// Somebody says something about a member with our name.
+    /// Handles an update about a member with this node's name.
     pub(super) fn on_word_about_me(&mut self, rank: Rank, addr: Option<SocketAddr>, now: Time) {
         match self.lifecycle {
             Lifecycle::Joining | Lifecycle::Member => {}
             Lifecycle::Leaving | Lifecycle::Left | Lifecycle::Removed => return,
         }
         if rank.is_implausible(Some((self.me.instance, self.me.incarnation))) {
-            // Nobody who knows this member believes that, so nothing need be said against it.
+            // No member that knows this node accepts that, so it needs no refutation.
             self.stats.dropped.absurd += 1;
             return;
         }
@@ -109,10 +111,11 @@ impl Node {
         if rank.instance > self.me.instance {
             self.on_newer_namesake(rank, addr, now);
         } else if twin && !is_last {
-            // Two began at one instant, and the other's record outranks ours everywhere.
+            // Two processes started at the same instant, and the other's record outranks ours.
             self.begin_life_after(rank.instance, now);
         } else if twin && rank.incarnation >= self.me.incarnation {
-            // Nothing comes after this life: no clock got so far, and it is no other member's.
+            // This is the last possible instance. No clock reaches it, so it is not another
+            // member's.
             self.publish(rank.incarnation.next(), now);
         } else if rank.instance == self.me.instance {
             self.on_word_about_this_life(rank, now);
@@ -121,14 +124,14 @@ impl Node {
 
     fn on_word_about_this_life(&mut self, rank: Rank, now: Time) {
         match rank.status {
-            // This member did not say so: whoever does is mistaken, or lies.
+            // This node has not left, so the claim is mistaken or forged.
             Status::Left if rank.incarnation >= self.me.incarnation => {
                 self.stats.refutations += 1;
                 self.publish(rank.incarnation.next(), now);
             }
             Status::Suspect | Status::Unreachable if rank.incarnation >= self.me.incarnation => {
-                // SWIM section 4.2: only we may raise our incarnation; Lifeguard IV-A: having to
-                // refute speaks against our own health.
+                // Only a member itself may raise its incarnation (SWIM section 4.2). Having to
+                // refute worsens its local health (Lifeguard section IV-A).
                 self.stats.refutations += 1;
                 self.doubt_self(1);
                 self.publish(rank.incarnation.next(), now);
@@ -140,15 +143,15 @@ impl Node {
         }
     }
 
-    /// A newer instance of our name. When it has our address it is our own former life under a
-    /// clock that ran ahead: go past it. Otherwise ask it, also while joining: whether it was
-    /// started before us or after us, its answer says that it lives.
+    /// Handles a newer instance with this node's name. At this node's address, it is an earlier run
+    /// whose clock was ahead, and is superseded. Otherwise it is pinged, even while joining: an
+    /// answer proves that it is alive, whichever of the two started first.
     fn on_newer_namesake(&mut self, rank: Rank, addr: Option<SocketAddr>, now: Time) {
         if addr == Some(self.me.addr) {
             return self.begin_life_after(rank.instance, now);
         }
         if rank.status == Status::Left {
-            // While this life is a member no later one was: whoever says that it left lies.
+            // While this instance is a member, no later one can have been, so the claim is false.
             if !self
                 .replica
                 .succeeds_a_member(self.me.name.as_str(), self.me.instance)
@@ -157,7 +160,7 @@ impl Node {
             }
             return;
         }
-        // Without an address it cannot be asked; its record comes with the next pull.
+        // It cannot be pinged without an address. Its record arrives with the next pull.
         let Some(addr) = addr else { return };
         if self
             .namesake
@@ -206,7 +209,7 @@ impl Node {
         }
     }
 
-    /// The namesake is alive: the newer instance stays, and that is not us.
+    /// If this ack is from the namesake, gives up the name and returns true.
     pub(super) fn on_namesake_answer(&mut self, seq: u32, instance: Instance, now: Time) -> bool {
         let answers = |namesake: &Namesake| namesake.seq == seq && namesake.instance == instance;
         let Some(Namesake { addr, instance, .. }) = self.namesake.take_if(|known| answers(known))
@@ -217,7 +220,8 @@ impl Node {
         true
     }
 
-    /// Somebody else answers at the namesake's address: it is gone.
+    /// If this answer shows that the namesake is no longer at its address, supersedes it and
+    /// returns true.
     pub(super) fn on_namesake_gone(&mut self, seq: u32, now: Time) -> bool {
         let Some(namesake) = self.namesake.take_if(|known| known.seq == seq) else {
             return false;
@@ -227,8 +231,8 @@ impl Node {
         true
     }
 
-    /// Goes past an instance of our name that cannot be taken back. By a random step: two that go
-    /// past the same one at a time must not become the same instance.
+    /// Starts a new instance that supersedes `instance`. The step is random, so that two nodes that
+    /// supersede the same instance do not pick the same number.
     pub(super) fn begin_life_after(&mut self, instance: Instance, now: Time) {
         if instance.next() <= self.me.instance {
             return;
@@ -246,7 +250,7 @@ impl Node {
         self.tell(me, EventKind::Updated, now);
     }
 
-    /// Says that this node votes no more, unless nobody is to hear of it.
+    /// Publishes that this node can no longer vote, unless it is leaving or has stopped.
     pub(super) fn vote_no_more(&mut self, now: Time) {
         match self.lifecycle {
             Lifecycle::Joining | Lifecycle::Member => {
@@ -257,7 +261,7 @@ impl Node {
         }
     }
 
-    /// Says of ourselves what all must know before our goodbye takes its place.
+    /// Publishes a change that all members must receive before a leave message replaces it.
     pub(super) fn publish_urgently(&mut self, now: Time) {
         self.published = Some(now);
         self.publish(self.me.incarnation.next(), now);
@@ -265,18 +269,20 @@ impl Node {
         self.gossip_urgently(&name, now);
     }
 
-    /// When all know that, as a rule: a few hops, and a beat of gossip where one was missed.
+    /// When the last urgent change has probably reached everyone: after a few hops, and one more
+    /// gossip interval in case of loss.
     pub(super) fn known_at(&self) -> Option<Time> {
         let published = self.published;
         published.map(|at| at + 2 * self.config.gossip_interval)
     }
 
-    /// Says of ourselves what is now true. At the end of the counter a new life begins.
+    /// Publishes this node's current record. `None` means that the incarnations are exhausted, and
+    /// starts a new instance.
     pub(super) fn publish(&mut self, incarnation: Option<Incarnation>, now: Time) {
         let before = self.me();
         match incarnation {
             Some(incarnation) => self.me.incarnation = incarnation,
-            // At the end of both counters nothing newer can be said.
+            // Both counters are exhausted, so there is no newer version.
             None if self.me.instance.next() == self.me.instance => {}
             None => {
                 self.me.instance = self.me.instance.next();

@@ -1,4 +1,4 @@
-//! What a node wants done: datagrams, actions, events, one deadline.
+//! A node's outputs: datagrams, actions, events and one deadline.
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
@@ -15,7 +15,7 @@ use crate::time::Time;
 use crate::wire::encryption::Keyring;
 use crate::wire::{self, Header, Message, Update};
 
-/// Something the caller is to do.
+/// An operation that the caller must perform.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -53,21 +53,21 @@ use crate::wire::{self, Header, Message, Update};
 pub enum Action {
     /// Open a stream; answer with `handle_stream_connected` or `handle_stream_closed`.
     Connect {
-        /// Its number from now on.
+        /// The ID of the new stream.
         stream: StreamId,
-        /// Whereto.
+        /// The address to connect to.
         to: SocketAddr,
     },
-    /// Send these bytes after what was sent before.
+    /// Write bytes to a stream, in order.
     Send {
-        /// On which stream.
+        /// The stream.
         stream: StreamId,
-        /// What.
+        /// The bytes to write.
         bytes: Vec<u8>,
     },
-    /// Flush, close and forget a stream, also one that is still connecting.
+    /// Flush, close and forget a stream, even if it is still connecting.
     Close {
-        /// Which.
+        /// The stream.
         stream: StreamId,
     },
     /// Look up all addresses of a seed; answer with `handle_resolved`.
@@ -75,83 +75,83 @@ pub enum Action {
         /// `host:port`.
         seed: String,
     },
-    /// Make these changes to what is stored, all or none, durably, in the order of the tickets;
-    /// answer with `handle_saved`. Once one could not be saved, none after it may be: what is
-    /// stored would have a hole.
+    /// Apply these writes to storage atomically, durably and in ticket order; answer with
+    /// `handle_saved`. After a failed save, no later one may be applied, because that would leave a
+    /// gap.
     Save {
-        /// Its number.
+        /// The ticket for the answer.
         ticket: SaveTicket,
-        /// What.
+        /// The writes to apply.
         writes: Vec<Write>,
     },
-    /// Keep this ring of keys in place of the one before, durably; answer with `handle_keys_kept`.
+    /// Durably replace the stored keyring; answer with `handle_keys_kept`.
     KeepKeys {
-        /// Its number.
+        /// The ticket for the answer.
         ticket: KeyTicket,
-        /// What.
+        /// The keyring to store.
         ring: Keyring,
     },
-    /// A question was answered.
+    /// A request has completed.
     Answered {
-        /// Which.
+        /// The request's ticket.
         ticket: Ticket,
-        /// How.
+        /// Its result.
         answer: Answer,
     },
-    /// This node is done; nothing will come from it any more.
+    /// The node has stopped, and produces no further output.
     Stopped(Stop),
 }
 
-/// Why a node is done.
+/// Why a node stopped.
 ///
 /// ```
 /// use muster_swim::Stop;
 ///
-/// fn begins_anew(stop: &Stop) -> bool {
+/// fn needs_restart(stop: &Stop) -> bool {
 ///     matches!(stop, Stop::NameFree)
 /// }
-/// assert!(!begins_anew(&Stop::Left));
+/// assert!(!needs_restart(&Stop::Left));
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Stop {
-    /// It was told to leave, and did.
+    /// It left, as requested.
     Left,
-    /// A newer instance with its name is alive elsewhere.
+    /// Another live member has its name.
     NameTaken {
-        /// Where that listens.
+        /// That member's address.
         addr: SocketAddr,
-        /// Its life.
+        /// That member's instance.
         instance: Instance,
     },
-    /// It lost its name, and the member that had it answers no more or is still to be asked.
-    /// Whoever runs this node begins anew with what is stored, and has the new one
-    /// [insist](Node::insist).
+    /// It lost its name, and the new holder no longer answers or has yet to be checked. The caller
+    /// must create a new node from the stored state, and call [`Node::insist`] on it.
     NameFree,
 }
 
-/// When the node must be woken, and what for; see the example of [`Node::poll_timeout`].
+/// When the node must be woken, and why. See the example of [`Node::poll_timeout`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
-    /// When.
+    /// The time to call [`Node::handle_timeout`].
     pub at: Time,
-    /// A word for logs and traces.
+    /// A label for logs and traces.
     pub reason: &'static str,
 }
 
-/// A datagram that is encoded when the caller takes it, with what is then freshest.
+/// A queued datagram. It is encoded only when the caller takes it, so it carries the latest
+/// updates.
 #[derive(Clone, Debug)]
 pub(super) struct Outgoing {
-    /// Who is to read it. Sealed, nobody else can.
+    /// The intended receiver. With encryption, no other member can read it.
     pub(super) receiver: NameHash,
     pub(super) to: SocketAddr,
     pub(super) message: Message,
-    /// Said first: what its receiver must hear about itself.
+    /// An update that goes first, with its subject. Usually it is about the receiver.
     pub(super) first: Option<(Name, Vec<u8>)>,
 }
 
 impl Node {
-    /// The next datagram: clears `buffer`, fills it and gives the address it goes to. See the
-    /// example of [`Node::handle_datagram`].
+    /// Replaces the contents of `buffer` with the next datagram, and returns its destination. See
+    /// the example of [`Node::handle_datagram`].
     #[must_use]
     pub fn poll_transmit(&mut self, buffer: &mut Vec<u8>) -> Option<SocketAddr> {
         if self.holds_datagrams {
@@ -189,7 +189,7 @@ impl Node {
             }
             debug_assert!(
                 buffer.len() <= limits::PLAIN_DATAGRAM_BYTES,
-                "room is left for sealing"
+                "the datagram leaves room for encryption"
             );
             let from = self.me.name.as_str();
             self.seal.encrypt_datagram(from, outgoing.receiver, buffer);
@@ -199,7 +199,7 @@ impl Node {
         }
     }
 
-    /// What this node holds of a member, as bytes, without its record unless that is `whole`.
+    /// Encodes a statement as an update: the full record if `whole`, otherwise only a claim.
     pub(super) fn said(&self, statement: &Statement, whole: bool) -> Vec<u8> {
         let me = &self.me.name;
         let update = if whole {
@@ -212,19 +212,19 @@ impl Node {
         bytes
     }
 
-    /// The next thing the caller is to do; see the example of [`Action`].
+    /// The next action for the caller to perform. See the example of [`Action`].
     #[must_use]
     pub fn poll_action(&mut self) -> Option<Action> {
         pop(&mut self.actions)
     }
 
-    /// The next thing to tell the users; see the example of [`Event`].
+    /// The next event for local clients. See the example of [`Event`].
     #[must_use]
     pub fn poll_event(&mut self) -> Option<Event> {
         pop(&mut self.events)
     }
 
-    /// When `handle_timeout` must be called at the latest. `None` once the node is done.
+    /// The latest time at which to call `handle_timeout`. `None` once the node has stopped.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -248,8 +248,8 @@ impl Node {
     /// #     node.handle_timeout(now);
     /// #     drain(&mut node);
     /// # }
-    /// let deadline = node.poll_timeout().expect("it is not done");
-    /// // A program waits until then, or until something arrives.
+    /// let deadline = node.poll_timeout().expect("the node is running");
+    /// // A real program waits until the deadline, or until input arrives.
     /// node.handle_timeout(deadline.at);
     /// drain(&mut node);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -266,7 +266,7 @@ impl Node {
         Some(Deadline { at, reason })
     }
 
-    /// Queues a datagram; drops it, counted, when too many wait.
+    /// Queues a datagram, or drops and counts it if the queue is full.
     pub(super) fn send(&mut self, outgoing: Outgoing) {
         if self.transmits.len() >= limits::TRANSMITS {
             self.stats.dropped.busy += 1;
@@ -275,7 +275,7 @@ impl Node {
         self.transmits.push_back(outgoing);
     }
 
-    /// Queues a message without anything that must be said first, to a member and where that is.
+    /// Queues a message without a leading update.
     pub(super) fn send_plain(&mut self, (receiver, to): (NameHash, SocketAddr), message: Message) {
         self.send(Outgoing {
             receiver,
@@ -295,13 +295,13 @@ impl Node {
         });
     }
 
-    /// Ends all activity but what is already queued.
+    /// Stops the node. Outputs that are already queued are still delivered.
     pub(super) fn stop(&mut self, stop: Stop) {
         self.fall_silent();
         self.actions.push_back(Action::Stopped(stop));
     }
 
-    /// Ends all that it does with others.
+    /// Ends all communication with other members.
     pub(super) fn fall_silent(&mut self) {
         self.timers.clear();
         self.holds_datagrams = false;
@@ -313,7 +313,7 @@ impl Node {
         }
     }
 
-    /// Of a node that is done nothing more is to be waited for.
+    /// Sets a timer. An inactive node sets none, except to probe the holder of its name.
     pub(super) fn set_timer(&mut self, timer: Timer, at: Time) {
         let asks_holder = matches!(timer, Timer::Stream(_)) && self.lost_name();
         if self.is_active() || asks_holder {
@@ -322,7 +322,7 @@ impl Node {
     }
 }
 
-/// The next of a queue; an empty one gives back what a burst needed.
+/// Pops from a queue. An empty queue releases the memory that a burst needed.
 fn pop<T>(queue: &mut VecDeque<T>) -> Option<T> {
     let next = queue.pop_front();
     if next.is_none() && queue.capacity() > KEPT {
@@ -331,11 +331,11 @@ fn pop<T>(queue: &mut VecDeque<T>) -> Option<T> {
     next
 }
 
-/// An empty queue keeps the room for so many.
+/// The capacity that an empty queue may keep.
 const KEPT: usize = 16;
 
-/// What is passed on of a member: what it says of itself, or what is held of it. Of a suspicion,
-/// who confirmed it last and who was refused.
+/// The update to gossip about a member: its record if it is alive, otherwise a claim. A suspicion
+/// names the latest accuser, and the members whose probes were refused.
 fn word<'a>(me: &'a Name, member: &'a Member) -> Update<&'a Record, &'a Name> {
     let statement = &member.statement;
     let suspicion = member.suspicion.as_ref();
@@ -347,7 +347,7 @@ fn word<'a>(me: &'a Name, member: &'a Member) -> Update<&'a Record, &'a Name> {
     }
 }
 
-/// What is held of a member, without its record.
+/// A member's status as an update, without its record.
 fn claim<'a>(
     statement: &'a Statement,
     by: &'a Name,
@@ -364,8 +364,8 @@ fn claim<'a>(
     }
 }
 
-/// Appends an update. A record too long for a datagram is announced by a claim; whoever lacks it
-/// pulls it over a stream.
+/// Appends an update. A record that is too large for a datagram is announced by a claim, and
+/// members that lack it pull it over a stream.
 fn encode_fitting(update: &Update<&Record, &Name>, me: &Name, buffer: &mut Vec<u8>) {
     let before = buffer.len();
     wire::encode_update(update, buffer);

@@ -1,4 +1,4 @@
-//! Probing: whom to ping when, and what an unanswered ping leads to.
+//! Probing: which member to ping when, and what happens if it does not answer.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,18 +14,18 @@ use crate::members::{Instance, Name, NameHash, Status};
 use crate::time::Time;
 use crate::wire::{Message, Outlook, RelayTarget};
 
-/// How often a voter that hears no majority looks for the others. Nobody decides until they find
-/// each other, and there are few of them.
+/// How often a voter without a quorum looks for the other voters. The interval is short because
+/// nothing is decided until they meet, and there are few of them.
 const MISSES: Duration = Duration::from_secs(1);
 
-/// Of those that do not vote, as far as they know, so many look in that time.
+/// About this many non-voting members also look for the voters in each such interval.
 const SEEKERS: u32 = 8;
 
-/// How often a member is pinged whose host refuses.
+/// The interval between pings to a member whose host refuses them.
 const INSISTS: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Once a period: a random member.
+    /// Probes a random member, once per period.
     pub(super) fn on_tick(&mut self, now: Time) {
         self.agree(Replica::check_voter_presence);
         let mut interval = self.config.period;
@@ -42,12 +42,12 @@ impl Node {
         }
     }
 
-    /// Pings a member, unless a round for it runs.
+    /// Starts a probe round for a member, unless one is running.
     pub(super) fn probe(&mut self, target: &Name, purpose: Purpose, now: Time) {
         self.begin_round(target, purpose, None, now);
     }
 
-    /// Pings a member, on a ring or for another reason, unless a round for it runs.
+    /// Starts a probe round for a member, unless one is running. With `ring`, the ping is a beat.
     pub(super) fn begin_round(
         &mut self,
         target: &Name,
@@ -81,12 +81,12 @@ impl Node {
         self.set_timer(Timer::Round(seq), now + timeout);
     }
 
-    /// What is known of the way to a member.
+    /// The round-trip estimate for a member.
     pub(super) fn round_trip_of(&self, name: &Name) -> RoundTrip {
         self.table.round_trip_of(name.as_str(), &self.config)
     }
 
-    /// Sends a ping, telling the target first if it is suspected (Lifeguard's buddy system,
+    /// Sends a ping, which also notifies the target if it is suspected (Lifeguard's buddy system,
     /// section IV-C).
     pub(super) fn ping(&mut self, target: &Name, seq: u32) {
         let Some(member) = self.table.get(target.as_str()) else {
@@ -96,7 +96,7 @@ impl Node {
         self.ping_life(target, record.addr, record.instance, seq);
     }
 
-    /// Sends a ping to one life of a member.
+    /// Sends a ping to a specific instance.
     pub(super) fn ping_life(
         &mut self,
         target: &Name,
@@ -111,7 +111,7 @@ impl Node {
         self.send_to_life(target, to, instance, message);
     }
 
-    /// Sends a message to one life of a member, and first what it must hear of itself.
+    /// Sends a message to a specific instance, preceded by any update about it that it must know.
     pub(super) fn send_to_life(
         &mut self,
         target: &Name,
@@ -137,19 +137,20 @@ impl Node {
         let Some(round) = self.probes.get(seq) else {
             return;
         };
-        // A witness is waited for no longer than any round takes.
+        // Witness rounds are not extended: the coordinator waits no longer than a normal round.
         let watches = matches!(round.purpose, Purpose::Watch);
         if watches && round.stage != Stage::Direct && round.should_ping_again(now) {
             let (target, addr, instance) = (round.target.clone(), round.addr, round.instance);
             self.ping_life(&target, addr, instance, seq);
             return self.set_timer(Timer::Round(seq), now + INSISTS);
         }
-        // The host says itself that the process is gone; what could relays add?
+        // The host itself reports that the process is gone, so relays could add nothing.
         let refused = round.stream == StreamProbe::Refused && round.ended;
         match (round.purpose, round.stage) {
             (Purpose::Reconnect, _) => self.end_round(seq),
             (Purpose::Watch, Stage::Direct) if !refused => self.widen_round(seq, now),
-            // Somebody else may have refused the stream: datagrams go through, or are refused too.
+            // A firewall may have refused the stream. Datagrams then get through, or are refused
+            // too.
             (Purpose::Witness { .. }, Stage::Direct) => self.ping_as_witness_again(seq, now),
             (Purpose::Watch | Purpose::Witness { .. }, _) => {
                 self.on_round_failed(seq, None, now);
@@ -157,7 +158,8 @@ impl Node {
         }
     }
 
-    /// No ack in time: relays and a stream at once, in the same round.
+    /// The direct ping timed out. Continues the round with indirect probes and a stream probe in
+    /// parallel.
     pub(super) fn widen_round(&mut self, seq: u32, now: Time) {
         let Some(round) = self.probes.get(seq) else {
             return;
@@ -170,7 +172,7 @@ impl Node {
         let (addr, instance) = (record.addr, record.instance);
         let patience = self.round_trip_of(&target).patience(&self.config);
         let patience = self.health.stretch(patience);
-        // Who hears nobody hears no relay either.
+        // An isolated node would get no answer from relays either.
         let count = if self.is_isolated() {
             0
         } else {
@@ -201,7 +203,7 @@ impl Node {
         self.set_timer(Timer::Round(seq), now + patience);
     }
 
-    /// Opens the stream of a round, unless it has been tried.
+    /// Starts the stream probe of a round, unless it has been tried.
     pub(super) fn stream_beside(&mut self, seq: u32, now: Time) {
         let Some(round) = self.probes.get(seq) else {
             return;
@@ -222,10 +224,9 @@ impl Node {
         );
     }
 
-    /// The host at `at` says that nobody listens on that port (ICMP port unreachable, RFC 1122
-    /// section 3.2.2.1): whoever was pinged there is gone, or something between says so. A stream
-    /// is tried at once; when that is refused as well, and the process ended its links, the round
-    /// is over.
+    /// Handles an ICMP port unreachable error for `at` (RFC 1122 section 3.2.2.1). Either the
+    /// pinged process is gone, or a firewall is rejecting the traffic. A stream probe starts
+    /// immediately. If that is refused too, and the process's links were closed, the round fails.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -249,7 +250,7 @@ impl Node {
     /// #     node.handle_timeout(now);
     /// #     drain(&mut node);
     /// # }
-    /// // The program's socket gave "connection refused" for a datagram to this address.
+    /// // The program's socket returned "connection refused" for a datagram to this address.
     /// node.handle_refused("10.0.0.2:7946".parse()?, now);
     /// assert_eq!(node.stats().refusals, 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -283,11 +284,10 @@ impl Node {
         }
     }
 
-    /// A datagram to `at` did not leave this host, which has no way to addresses of that kind: it
-    /// has only IPv4, say. That tells nothing of whoever listens there.
+    /// Reports that a datagram to `at` could not be sent, because this host has no route to its
+    /// address family. This is no evidence against the member at that address.
     ///
-    /// The host of anna has only IPv4, and bert listens at an IPv6 address. Here `sent` drains a
-    /// node:
+    /// In this example, anna's host has only IPv4, bert listens on IPv6, and `sent` drains a node:
     ///
     /// ```
     /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -304,7 +304,7 @@ impl Node {
     /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
     /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
     /// # }
-    /// # /// Drains a node, and gives what it sends on its stream.
+    /// # /// Drains a node, and returns the bytes that it sends on its stream.
     /// # fn sent(node: &mut Node) -> Vec<u8> {
     /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
     /// #     while node.poll_event().is_some() {}
@@ -363,7 +363,7 @@ impl Node {
         self.relays.forget(at);
     }
 
-    /// The stream probe of a round got further.
+    /// Records the progress of a round's stream probe.
     pub(super) fn on_stream_probe(&mut self, seq: u32, got: StreamProbe, now: Time) {
         if got == StreamProbe::Refused
             && let Some(round) = self.probes.get(seq)
@@ -390,14 +390,14 @@ impl Node {
         if direct {
             self.on_answered(round.target.as_str(), now);
         }
-        // Of two pings of a witness the first counts: who was slow once is given more time.
+        // A witness measures from its first ping, so a member that was slow once gets more time.
         if direct && let Some(member) = self.table.get_mut(round.target.as_str()) {
             member.round_trip.sample(now.since(round.sent));
         }
     }
 
-    /// The target answered on the stream of the round. Where no datagram passes, the digest that
-    /// comes with it is the only news.
+    /// The target answered the stream probe. If datagrams are blocked, the digest in this answer is
+    /// the only way to notice changes.
     pub(super) fn on_stream_ack(&mut self, seq: u32, digest: u64, outlook: Outlook, now: Time) {
         let Some(round) = self.probes.end(seq) else {
             return;
@@ -410,7 +410,7 @@ impl Node {
         }
     }
 
-    /// A round ended without an answer. `silence` when it is known better than from the round.
+    /// A round ended without an answer. `silence`, if given, overrides the round's own result.
     pub(super) fn on_round_failed(&mut self, seq: u32, silence: Option<Silence>, now: Time) {
         let Some(round) = self.probes.end(seq) else {
             return;
@@ -432,8 +432,8 @@ impl Node {
         }
         self.stats.probes_failed += 1;
         self.listen_after(&round, silence_found, now);
-        // Lifeguard section IV-A: relays that did not even nack speak against ourselves. Who hears
-        // nobody did not ask any.
+        // Relays that did not even nack worsen the local health (Lifeguard section IV-A). An
+        // isolated node asked none, and counts all as silent.
         let silent = if self.is_isolated() {
             self.config.indirect_probes
         } else {
@@ -448,7 +448,7 @@ impl Node {
         self.accuse(&round.target, round.instance, silence_found, now);
     }
 
-    /// Ends a round that proves nothing.
+    /// Ends a round without a result.
     pub(super) fn end_round(&mut self, seq: u32) {
         self.probes.end(seq);
         self.clear_round(seq);
@@ -459,13 +459,13 @@ impl Node {
         self.close_stream_of_round(seq);
     }
 
-    /// Every other time the member that was lost last, which may have been started again.
+    /// Picks a lost member. Half of the time it is the most recent one, which may have restarted.
     fn random_lost(&mut self) -> Option<Name> {
         let last = self.config.parts.verdicts && self.rng.below(2) == 0;
         self.table.random_lost(last, &mut self.rng)
     }
 
-    /// At a constant low rate, for ever: one lost member and one seed (design: Healing).
+    /// Contacts one lost member and one seed, at a constant low rate and forever (design: Healing).
     pub(super) fn on_reconnect(&mut self, now: Time) {
         let missed = self.missed_voters(now);
         let interval = match missed {
@@ -491,8 +491,8 @@ impl Node {
         self.check_some_seed();
     }
 
-    /// The voters that do not answer this node, while it hears of no majority. They may be missed
-    /// later only: it looks again soon in any case.
+    /// The voters that do not answer, or `None` unless the quorum is lost. The list may be empty
+    /// because their failure is not detected yet; the caller checks again soon in any case.
     fn missed_voters(&self, now: Time) -> Option<Vec<Name>> {
         let cx = self.around(now);
         if self.replica.quorum(&cx) != Quorum::Lost {
@@ -503,8 +503,8 @@ impl Node {
         Some(missed.map(|voter| voter.name.clone()).collect())
     }
 
-    /// Who does not vote looks as well: the voters may have been started again and know nobody
-    /// else, and what they decided last may be that it votes.
+    /// The interval between searches for the voters. Non-voting members search too: restarted
+    /// voters may know no other member, and their last decision may have made this node a voter.
     fn pause_between_looks(&self) -> Duration {
         if self.replica.votes() {
             return MISSES;

@@ -1,5 +1,5 @@
-//! Passing on what was learned: pushed at once, then with what is sent anyhow (design:
-//! Dissemination).
+//! Gossip: an update is pushed immediately, then piggybacked on other datagrams
+//! (design: Dissemination).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -11,17 +11,17 @@ use crate::members::{MemberId, Name, NameHash, Record, Status};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Message};
 
-/// Up to so many updates ride to witnesses and back. Where more wait, none does.
+/// Witness requests and reports carry updates only while at most this many are queued.
 const WITH_WITNESSES: usize = 4;
 
-/// What is passed on, and how often.
+/// The gossip queue and its rate limits.
 #[derive(Debug)]
 pub(super) struct News {
     pub(super) queue: Queue,
     last_push: Time,
-    /// Pushes that do not wait for the beat of gossip.
+    /// Limits pushes that skip the gossip interval.
     hurries: Allowance,
-    /// Pushes of what is believed of others, where somebody decides.
+    /// Limits pushes of hints about other members while there is a coordinator.
     pub(super) beliefs: Allowance,
 }
 
@@ -36,7 +36,7 @@ impl Default for News {
     }
 }
 
-/// What may be done only so often in a time.
+/// A fixed-window rate limit.
 #[derive(Debug)]
 pub(super) struct Allowance {
     most: u32,
@@ -56,7 +56,7 @@ impl Allowance {
         }
     }
 
-    /// Whether it may be done once more.
+    /// Counts one use, and returns whether it is within the limit.
     pub(super) fn take(&mut self, now: Time) -> bool {
         if now.since(self.since) >= self.within {
             (self.since, self.count) = (now, 0);
@@ -67,14 +67,14 @@ impl Allowance {
 }
 
 impl Node {
-    /// Passes on what is held of a member.
+    /// Gossips a member's current state.
     pub(super) fn gossip_member(&mut self, name: &Name, now: Time) {
         if let Some(id) = self.table.id(name.as_str()) {
             self.gossip(id, self.urgency_of(id), now);
         }
     }
 
-    /// The same with what is sent anyway.
+    /// Gossips a member's current state by piggybacking only.
     pub(super) fn gossip_along(&mut self, name: &Name) {
         if let Some(id) = self.table.id(name.as_str()) {
             let sent = self.pushes().min(self.send_limit().saturating_sub(1));
@@ -82,7 +82,8 @@ impl Node {
         }
     }
 
-    /// The same, ahead of all that waits, and without waiting for the next beat.
+    /// Gossips a member's current state ahead of all other updates, without waiting for the gossip
+    /// interval.
     pub(super) fn gossip_urgently(&mut self, name: &Name, now: Time) {
         if let Some(id) = self.table.id(name.as_str()) {
             self.gossip(id, Urgency::First, now);
@@ -102,7 +103,8 @@ impl Node {
         if !self.timers.is_set(&Timer::Push) {
             let interval = self.config.gossip_interval;
             let at = if self.config.parts.eager {
-                // At once after a calm, otherwise in step: many changes share a datagram.
+                // Push immediately after an idle time, otherwise once per interval, to batch
+                // changes.
                 now.max(self.news.last_push + interval)
             } else {
                 now + self.rng.up_to(interval)
@@ -111,7 +113,7 @@ impl Node {
         }
     }
 
-    /// Pushes at once, as verdicts are. What changes too often goes with the beat all the same.
+    /// Pushes immediately, as for a verdict. Beyond the rate limit, the gossip interval applies.
     pub(super) fn hurry(&mut self, now: Time) {
         let waits = self.timers.due(&Timer::Push).is_some_and(|due| due > now);
         if waits && self.config.parts.eager && self.news.hurries.take(now) {
@@ -119,13 +121,13 @@ impl Node {
         }
     }
 
-    /// How often the eager push alone sends an update.
+    /// How many times the eager push alone sends an update.
     pub(super) fn pushes(&self) -> u32 {
         let targets = (self.config.rings + self.config.gossip_fanout) as u32;
         targets * self.config.parts.pushes
     }
 
-    /// How often an update is passed on.
+    /// How many times an update is sent in total.
     pub(super) fn send_limit(&self) -> u32 {
         let enough = self
             .config
@@ -139,9 +141,9 @@ impl Node {
         }
     }
 
-    /// Whether updates ride on a message. When many are gone, hundreds of reports meet at the
-    /// coordinator, and all would tell it the same. Of a few suspects a witness may know a
-    /// refutation first.
+    /// Whether updates are piggybacked on a message. After a mass failure, hundreds of reports
+    /// reach the coordinator, and all would carry the same updates. With few suspects, however, a
+    /// witness may be the first to know of a refutation.
     pub(super) fn carries_gossip(&self, message: &Message) -> bool {
         use CoordinatorMessage::{ProbeReport, ProbeRequest, Report, Reported};
         let Message::Coordinator(message) = message else {
@@ -153,15 +155,15 @@ impl Node {
         !matches!(message, Report { .. } | Reported { .. })
     }
 
-    /// Whether so many updates are more than can be passed on soon, as when a crowd joins. Then
-    /// newcomers are not passed on, and all else no more often than it is pushed: comparing tables
-    /// brings the rest, many to a stream, for less.
+    /// Whether there are too many updates to gossip soon, as in a mass join. New members are then
+    /// not gossiped, and other updates are only pushed. Table synchronization delivers the rest
+    /// more cheaply, many per stream.
     pub(super) fn is_crowded(&self, updates: usize) -> bool {
         updates >= CROWD && self.config.parts.push_pull.is_none()
     }
 
-    /// Eager push: who first hears of something passes it on at once to its successors, which
-    /// alone reach everybody, and to random members (design: Dissemination).
+    /// Eager push: sends new updates to the successors, which is enough to reach every member, and
+    /// to random members (design: Dissemination).
     pub(super) fn on_push(&mut self, now: Time) {
         if self.news.queue.fresher_than(self.pushes()) == 0 {
             return;
@@ -179,8 +181,7 @@ impl Node {
         }
     }
 
-    /// To whom news goes at once, and where they are: to the successors and so many others, at
-    /// random.
+    /// The targets of a push: the successors, and `fanout` other members at random.
     pub(super) fn push_targets(&mut self, fanout: usize) -> Vec<(NameHash, SocketAddr)> {
         let rings = self.table.rings();
         let successors = (0..rings.ring_count()).filter_map(|ring| rings.successor(ring).cloned());

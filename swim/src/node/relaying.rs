@@ -1,4 +1,4 @@
-//! Pings on behalf of others (SWIM section 3.1).
+//! Indirect probes on behalf of other members (SWIM section 3.1).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -38,8 +38,8 @@ impl Node {
             target: instance,
         };
         self.send_plain((target.name, target.addr), ping);
-        // Lifeguard section IV-A: a nack at 80 % of the time in which the asker waits.
-        // No asker waits longer than one in the worst health; a slot is not held for more.
+        // Send a nack after 80% of the requester's timeout (Lifeguard section IV-A). The timeout is
+        // capped at that of the worst local health, so that no request holds a slot longer.
         let longest = self.config.probe_timeout_max * 2 * (u32::from(limits::HEALTH) + 1);
         let patience = Duration::from_millis(target.patience_ms.into()).min(longest);
         self.set_timer(Timer::Relay(seq), now + patience * 4 / 5);
@@ -53,7 +53,7 @@ impl Node {
         if self.config.parts.local_health {
             self.send_plain(asker, Message::Nack { seq: asker_seq });
         }
-        // A late ack is still passed on.
+        // A late ack is still forwarded.
         self.set_timer(Timer::Relay(seq), now + self.config.probe_timeout_max);
     }
 }

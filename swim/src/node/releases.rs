@@ -1,9 +1,9 @@
-//! Which protocol the voters speak. During an upgrade some are of an earlier release: what they
-//! must understand is held back until all do.
+//! Tracks the protocol version of each voter. During an upgrade, new messages are held back until
+//! all voters support them.
 //!
-//! A member of the first release cannot be asked: it closes a stream on which it is. So does
-//! one that is just stopping, or is busy. That is why a closed stream counts only the second time,
-//! and is doubted again whenever it holds something back.
+//! The first release does not support the version query, and closes the stream. So does a member
+//! that is stopping or busy. A closed stream therefore counts only the second time, and the query
+//! is repeated whenever that result holds something back.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -18,10 +18,10 @@ use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::Frame;
 
-/// The protocol of the release that could not be asked for it.
+/// The protocol version of the release that does not support the query.
 const FIRST: u8 = 1;
 
-/// A voter, and the protocol that it speaks.
+/// A voter and its protocol version.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -52,30 +52,31 @@ const FIRST: u8 = 1;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Speaker {
-    /// Who.
+    /// The voter's name.
     pub name: Name,
-    /// `None`: it did not answer.
+    /// `None` if it has not answered.
     pub protocol: Option<u8>,
 }
 
-/// What is known of the voters.
+/// The known protocol versions, and the queries in progress.
 #[derive(Debug, Default)]
 pub(super) struct Releases {
-    /// In which life each spoke what: that does not change. `None`: it did not answer.
+    /// Each voter's instance and its version, which is fixed per instance. `None` if it did not
+    /// answer.
     known: BTreeMap<Name, (Instance, Option<u8>)>,
     asked: BTreeSet<StreamId>,
     waiting: Vec<Ticket>,
 }
 
 impl Releases {
-    /// Nobody is asked any more; gives who waits.
+    /// Aborts all queries, and returns the tickets that are waiting for an answer.
     pub(super) fn end(&mut self) -> Vec<Ticket> {
         self.asked.clear();
         std::mem::take(&mut self.waiting)
     }
 }
 
-/// The life that is asked.
+/// A version query to one instance.
 #[derive(Clone, Debug)]
 pub(super) struct Asked {
     name: Name,
@@ -83,21 +84,21 @@ pub(super) struct Asked {
     addr: SocketAddr,
     /// Whether it has closed such a stream before.
     closed_before: bool,
-    /// Whether the question was sent.
+    /// Whether the query was sent.
     pub(super) spoke: bool,
 }
 
-/// Which voters are asked.
+/// Which voters to query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Ask {
-    /// Those of whose present life nothing is known.
+    /// Those whose current instance has no known version.
     Unknown,
-    /// Also those that are taken for the first release.
+    /// Also those that are assumed to run the first release.
     Doubtful,
 }
 
 impl Node {
-    /// Which protocol each voter speaks, as far as that is known; see the example of [`Speaker`].
+    /// The protocol version of each voter, as far as it is known. See the example of [`Speaker`].
     pub fn speakers(&self) -> Vec<Speaker> {
         let voters = self.voter_names().into_iter();
         let speakers = voters.map(|name| {
@@ -112,7 +113,7 @@ impl Node {
         speakers.collect()
     }
 
-    /// Whether there is a voter that was never asked in its present life; see the example of
+    /// Whether the current instance of some voter has never been queried. See the example of
     /// [`Node::ask_protocols`].
     pub fn has_new_voters(&self) -> bool {
         self.voter_names().iter().any(|name| {
@@ -123,7 +124,7 @@ impl Node {
         })
     }
 
-    /// Asks each voter which protocol it speaks, once in its life. Answered by
+    /// Queries each voter's protocol version, once per instance. Answered by
     /// [`Action::Answered`](super::Action) with an [`Answer::Protocols`].
     ///
     /// ```
@@ -165,12 +166,12 @@ impl Node {
         ticket
     }
 
-    /// What somebody speaks, if it was asked.
+    /// A voter's protocol version, if it is known.
     pub(super) fn protocol_of(&self, name: &Name) -> Option<u8> {
         self.releases.known.get(name)?.1
     }
 
-    /// Asks voters what they speak, unless that is under way.
+    /// Queries the voters' protocol versions, unless queries are in progress.
     pub(super) fn ask_voters(&mut self, whom: Ask, now: Time) {
         if !self.releases.asked.is_empty() {
             return;
@@ -203,7 +204,7 @@ impl Node {
         }
     }
 
-    /// False when there is no room for a stream.
+    /// Opens the stream for a query. Returns false if no stream can be opened.
     fn ask_voter(&mut self, asked: Asked, now: Time) -> bool {
         let stream = self.open_stream(asked.addr, Purpose::Speaks(asked), now);
         self.releases.asked.extend(stream);
@@ -224,12 +225,12 @@ impl Node {
         }
     }
 
-    /// The newest protocol that this node speaks; see the example of [`Speaker`].
+    /// The newest protocol version that this node supports. See the example of [`Speaker`].
     pub fn protocol(&self) -> u8 {
         u8::try_from(self.config.protocol).unwrap_or(limits::PROTOCOL)
     }
 
-    /// A voter says what it speaks.
+    /// Records a voter's answer.
     pub(super) fn on_speaks(&mut self, asked: &Asked, protocol: u8) {
         let life = (asked.instance, Some(protocol));
         self.releases.known.insert(asked.name.clone(), life);
@@ -263,7 +264,7 @@ impl Node {
         }
     }
 
-    /// Answers all who wait, once nobody is asked any more.
+    /// Answers all waiting requests once no query is in progress.
     fn tell_protocols(&mut self) {
         if !self.releases.asked.is_empty() {
             return;

@@ -1,5 +1,5 @@
-//! What the users of a node see of its members, before and after what was agreed has changed: each
-//! difference is told once.
+//! Compares the visible state of members before and after a view change, and emits one event for
+//! each difference.
 
 use std::collections::VecDeque;
 
@@ -12,9 +12,9 @@ use crate::members::{Instance, Name};
 use crate::time::Time;
 
 impl Node {
-    /// Tells of those whose state is another one since `before` under the new roster, without a
-    /// turn of theirs: lives that were never members, verdicts of a history that was given up.
-    /// What was told begins at that place in the queue.
+    /// Emits events for members whose state has changed since `before` without a transition of
+    /// their own: instances that were never members, and verdicts of an abandoned history. `told`
+    /// is the index of the first event of this view change.
     pub(super) fn tell_rest(&mut self, before: Vec<VisibleState>, told: usize, now: Time) {
         let mut known = Known::new(told, self.events.len());
         for old in before {
@@ -60,13 +60,13 @@ impl Node {
     }
 }
 
-/// What was told in one stretch of the queue of events.
+/// The instances that already have an event in a range of the event queue.
 struct Known {
     from: usize,
     to: usize,
-    /// Most is asked for in the order in which it was told.
+    /// A cursor for the fast path, because most lookups follow the order of the events.
     next: usize,
-    /// All of it, once something was asked for out of order.
+    /// The full set, built on the first lookup that is out of order.
     all: Option<HashSet<(Name, Instance)>>,
 }
 
@@ -80,7 +80,7 @@ impl Known {
         }
     }
 
-    /// Whether this life is the one that was told of after the last one that was asked for.
+    /// Whether the event at the cursor is about this instance. If so, advances the cursor.
     fn is_next(&mut self, events: &VecDeque<Event>, name: &Name, instance: Instance) -> bool {
         let next = events.get(self.next).filter(|_| self.next < self.to);
         let is_it = next
@@ -89,8 +89,8 @@ impl Known {
         is_it
     }
 
-    /// Whether nothing was told of this life. From now on it counts as told: a cut may name a
-    /// member more than once.
+    /// Whether this instance has no event yet. It counts as having one from now on, because a cut
+    /// can name a member more than once.
     fn is_news(&mut self, events: &VecDeque<Event>, name: &Name, instance: Instance) -> bool {
         let all = self.all.get_or_insert_with(|| {
             let told = events.range(self.from..self.to);

@@ -1,4 +1,5 @@
-//! Streams: opened for a probe or a pull, accepted for either, closed when they make no progress.
+//! The node's streams: accepting them, dispatching their frames, and closing those that make no
+//! progress.
 
 mod opening;
 mod purpose;
@@ -34,7 +35,7 @@ struct Stream {
 #[derive(Debug, Default)]
 pub(super) struct Streams {
     open: BTreeMap<StreamId, Stream>,
-    /// Those from others that have shown nothing yet, oldest first.
+    /// Inbound streams that have not delivered a valid frame yet, oldest first.
     strangers: BTreeSet<StreamId>,
     last: u64,
     pub(super) messages: LongMessages,
@@ -55,7 +56,7 @@ impl Streams {
             id,
             Stream {
                 purpose,
-                // Until it is known how it is spoken on.
+                // Replaced when an outbound stream connects.
                 channel: Channel::called(),
                 reader: FrameReader::default(),
                 ends: None,
@@ -64,19 +65,19 @@ impl Streams {
         Some(id)
     }
 
-    /// Bytes of frames that have begun to arrive.
+    /// The buffered bytes of incomplete frames.
     #[cfg(test)]
     pub(super) fn held(&self) -> usize {
         let held = |open: &Stream| open.reader.held() + open.channel.held();
         self.open.values().map(held).sum()
     }
 
-    /// The key under which a stream is sealed.
+    /// The key that encrypts a stream.
     pub(super) fn key(&self, stream: StreamId) -> Option<KeyId> {
         self.open.get(&stream)?.channel.key()
     }
 
-    /// The addresses of a stream, if they were told.
+    /// The endpoints of a stream, if the caller has set them.
     pub(super) fn ends(&self, stream: StreamId) -> Option<Ends> {
         self.open.get(&stream)?.ends
     }
@@ -87,17 +88,15 @@ impl Streams {
         }
     }
 
-    /// What a stream is for.
     pub(super) fn purpose(&self, stream: StreamId) -> Option<&Purpose> {
         Some(&self.open.get(&stream)?.purpose)
     }
 
-    /// The same, to change it.
     pub(super) fn purpose_mut(&mut self, stream: StreamId) -> Option<&mut Purpose> {
         Some(&mut self.open.get_mut(&stream)?.purpose)
     }
 
-    /// How many are for something like that.
+    /// The number of streams whose purpose matches.
     pub(super) fn count(&self, is_it: impl Fn(&Purpose) -> bool) -> usize {
         self.open
             .values()
@@ -105,7 +104,7 @@ impl Streams {
             .count()
     }
 
-    /// Takes all out.
+    /// Removes all streams and returns their IDs.
     pub(super) fn drain(&mut self) -> Vec<StreamId> {
         self.strangers.clear();
         std::mem::take(&mut self.open).into_keys().collect()
@@ -113,8 +112,8 @@ impl Streams {
 }
 
 impl Node {
-    /// Somebody opened a stream to this node. `None` when there are too many: close it. See the
-    /// example of [`Node::handle_stream_connected`].
+    /// Registers an inbound stream. On `None`, the caller must close it: there are too many
+    /// streams, or the node has stopped. See the example of [`Node::handle_stream_connected`].
     pub fn handle_stream_accepted(&mut self, from: SocketAddr, now: Time) -> Option<StreamId> {
         self.enter(now);
         if !self.is_active() {
@@ -136,8 +135,8 @@ impl Node {
         Some(stream)
     }
 
-    /// Bytes of a stream, in order, cut anyhow; see the example of
-    /// [`Node::handle_stream_connected`].
+    /// Handles bytes from a stream. They must be in order, but may be split anywhere. See the
+    /// example of [`Node::handle_stream_connected`].
     pub fn handle_stream_data(&mut self, stream: StreamId, data: &[u8], now: Time) {
         self.enter(now);
         let Some(open) = self.streams.open.get_mut(&stream) else {
@@ -145,7 +144,7 @@ impl Node {
         };
         let taken = open.channel.take(&mut self.seal, data);
         open.reader.push(&taken.plain);
-        // Its frames are read where they stand; meanwhile nobody else needs the reader.
+        // Frames borrow from the reader, so it is moved out while they are handled.
         let mut reader = std::mem::take(&mut open.reader);
         let rosters = self.replica.rosters();
         self.keep_stream(stream, now);
@@ -181,7 +180,7 @@ impl Node {
         }
     }
 
-    /// Nothing more can be read on a stream.
+    /// Closes a stream that can no longer be decrypted.
     fn on_fault(&mut self, stream: StreamId, fault: Fault, now: Time) {
         match fault {
             Fault::Dropped(reason) => self.stats.dropped.count(reason),
@@ -190,7 +189,7 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// A stream is over, or never came about; see the example of [`StreamEnd`].
+    /// Reports that a stream has closed, or failed to connect. See the example of [`StreamEnd`].
     pub fn handle_stream_closed(&mut self, stream: StreamId, end: StreamEnd, now: Time) {
         self.enter(now);
         self.end_stream(stream, end, false, now);
@@ -242,7 +241,7 @@ impl Node {
             (Purpose::Holder { .. }, Frame::Refuse(_)) => {
                 self.end_stream(stream, StreamEnd::Closed, true, now);
             }
-            // Once on a stream: an answer may be as large as the table.
+            // Only once per stream, because the answer may be as large as the table.
             (
                 Purpose::Serve(serve),
                 Frame::Pull {
@@ -425,8 +424,8 @@ impl Node {
         }
     }
 
-    /// Opens a stream; `None` when there are too many, or this node is done: the word that ended it
-    /// may have been the first half of what a datagram says.
+    /// Opens a stream. Returns `None` if there are too many, or if this node has stopped, which an
+    /// earlier part of the current datagram may have caused.
     pub(super) fn open_stream(
         &mut self,
         to: SocketAddr,
@@ -455,7 +454,7 @@ impl Node {
         self.send_bytes(stream, [encode_frame(frame)]);
     }
 
-    /// Sends encoded frames. On a stream that cannot be spoken on yet nothing is said.
+    /// Sends encoded frames. They are dropped if the stream is not ready yet.
     pub(super) fn send_bytes(&mut self, stream: StreamId, frames: impl IntoIterator<Item = Wiped>) {
         let Some(open) = self.streams.open.get_mut(&stream) else {
             return;
@@ -466,8 +465,8 @@ impl Node {
         self.actions.extend(sends);
     }
 
-    /// A stream made progress: it may live on as long again. A link does anyhow, and a stranger has
-    /// its time.
+    /// Restarts a stream's idle timeout after progress. Links have no timeout, and an
+    /// unauthenticated peer keeps its original deadline.
     fn keep_stream(&mut self, stream: StreamId, now: Time) {
         let open = self.streams.open.get(&stream);
         let is_known = !self.streams.strangers.contains(&stream);
@@ -478,7 +477,7 @@ impl Node {
         }
     }
 
-    /// Takes a stream out and tells whoever used it. `close` when the caller still has it open.
+    /// Removes a stream and notifies its owner. With `close`, also asks the caller to close it.
     pub(super) fn end_stream(&mut self, stream: StreamId, end: StreamEnd, close: bool, now: Time) {
         let Some(open) = self.streams.open.remove(&stream) else {
             return;
@@ -489,7 +488,7 @@ impl Node {
         if close {
             self.actions.push_back(Action::Close { stream });
         }
-        // Of what this node ends itself nothing follows about the other side.
+        // A close by this node is no evidence about the peer.
         let end = if close && end == StreamEnd::Closed {
             StreamEnd::Reset
         } else {
@@ -499,7 +498,7 @@ impl Node {
             Purpose::Probe { seq } => match end {
                 StreamEnd::Refused => self.on_stream_probe(seq, StreamProbe::Refused, now),
                 StreamEnd::Failed => self.on_stream_probe(seq, StreamProbe::Failed, now),
-                // It was accepted; that the process never answered is for the round to find.
+                // The stream was accepted. The round's timeout detects the missing answer.
                 StreamEnd::Closed | StreamEnd::Reset => {}
             },
             Purpose::Pull(pull) => self.on_pull_over(stream, *pull, end, now),
@@ -518,7 +517,7 @@ impl Node {
         }
     }
 
-    /// The pull that runs on this stream.
+    /// The state of the pull on this stream, if it is one.
     pub(super) fn pull_on(&mut self, stream: StreamId) -> Option<&mut Pull> {
         match self.streams.purpose_mut(stream)? {
             Purpose::Pull(pull) => Some(pull),
@@ -536,7 +535,7 @@ impl Node {
         }
     }
 
-    /// The answer that runs on this stream.
+    /// The state of this inbound stream, if it is serving requests.
     pub(super) fn serve_on(&mut self, stream: StreamId) -> Option<&mut Serve> {
         match self.streams.purpose_mut(stream)? {
             Purpose::Serve(serve) => Some(serve),

@@ -1,5 +1,4 @@
-//! Suspicion: who is accused by whom, how it is confirmed, and how it ends (SWIM section 4.2,
-//! Lifeguard section IV-B).
+//! Suspicions: how they start, are confirmed and end (SWIM section 4.2, Lifeguard section IV-B).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +14,7 @@ use crate::time::Time;
 use crate::wire::Message;
 
 impl Node {
-    /// Our own round for a member failed.
+    /// Suspects and reports a member after this node's own probe round has failed.
     pub(super) fn accuse(
         &mut self,
         target: &Name,
@@ -53,13 +52,13 @@ impl Node {
             Status::Unreachable | Status::Left => return,
         }
         if self.config.parts.tell_suspects == Tell::Everything {
-            // Tell the suspect directly; its ack brings the refutation.
+            // Notify the suspect directly. Its ack carries the refutation.
             let seq = self.next_seq();
             self.ping(target, seq);
         }
     }
 
-    /// Another member says that it could not reach this one.
+    /// Handles another member's suspicion of `name`.
     pub(super) fn on_suspect_claim(
         &mut self,
         name: &Name,
@@ -68,7 +67,7 @@ impl Node {
         now: Time,
     ) {
         if self.replica.is_condemned(name.as_str(), rank.instance) {
-            // More than a suspicion is known of it.
+            // There is already a verdict on it.
             return;
         }
         let Some(status) = self.held_at(name, rank) else {
@@ -87,9 +86,10 @@ impl Node {
         }
     }
 
-    /// Another member holds this one for unreachable. When we thought it well until just now it
-    /// gets the shortest time to refute that, however many say so: a healed partition must not
-    /// bring down the other half. In an undivided cluster all have suspected it about as long.
+    /// Handles another member's claim that `name` is unreachable. If this node considered it alive
+    /// until now, it gets the minimum suspicion timeout to refute, however many members agree: a
+    /// healed partition must not bring down the other half. Without a partition, all members have
+    /// suspected it for about the same time.
     pub(super) fn on_unreachable_claim(
         &mut self,
         name: &Name,
@@ -120,8 +120,8 @@ impl Node {
         }
     }
 
-    /// The status held of a member if we hold it at just this version; `None` when the claim is
-    /// old.
+    /// A member's status, if the table has exactly this instance and incarnation. `None` if the
+    /// claim is outdated.
     fn held_at(&self, name: &Name, rank: Rank) -> Option<Status> {
         let held = &self.table.get(name.as_str())?.statement;
         let record = &held.record;
@@ -148,7 +148,9 @@ impl Node {
             return;
         };
         member.suspicion = Some(Box::new(suspicion));
-        let info = self.info_of(name.as_str()).expect("it was just changed");
+        let info = self
+            .info_of(name.as_str())
+            .expect("the member was just merged");
         self.set_timer(Timer::Suspicion(name.clone()), deadline);
         self.tell(
             info,
@@ -169,8 +171,8 @@ impl Node {
         self.look_past(name, now);
     }
 
-    /// Whether this node looks at once at whom another one suspects, as buddies do instead of at
-    /// their next turn. Where somebody decides, that one has them asked.
+    /// Whether to probe another member's suspect immediately. Its buddies do, unless there is a
+    /// coordinator, which asks them itself.
     fn corroborates(&self, suspect: &Name, now: Time) -> bool {
         self.is_buddy(suspect) && !self.is_decided_soon(now)
     }
@@ -189,8 +191,8 @@ impl Node {
         }
         let deadline = suspicion.deadline();
         self.set_timer(Timer::Suspicion(name.clone()), deadline);
-        // Lifeguard section IV-B: the first K confirmations are passed on as well. Where somebody
-        // decides, it does before they count.
+        // The first K confirmations are gossiped too (Lifeguard section IV-B). With a coordinator
+        // they are only piggybacked, because its verdict comes before they matter.
         if news_of_refusal {
             self.gossip_belief(name, now);
         } else if self.is_decided_soon(now) {
@@ -200,10 +202,10 @@ impl Node {
         }
     }
 
-    /// Passes on what is believed of a member: that it is suspected, and by whom, or not any more.
-    /// Where somebody decides, this is pushed as long as there is little of it. Of more, the
-    /// accused and whoever decides are told directly, and a verdict is pushed before what others
-    /// believe counts. True when it is pushed.
+    /// Gossips a hint about a member: a suspicion or its end. Returns whether it is pushed. With a
+    /// coordinator, pushes are rate-limited and the rest is piggybacked. That is enough, because
+    /// the suspect and the coordinator are notified directly, and the verdict is pushed before the
+    /// hints matter.
     pub(super) fn gossip_belief(&mut self, name: &Name, now: Time) -> bool {
         let pushed = !self.is_decided_soon(now) || self.news.beliefs.take(now);
         if pushed {
@@ -214,8 +216,8 @@ impl Node {
         pushed
     }
 
-    /// Where word of a suspicion of our own rides along: whoever watches the suspect looks past it
-    /// at once.
+    /// Sends this node's own suspicion, which was not pushed, to the suspect's buddies, so that
+    /// they immediately probe the members after it.
     fn tell_buddies(&mut self, suspect: &Name) {
         if self.is_isolated() {
             return;
@@ -233,8 +235,7 @@ impl Node {
         }
     }
 
-    /// Whether a verdict on a suspect is to be expected: the coordinator is there, and not long ago
-    /// it had its quorum.
+    /// Whether a verdict can be expected soon: the coordinator is alive, and recently had a quorum.
     pub(super) fn is_decided_soon(&self, now: Time) -> bool {
         let Some(decider) = self
             .replica
@@ -252,14 +253,14 @@ impl Node {
         }
     }
 
-    /// Nobody decides any more: what rode along is pushed.
+    /// Pushes all suspicions after the quorum is lost. They may only have been piggybacked so far.
     pub(super) fn push_suspects(&mut self, now: Time) {
         for name in self.suspects() {
             self.gossip_member(&name, now);
         }
     }
 
-    /// Somebody is heard again: what was found until then is found anew.
+    /// Probes the suspects again after an isolation, which invalidates the earlier results.
     pub(super) fn recheck_suspects(&mut self, now: Time) {
         for name in self.suspects() {
             let member = self.table.get(name.as_str());
@@ -278,7 +279,7 @@ impl Node {
             .collect()
     }
 
-    /// The host itself said to these that the process is gone.
+    /// Records the members whose probes the suspect's host has refused.
     fn refuse(&mut self, name: &Name, refused: &[Name], now: Time) {
         let Some(member) = self.table.get_mut(name.as_str()) else {
             return;
@@ -312,7 +313,7 @@ impl Node {
         })
     }
 
-    /// It did not refute in time.
+    /// The suspect did not refute in time.
     pub(super) fn on_suspicion_timeout(&mut self, name: &Name, now: Time) {
         let Some(member) = self.table.get(name.as_str()) else {
             return;
@@ -339,7 +340,7 @@ impl Node {
         );
     }
 
-    /// Time that this node lost does not count against those it suspects.
+    /// Extends all suspicions by the time that this node was stalled.
     pub(super) fn postpone_suspicions(&mut self, by: Duration) {
         for name in self.suspects() {
             let Some(member) = self.table.get_mut(name.as_str()) else {
@@ -354,8 +355,8 @@ impl Node {
         }
     }
 
-    /// Holds a condemned life for unreachable, and passes that on to no one: the view tells it to
-    /// all.
+    /// Marks an instance with a final verdict as unreachable. This is not gossiped, because the
+    /// view reaches every member.
     pub(super) fn bury(&mut self, name: &Name, now: Time) {
         let Some(id) = self.table.id(name.as_str()) else {
             return;

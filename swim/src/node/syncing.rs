@@ -1,8 +1,9 @@
-//! Comparing tables: who is behind pulls over a stream only what differs (design: Verdicts,
-//! Dissemination).
+//! Table synchronization: a member that is behind pulls only the differences, over a stream
+//! (design: Verdicts, Dissemination).
 //!
-//! The puller sends its record and the digests of its buckets; the other side answers with its own
-//! digests and its members in the buckets that differ; the puller returns what it knows better.
+//! The puller sends its record and the digests of its buckets. The peer answers with its own
+//! digests, and with its members in the buckets that differ. The puller then sends back the entries
+//! for which it has newer information.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -20,19 +21,19 @@ use crate::time::Time;
 use crate::wire::wiped::Wiped;
 use crate::wire::{Entry, Frame, Outlook, Refusal, encode_frame};
 
-/// When to pull.
+/// The state that decides when to pull.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Syncing {
-    /// Since when no equal digest was seen.
+    /// When the first differing digest since the last equal one arrived.
     differs_since: Option<Time>,
     last_pull: Option<Time>,
-    /// Who is ahead in the views and how its table was, until this node has caught up.
+    /// The digest of a member with a later view, to compare once this node has caught up.
     put_off: Option<PutOff>,
-    /// The one pull that is not for a seed.
+    /// The latest pull that is not for a seed, while it is running.
     stream: Option<StreamId>,
 }
 
-/// Tables that are compared at the same view.
+/// A comparison that is deferred until both tables are at the same view.
 #[derive(Clone, Copy, Debug)]
 struct PutOff {
     outlook: Outlook,
@@ -44,26 +45,26 @@ struct PutOff {
 #[derive(Debug)]
 pub(super) struct Pull {
     pub(super) addr: SocketAddr,
-    /// The seed it tries, if it does.
+    /// The seed, if this is an attempt to join.
     pub(super) seed: Option<String>,
-    /// Whether it begins with the question who has this node's name.
+    /// Whether it starts with the name check.
     pub(super) asks_name: bool,
-    /// Whether the other side let this one speak.
+    /// Whether the request was sent.
     pub(super) spoke: bool,
-    /// Whether it led back to this node.
+    /// Whether the peer turned out to be this node.
     led_back: bool,
-    /// Why the other side said no.
+    /// Why the pull was refused.
     pub(super) refused: Option<SeedError>,
     complete: bool,
     theirs: Vec<u64>,
-    /// How many entries came.
+    /// The number of entries received.
     entries: usize,
-    /// At which rank.
+    /// The rank of each entry received.
     received: HashMap<MemberId, Rank>,
 }
 
 impl Pull {
-    /// The digests of the other side's buckets, in its first frame only.
+    /// Stores the peer's bucket digests, which only its first frame carries.
     pub(super) fn on_buckets(&mut self, buckets: Vec<u64>) {
         if self.theirs.is_empty() {
             self.theirs = buckets;
@@ -71,10 +72,10 @@ impl Pull {
     }
 }
 
-/// An answer to somebody's pull.
+/// The state of an inbound stream, such as another member's pull.
 #[derive(Debug)]
 pub(super) struct Serve {
-    /// Whence it was opened.
+    /// The peer's address.
     from: IpAddr,
     puller: Option<Name>,
     told_name: bool,
@@ -91,17 +92,18 @@ impl Serve {
         }
     }
 
-    /// Whether it asked, so that it may return what it knows better.
+    /// Whether the peer has pulled, and so may send back its newer entries.
     pub(super) fn expects_state(&self) -> bool {
         self.puller.is_some()
     }
 
-    /// Whether it may still be told of the views: once, an answer may be a whole roster.
+    /// Whether the peer may still request views. It may do so once, because the answer can be a
+    /// whole roster.
     pub(super) fn may_tell_views(&self) -> bool {
         !self.expects_state() && !self.told_views
     }
 
-    /// Whether it may still be told who has its name: once, before all else.
+    /// Whether the peer may still check its name: once, and before it pulls.
     pub(super) fn may_tell_name(&self) -> bool {
         !self.expects_state() && !self.told_name
     }
@@ -116,10 +118,10 @@ impl Serve {
 }
 
 impl Node {
-    /// A digest arrived. A difference is repaired by gossip, as a rule; it is pulled when our own
-    /// table has been still for a while, or when it lasts for a quarter of a period. Who is ahead
-    /// in the views mostly differs by that alone: for half a period catching up goes first, which
-    /// costs a tenth.
+    /// Compares a received digest with the local one. Gossip usually repairs a difference, so this
+    /// pulls only if the local table has settled, or the difference has lasted a quarter of a
+    /// period. If the sender has a later view, that is usually the only difference. Catching up
+    /// costs a tenth of a pull, so it gets half a period first.
     pub(super) fn compare_digest(
         &mut self,
         theirs: u64,
@@ -150,8 +152,8 @@ impl Node {
         }
     }
 
-    /// Tables are to be compared when this node has caught up with that view. The first such
-    /// counts: whoever shows a view that it does not have puts off nothing else.
+    /// Defers a comparison until this node has reached that view. The lowest view wins, so a member
+    /// that advertises a nonexistent view cannot delay other comparisons.
     fn put_off(&mut self, outlook: Outlook, digest: u64, from: SocketAddr) {
         let (tag, view) = (self.replica.tag(), self.replica.view());
         let waits = |off: &PutOff| off.outlook.lineage == tag && off.outlook.view > view;
@@ -165,13 +167,13 @@ impl Node {
         }
     }
 
-    /// Whether whoever has this share may ask once more; counts it when not.
+    /// Applies the rate limit for `share`, and counts a rejection.
     fn may_ask(&mut self, share: RateKey, now: Time) -> bool {
         self.rates.allow(share, now, &mut self.stats)
     }
 
-    /// The view is another one: what was put off until then is compared. Whoever was cut off is
-    /// told of its removal first, and then that the others are there.
+    /// Runs the deferred comparison after a view change. A member that was cut off thus learns of
+    /// its removal first, and only then that the others are alive.
     pub(super) fn compare_put_off(&mut self, now: Time) {
         let (tag, view) = (self.replica.tag(), self.replica.view());
         let same = |off: &PutOff| off.outlook.lineage == tag && off.outlook.view == view;
@@ -186,8 +188,8 @@ impl Node {
         }
     }
 
-    /// Whoever shows our digest knows all that we would tell it, but suspicions. After
-    /// log2(members) such, what is left to send of an update that has been pushed is for nobody.
+    /// A member with the same digest already has every queued update, except suspicions. After
+    /// log2(members) such digests, an update that has been pushed needs no further sends.
     fn credit_gossip(&mut self) {
         let (times, limit) = (self.config.gossip_multiplier, self.send_limit());
         let pushed = self.pushes();
@@ -198,8 +200,8 @@ impl Node {
             .credit(times, pushed, limit, |id| !suspected(id));
     }
 
-    /// Pulls what differs from the member at `to`, unless a pull has just begun. One that hangs, on
-    /// a stalled process perhaps, holds up the others for half a period only.
+    /// Pulls the differences from the member at `to`, unless a pull began recently. A pull that
+    /// hangs, for example on a stalled process, delays the next for only half a period.
     pub(super) fn pull_news(&mut self, to: SocketAddr, now: Time) {
         let running = self.syncing.stream.is_some();
         let pause = if running {
@@ -229,7 +231,7 @@ impl Node {
         }
     }
 
-    /// Opens a stream to pull from `to`, on behalf of a seed or not.
+    /// Opens a stream to pull from `to`. `seed` is set for an attempt to join.
     pub(super) fn pull_from(
         &mut self,
         to: SocketAddr,
@@ -260,7 +262,7 @@ impl Node {
         }
     }
 
-    /// Somebody pulls from us, perhaps to join.
+    /// Serves a pull, which may be a request to join.
     pub(super) fn on_pull(
         &mut self,
         stream: StreamId,
@@ -273,7 +275,7 @@ impl Node {
             self.stats.dropped.cluster += 1;
             return self.send_frame(stream, &Frame::Refuse(Refusal::Cluster));
         }
-        // Whom nobody can watch would stay a member for ever.
+        // A member that nobody can probe would never be removed.
         if !self.can_send(record.addr) {
             self.send_frame(stream, &Frame::Refuse(Refusal::NoWay));
             return self.end_stream(stream, StreamEnd::Closed, true, now);
@@ -296,9 +298,10 @@ impl Node {
         if let Some(serve) = self.serve_on(stream) {
             serve.puller = Some(puller.clone());
         }
-        // Ours before we learn of the puller: both sides then compare what they had.
+        // Take the digests before adding the puller, so that both sides compare their earlier
+        // state.
         let ours = self.table.digest().fold(theirs.len());
-        // A goodbye is news only to those who have something in its bucket.
+        // A member that has left matters only to a peer that has entries in its bucket.
         let news = self
             .differing(&ours, theirs)
             .filter(|(_, member)| !has_left(member) || theirs[member.bucket(theirs.len())] != 0)
@@ -313,7 +316,7 @@ impl Node {
         self.learn_entries(&[puller_itself], &puller, now);
     }
 
-    /// What this node knows of one name.
+    /// The answer to a name check: the entries for that name and for the voters.
     pub(super) fn told_of(&self, name: &Name, now: Time) -> Vec<Wiped> {
         let roster = self.replica.roster().into_iter();
         let voters = roster.flat_map(|roster| &roster.head.voters.voters);
@@ -329,7 +332,7 @@ impl Node {
         )
     }
 
-    /// A pull led back to this node: the seed is another address of its own.
+    /// A pull reached this node itself, so the seed is another of its own addresses.
     pub(super) fn on_led_back(&mut self, stream: StreamId, now: Time) {
         if let Some(pull) = self.pull_on(stream) {
             pull.led_back = true;
@@ -337,19 +340,19 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// Whether whoever opened this stream may ask for views once more.
+    /// Applies the request rate limit to a catch-up request on this stream.
     pub(super) fn may_catch_up(&mut self, stream: StreamId, now: Time) -> bool {
         let from = self.serve_on(stream).map(|serve| serve.from);
         from.is_some_and(|from| self.may_ask(RateKey::Requests(from), now))
     }
 
-    /// Answers that there is no room, and waits for nothing more.
+    /// Refuses a request as `Full`, and closes the stream.
     pub(super) fn turn_away(&mut self, stream: StreamId, now: Time) {
         self.send_frame(stream, &Frame::Refuse(Refusal::Full));
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// What the other side of our pull has in the buckets that differ.
+    /// Handles the peer's entries from the buckets that differ.
     pub(super) fn on_pulled_state(
         &mut self,
         stream: StreamId,
@@ -364,11 +367,11 @@ impl Node {
         };
         pull.entries += entries.len();
         if is_own && last && pull.entries == 0 {
-            // Another member of this name would have another record.
+            // Another member with this name would have sent a different record.
             return self.on_led_back(stream, now);
         }
         if pull.entries > limits::MEMBERS {
-            // No table is so large: it would go on for ever.
+            // No table is this large, and the peer could keep sending forever.
             self.stats.dropped.too_long += 1;
             return self.end_stream(stream, StreamEnd::Closed, true, now);
         }
@@ -397,7 +400,8 @@ impl Node {
         }
     }
 
-    /// Learns members from another table and gives the numbers of those that are then known.
+    /// Merges entries from another table, and returns the ID of each member that is known
+    /// afterwards.
     fn learn_entries(
         &mut self,
         entries: &[Entry<RecordRef<'_>>],
@@ -415,7 +419,7 @@ impl Node {
         known
     }
 
-    /// Ends our pull by sending back what we know better.
+    /// Completes a pull by sending back the entries that are newer here.
     fn return_state(&mut self, stream: StreamId, now: Time) {
         let Some(pull) = self.pull_on(stream) else {
             return;
@@ -443,7 +447,7 @@ impl Node {
         self.end_stream(stream, StreamEnd::Closed, true, now);
     }
 
-    /// What the puller knows better.
+    /// Handles the newer entries that the puller sends back.
     pub(super) fn on_returned_state(
         &mut self,
         stream: StreamId,
@@ -460,7 +464,7 @@ impl Node {
         }
     }
 
-    /// Our pull is over, well or not.
+    /// Handles the end of a pull, successful or not.
     pub(super) fn on_pull_over(&mut self, stream: StreamId, pull: Pull, end: StreamEnd, now: Time) {
         if self.syncing.stream == Some(stream) {
             self.syncing.stream = None;
@@ -484,11 +488,11 @@ impl Node {
         self.on_seed_tried(&seed, outcome, now);
     }
 
-    /// The members in buckets whose digests differ. Suspicions are passed on as such, so that a
-    /// joiner counts them too.
+    /// The members in the buckets whose digests differ. Suspects keep their status, so that a
+    /// joining member suspects them too.
     fn differing(&self, ours: &[u64], theirs: &[u64]) -> impl Iterator<Item = (MemberId, &Member)> {
         let differs: Vec<bool> = ours.iter().zip(theirs).map(|(a, b)| a != b).collect();
-        // To a joiner all is new: then nobody's bucket matters.
+        // For a joining member all buckets differ, so the bucket lookup can be skipped.
         let all = !differs.contains(&false);
         self.table
             .with_ids()
@@ -506,7 +510,7 @@ impl From<Refusal> for SeedError {
     }
 }
 
-/// Members in frames that each keep their limit.
+/// Splits entries into frames that stay within the size limit.
 fn state_frames<'a>(
     from: &Name,
     buckets: Vec<u64>,
@@ -536,15 +540,15 @@ fn state_frames<'a>(
     frames
 }
 
-/// How long a table must have been still before a difference is more than gossip on its way, in
-/// gossip intervals.
+/// The number of gossip intervals without a table change after which a difference can no longer be
+/// gossip in transit.
 const SETTLING: u32 = 10;
 
 fn has_left(member: &Member) -> bool {
     member.statement.status == Status::Left
 }
 
-/// A member as it is told to others.
+/// A member as a table entry on the wire.
 fn entry(member: &Member, now: Time) -> Entry<&Record> {
     let lost_for = match member.statement.status {
         Status::Unreachable => member.lost_for(now),
@@ -557,7 +561,7 @@ fn entry(member: &Member, now: Time) -> Entry<&Record> {
     }
 }
 
-/// An upper bound of an entry's encoding.
+/// An upper bound on an entry's encoded size.
 fn longest(entry: &Entry<&Record>) -> usize {
     let tags = entry.record.tags.iter();
     let tags: usize = tags.map(|(key, value)| key.len() + value.len() + 4).sum();

@@ -1,4 +1,4 @@
-//! What a node tells of itself, its members and its neighbours.
+//! Getters for a node's own state, its members and its neighbours.
 
 use super::{Identity, Lifecycle, Node};
 use crate::config::Config;
@@ -23,7 +23,7 @@ use crate::stats::Stats;
 /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
 /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
 /// # }
-/// # /// Drains a node, and gives what it sends on its stream.
+/// # /// Drains a node, and returns the bytes that it sends on its stream.
 /// # fn sent(node: &mut Node) -> Vec<u8> {
 /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
 /// #     while node.poll_event().is_some() {}
@@ -58,7 +58,7 @@ use crate::stats::Stats;
 /// # let mut bert = member("bert", "10.0.0.2:7946")?;
 /// # meet(&mut anna, &mut bert, now)?;
 /// for ring in anna.rings() {
-///     // They are two: each is both neighbours of the other.
+///     // With two members, each is the other's successor and predecessor.
 ///     assert_eq!(ring.successor, anna.member("bert"));
 ///     assert_eq!(ring.predecessor, ring.successor);
 /// }
@@ -66,9 +66,9 @@ use crate::stats::Stats;
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RingPlace {
-    /// Who pings this node.
+    /// The member that pings this node.
     pub predecessor: Option<MemberInfo>,
-    /// Whom this node pings.
+    /// The member that this node pings.
     pub successor: Option<MemberInfo>,
 }
 
@@ -78,8 +78,8 @@ impl Node {
         &self.config
     }
 
-    /// Who this node is now: its instance and tags may have changed since it was made. See the
-    /// example of [`Node::new`].
+    /// This node's current identity. Its instance and tags may have changed since it was created.
+    /// See the example of [`Node::new`].
     pub fn identity(&self) -> Identity {
         Identity {
             cluster: self.cluster.clone(),
@@ -96,33 +96,33 @@ impl Node {
             .expect("the table always holds this node")
     }
 
-    /// All members that are remembered, this node included, in no particular order; see the example
-    /// of [`MemberInfo`].
+    /// All known members, including this node, in no particular order. See the example of
+    /// [`MemberInfo`].
     pub fn members(&self) -> impl Iterator<Item = MemberInfo> + '_ {
         let infos = self.table.iter().map(|member| self.table.info(member));
         infos.map(|info| self.describe(info))
     }
 
-    /// How many members are remembered, this node included; see the example of
+    /// The number of known members, including this node. See the example of
     /// [`CaseFile`](super::CaseFile).
     pub fn remembered(&self) -> usize {
         self.table.len()
     }
 
-    /// One member; see the example of [`MemberInfo`].
+    /// Looks up a member by name. See the example of [`MemberInfo`].
     pub fn member(&self, name: &str) -> Option<MemberInfo> {
         self.info_of(name)
     }
 
-    /// What this node holds of a member, without the copy that [`Node::member`] makes.
+    /// A member's record, without the copy that [`Node::member`] makes.
     #[cfg(feature = "sim")]
     pub(crate) fn record_of(&self, name: &str) -> Option<&crate::members::Record> {
         let member = self.table.get(name)?;
         Some(&member.statement.record)
     }
 
-    /// Who suspects a member, or did until that ended in `unreachable`, first accuser first, as far
-    /// as this node knows; see the example of [`CaseFile`](super::CaseFile).
+    /// The known accusers of a member that is suspected, or became `unreachable` through a
+    /// suspicion. The first accuser comes first. See the example of [`CaseFile`](super::CaseFile).
     pub fn accusers(&self, name: &str) -> Vec<Name> {
         let suspicion = self
             .table
@@ -131,8 +131,8 @@ impl Node {
         suspicion.map_or_else(Vec::new, |suspicion| suspicion.accusers().to_vec())
     }
 
-    /// How many members it holds for present, alive or suspect, this node included; see the example
-    /// of [`CaseFile`](super::CaseFile).
+    /// The number of members that are alive or suspected, including this node. See the example of
+    /// [`CaseFile`](super::CaseFile).
     pub fn present(&self) -> usize {
         self.table.present()
     }
@@ -149,8 +149,8 @@ impl Node {
             .collect()
     }
 
-    /// The local health score (Lifeguard section IV-A): 0 is fine, and
-    /// [`HEALTH`](crate::limits::HEALTH) is worst.
+    /// The local health score (Lifeguard section IV-A), from 0 (healthy) to
+    /// [`HEALTH`](crate::limits::HEALTH) (worst).
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -174,8 +174,8 @@ impl Node {
     /// #     node.handle_timeout(now);
     /// #     drain(&mut node);
     /// # }
-    /// let deadline = node.poll_timeout().expect("it is not done");
-    /// // The host was paused for a minute: what this node did not hear speaks against itself.
+    /// let deadline = node.poll_timeout().expect("the node is running");
+    /// // The host was paused for a minute: the late timer worsens the local health.
     /// node.handle_timeout(deadline.at + std::time::Duration::from_secs(60));
     /// assert_eq!(node.health(), 1);
     /// # Ok::<(), Box<dyn std::error::Error>>(())
@@ -184,7 +184,7 @@ impl Node {
         self.health.score()
     }
 
-    /// The digest of the table: equal for equal tables. See the example of
+    /// The digest of the member table. Equal tables have equal digests. See the example of
     /// [`Node::handle_stream_connected`].
     pub fn digest(&self) -> u64 {
         self.table.digest().total()
@@ -195,7 +195,7 @@ impl Node {
         &self.stats
     }
 
-    /// How far this node is in its life; see the example of [`Node::leave`].
+    /// This node's lifecycle state. See the example of [`Node::leave`].
     pub fn lifecycle(&self) -> Lifecycle {
         self.lifecycle
     }

@@ -1,4 +1,4 @@
-//! What a node's timers are for.
+//! A node's timers.
 
 use super::StreamId;
 use crate::members::Name;
@@ -10,13 +10,13 @@ pub(crate) enum Timer {
     Tick,
     /// The next beat on a ring.
     Beat(usize),
-    /// A beat that should have come is overdue.
+    /// An expected beat is overdue.
     Overdue,
-    /// A stage of a probe round.
+    /// A stage of a probe round times out.
     Round(u32),
-    /// A ping for somebody else.
+    /// An indirect probe for another member times out.
     Relay(u32),
-    /// A suspicion ends.
+    /// A suspicion times out.
     Suspicion(Name),
     /// The next push of fresh updates.
     Push,
@@ -24,32 +24,32 @@ pub(crate) enum Timer {
     PushPull,
     /// A stream made no progress.
     Stream(StreamId),
-    /// The next try of a seed.
+    /// The next attempt to join through a seed.
     Seed(String),
     /// More addresses of a seed are tried.
     SeedAddresses(String),
-    /// The next contact to a lost member or seed.
+    /// The next attempt to contact a lost member or a seed.
     Reconnect,
-    /// The next goodbye, or the end of waiting.
+    /// The next step of leaving, or its deadline.
     Leave,
-    /// The clients have had time to hear of the successor.
+    /// Local clients have had time to learn of the next coordinator.
     Handover,
-    /// The namesake has had its time to answer.
+    /// The next probe of another member with this node's name, or its timeout.
     Namesake,
-    /// A lost or departed member is forgotten.
+    /// A member that is unreachable or has left is forgotten.
     Forget(Name),
-    /// A key is forgotten.
+    /// A removed key expires.
     Keys,
-    /// A call is over, or a stream for calls is tried again.
+    /// A call times out, or a call stream is retried.
     Calls,
-    /// Something about ledgers is due.
+    /// The next deadline of the ledgers.
     Ledgers,
-    /// Something about locks is due.
+    /// The next deadline of the locks.
     Locks,
 }
 
 impl Timer {
-    /// A word for logs and traces.
+    /// A label for logs and traces.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Timer::Tick => "tick",

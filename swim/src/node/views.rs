@@ -1,4 +1,4 @@
-//! What a new view means for this node's members and its users.
+//! Applies a new view to the member table, and emits its events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,17 +18,17 @@ use crate::wire::{CoordinatorMessage, Message, Outlook};
 /// members for this long, so that its own clients hear of it before the successor acts.
 const HANDOVER_NOTICE: Duration = Duration::from_millis(20);
 
-/// What is known of this node's own membership.
+/// The state of this node's own membership.
 #[derive(Debug, Default)]
 pub(super) struct Membership {
-    /// The last life of this node that was a member, until its removal was told.
+    /// The last instance of this node that was admitted, until its removal has been reported.
     pub(super) member_as: Option<Instance>,
-    /// Whether a former life of this process was removed, until it is a member again.
+    /// Whether an earlier instance of this process was removed, and it has not been readmitted yet.
     pub(super) was_removed: bool,
 }
 
 impl Node {
-    /// A member as its users see it: what this node believes and what was agreed.
+    /// Adds the agreed state to this node's local information about a member.
     pub(super) fn describe(&self, mut info: MemberInfo) -> MemberInfo {
         let Some(roster) = self.replica.roster() else {
             return info;
@@ -43,18 +43,18 @@ impl Node {
         info
     }
 
-    /// A member of the table as its users see it.
+    /// A member of the table, including its agreed state.
     pub(super) fn info_of(&self, name: &str) -> Option<MemberInfo> {
         let member = self.table.get(name)?;
         Some(self.describe(self.table.info(member)))
     }
 
-    /// What this node tells others of what it knows of the views.
+    /// The summary of its agreed state that this node sends to others.
     pub(super) fn outlook(&self, now: Time) -> Outlook {
         self.replica.outlook(&self.around(now))
     }
 
-    /// A cut is the next view: tells what it means, and passes it on.
+    /// Emits the events for a cut that produced the next view, and pushes the cut to other members.
     pub(super) fn on_applied(&mut self, applied: Applied, now: Time) {
         let Applied {
             cut,
@@ -72,7 +72,7 @@ impl Node {
         let apps = self.app_stands(&before);
         let told = self.events.len();
         self.events.reserve(before.len());
-        // Turns come in the order of the changes.
+        // The transitions are in the same order as the changes.
         let mut subjects = cut.changes.iter().zip(subjects).peekable();
         for turn in turns.iter() {
             let is_other = |(change, _): &(&Change, _)| change.subject().0 != turn.name();
@@ -92,7 +92,7 @@ impl Node {
         }
     }
 
-    /// Another roster took the place of the one before.
+    /// Emits the events for a roster that has replaced the previous one.
     pub(super) fn on_adopted(&mut self, adopted: Adopted, now: Time) {
         let Adopted {
             recovered,
@@ -123,15 +123,15 @@ impl Node {
         }
     }
 
-    /// Something about a member changed here: a coordinator looks at it.
+    /// If this node is the coordinator, schedules a review of a member that has changed.
     pub(super) fn note_for_leader(&mut self, name: &Name) {
         self.agree(|replica, cx| replica.schedule_review(name, cx));
     }
 
-    /// There is a new view, however it came.
+    /// Runs after every view change, whether from a cut or from a roster.
     pub(super) fn on_new_view(&mut self, now: Time) {
         let lives = self.lifecycle.stays();
-        // A clock that was set back may have given this life a number that was condemned before.
+        // After the clock was set back, this instance number may already have a final verdict.
         let (name, replica) = (self.me.name.as_str(), &self.replica);
         if lives
             && replica.is_condemned(name, self.me.instance)
@@ -144,10 +144,11 @@ impl Node {
         self.compare_put_off(now);
     }
 
-    /// Somebody took the lead.
+    /// Emits `CoordinatorChanged` for a new coordinator.
     ///
-    /// Of a life whose record is still on its way that record will tell; that one led
-    /// whose life is over is news to nobody. Of its own lead a node tells when it decides.
+    /// If its record has not arrived yet, the event is emitted with the record. An instance that
+    /// has been replaced gets no event. For this node itself, the event is emitted once it can make
+    /// decisions.
     fn on_leader(&mut self, leader: &Leader, now: Time) {
         let info = self.info_of(leader.coordinator.as_str());
         let is_new = |info: &MemberInfo| info.instance == leader.instance && !info.is_self;
@@ -156,7 +157,7 @@ impl Node {
         }
     }
 
-    /// `known` is the number of its member, if that was looked up.
+    /// Handles one transition. `known` is the member's ID, if it was looked up.
     fn on_turn(
         &mut self,
         turn: &Transition,
@@ -208,7 +209,8 @@ impl Node {
         }
     }
 
-    /// A life is a member. If its record is still on its way, that will tell.
+    /// An instance was admitted. If its record has not arrived yet, the event is emitted with the
+    /// record.
     fn on_up(&mut self, name: &Name, instance: Instance, known: Option<MemberId>, now: Time) {
         if *name == self.me.name && instance == self.me.instance {
             self.membership.member_as = Some(instance);
@@ -230,10 +232,10 @@ impl Node {
         }
     }
 
-    /// A life is a member no more: `kind` tells why.
+    /// An instance was removed from the view. `kind` is the event to emit.
     fn on_gone(&mut self, name: &Name, instance: Instance, kind: EventKind, now: Time) {
         self.note_for_leader(name);
-        // First: what they asked it has no answer for that reason.
+        // Notify the ledgers first, so that they know why their calls to it fail.
         self.tell_ledgers(Some((name, instance)));
         self.end_calls_of(name, instance);
         if *name == self.me.name {
@@ -258,16 +260,16 @@ impl Node {
         }
     }
 
-    /// It was agreed that a life of this name is gone.
+    /// Handles a final verdict on an instance with this node's name.
     fn on_own_removal(&mut self, instance: Instance, now: Time) {
         let lives = self.lifecycle.stays();
-        // It may have gone past that life a moment before, whose removal is news all the same.
+        // This node may have just superseded that instance, but its removal is still reported.
         let was = self.membership.member_as == Some(instance);
         if !lives || instance != self.me.instance && !was {
             return;
         }
         self.membership.member_as = None;
-        // A whole roster may tell of a removal long after the view in which it fell.
+        // A full roster can report a removal long after the view that contained it.
         let roster = self.replica.roster();
         let fell = roster.and_then(|roster| roster.verdict(self.me.name.as_str(), instance));
         let view = fell.map_or(self.replica.view(), |(_, view)| view);
@@ -278,7 +280,7 @@ impl Node {
         let info = self.describe(info);
         self.tell(info, EventKind::SelfRemoved { cause }, now);
         if instance != self.me.instance || instance.next() == instance {
-            // It has begun a newer life already, or there is none at the end of the counter.
+            // A newer instance has already started, or the instance numbers are exhausted.
             return;
         }
         if !self.gives_name_up(now) {
@@ -287,9 +289,9 @@ impl Node {
         }
     }
 
-    /// Who first hears of a cut passes it on at once, to its successors, which alone reach
-    /// everybody, and to random members (design: Verdicts). One that does not fit is asked for by
-    /// whom the header shows that it is behind.
+    /// Pushes a new cut to the successors, which is enough to reach every member, and to random
+    /// members (design: Verdicts). If the cut is too large for a datagram, receivers see from the
+    /// header that they are behind, and request it.
     fn push_cut(&mut self, bytes: &[u8], signature: Signature) {
         let message = if bytes.len() <= limits::DATAGRAM_CUT_BYTES {
             CoordinatorMessage::Cut {

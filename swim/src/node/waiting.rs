@@ -1,4 +1,4 @@
-//! For whom a member waits that cannot go on alone.
+//! What a member is waiting for when it cannot make progress alone.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use crate::agreement::Quorum;
 use crate::members::Name;
 use crate::time::Time;
 
-/// For whom a member waits that cannot go on alone.
+/// What a member is waiting for when it cannot make progress alone.
 ///
 /// ```
 /// use muster_swim::{Awaited, Name};
@@ -20,20 +20,21 @@ use crate::time::Time;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Awaited {
-    /// For a cluster that runs, or for others to form one with.
+    /// A running cluster, or other members to form one with.
     Members {
-        /// How many more it takes to form one; `None` when this member forms none.
+        /// How many more members are needed to form a cluster. `None` if this member will not form
+        /// one.
         more: Option<usize>,
         /// Seeds that do not answer.
         silent: Vec<String>,
     },
-    /// For others that were given the same list of seeds: those that are here were not.
+    /// Members with the same seed list. The members found so far have a different one.
     SameSeeds,
-    /// To be told how many are to form a cluster: several hosts stand behind one of its seeds.
+    /// The `expect` setting, because one of the seeds resolves to several hosts.
     Expected,
-    /// For members that vote and are not there: without them nothing can be decided.
+    /// These unreachable voters, without which there is no quorum.
     Voters(Vec<Name>),
-    /// For its own name: the member there has it, and answers.
+    /// Its own name, which a live member at this address is using.
     Name(SocketAddr),
 }
 
@@ -81,7 +82,8 @@ impl fmt::Display for Awaited {
 }
 
 impl Node {
-    /// For whom this node waits; `None` while it can go on. Cheap while the quorum is held.
+    /// What this node is waiting for, or `None` if it can make progress. Cheap while there is a
+    /// quorum.
     ///
     /// ```
     /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -105,7 +107,7 @@ impl Node {
     /// #     node.handle_timeout(now);
     /// #     drain(&mut node);
     /// # }
-    /// assert_eq!(node.awaits(now), None, "alone it has all that it needs");
+    /// assert_eq!(node.awaits(now), None, "a cluster of one needs no other member");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn awaits(&self, now: Time) -> Option<Awaited> {

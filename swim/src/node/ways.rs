@@ -1,15 +1,15 @@
-//! To which kinds of address this node can send.
+//! The address families that this node can send to.
 
 use std::net::SocketAddr;
 
 use super::Node;
 
-/// IPv4 and IPv6, in this order.
+/// Each array is indexed by family: IPv4, then IPv6.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Ways {
-    /// Whether this host has a way to them now.
+    /// Whether this host currently has a route.
     host: [bool; 2],
-    /// Whether its socket can send to them at all.
+    /// Whether the socket supports the family.
     pub(super) socket: [bool; 2],
 }
 
@@ -23,10 +23,11 @@ impl Default for Ways {
 }
 
 impl Node {
-    /// Whether this host can send to IPv4 addresses, and to IPv6 ones; both until told otherwise.
-    /// Who has no way to a voter joins no cluster: it could neither be heard there nor watched.
+    /// Sets whether this host has a route to IPv4 and to IPv6 addresses. The default is both. A
+    /// node does not join a cluster if it has no route to a voter, because it could neither report
+    /// there nor be monitored.
     ///
-    /// Here `meet` has bert join anna, by a stream:
+    /// In this example, `meet` makes bert join anna over a stream:
     ///
     /// ```
     /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -43,7 +44,7 @@ impl Node {
     /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
     /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
     /// # }
-    /// # /// Drains a node, and gives what it sends on its stream.
+    /// # /// Drains a node, and returns the bytes that it sends on its stream.
     /// # fn sent(node: &mut Node) -> Vec<u8> {
     /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
     /// #     while node.poll_event().is_some() {}
@@ -78,7 +79,7 @@ impl Node {
     /// # let mut bert = member("bert", "[2001:db8::2]:7946")?;
     /// use muster_swim::SeedError;
     ///
-    /// // The host of bert has only IPv6, and anna listens at an IPv4 address: she is not asked.
+    /// // bert's host has only IPv6, and anna listens on IPv4, so no stream is opened.
     /// let seed = "anna.example:7946".to_owned();
     /// bert.set_ways(false, true);
     /// bert.join(&[seed.clone()], now)?;
@@ -87,7 +88,7 @@ impl Node {
     /// # sent(&mut bert);
     /// assert_eq!(bert.seeds()[0].last_error, Some(SeedError::NoWay));
     ///
-    /// // Now it has both, and the socket of anna can send to IPv4 addresses only.
+    /// // Now bert's host has both families, but anna's socket supports only IPv4.
     /// bert.set_ways(true, true);
     /// anna.set_socket(true, false);
     /// meet(&mut anna, &mut bert, now)?;
@@ -98,9 +99,9 @@ impl Node {
         self.ways.host = [ipv4, ipv6];
     }
 
-    /// To which kinds of address its socket can send at all, whatever addresses the host has now;
-    /// both until told otherwise. Members at others are refused: nobody here could watch them. See
-    /// the example of [`Node::set_ways`].
+    /// Sets the address families that the socket supports, regardless of the host's current routes.
+    /// The default is both. Members with other addresses are refused, because this node could not
+    /// probe them. See the example of [`Node::set_ways`].
     pub fn set_socket(&mut self, ipv4: bool, ipv6: bool) {
         self.ways.socket = [ipv4, ipv6];
     }
@@ -113,8 +114,8 @@ impl Node {
         to.ip().is_loopback() || self.ways.host[usize::from(to.is_ipv6())]
     }
 
-    /// Whether voters of a cluster that this node joins may be out of its reach. Another newcomer
-    /// may have let it in already: so it looks until it belongs to one.
+    /// Whether the routes to the voters still need checking. Another newcomer may already have
+    /// accepted this node, so the check continues until it belongs to a cluster.
     pub(super) fn looks_for_ways(&self) -> bool {
         self.ways.host != [true; 2] && self.replica.roster().is_none()
     }

@@ -1,5 +1,5 @@
-//! This node as a witness: the coordinator wants to know whether it reaches a member (design:
-//! Verdicts).
+//! Witness probes, with which the coordinator asks whether this node can reach a member
+//! (design: Verdicts).
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use crate::members::{Instance, Name, NameHash};
 use crate::time::Time;
 
 impl Node {
-    /// Probes a member at once, by itself, to tell `asker`; `None`: itself as the coordinator.
+    /// Probes a member immediately, without relays, and reports to `asker`. `None` means that this
+    /// node is the coordinator.
     pub(super) fn witness(
         &mut self,
         subject: &Name,
@@ -28,7 +29,7 @@ impl Node {
             .map(|record| record.addr)
             .or(addr);
         let Some(addr) = addr else {
-            // It cannot be reached by one who does not know where it is.
+            // Without an address, the member is unreachable from here.
             let finding = Finding::Unreached(Silence::CutOff);
             return self.report_probe(subject, instance, finding, asker);
         };
@@ -36,7 +37,8 @@ impl Node {
         let mut round = Round::new(subject, instance, addr, Purpose::Witness { asker }, now);
         round.ended = self.has_ended(subject, instance, now);
         if !self.probes.start(seq, round) {
-            // A round for the same asker runs, and will tell; or there are too many.
+            // A round for the same requester is running and will report, or there are too many
+            // rounds.
             return;
         }
         self.ping_life(subject, addr, instance, seq);
@@ -44,8 +46,8 @@ impl Node {
         self.set_timer(Timer::Round(seq), now + self.witness_patience(subject) / 4);
     }
 
-    /// A witness has no answer yet, and pings once more: where every fourth packet is lost, several
-    /// witnesses would often lose a single ping at once, and what they say decides.
+    /// Sends a witness's second ping. At 25% packet loss, several witnesses would often all lose a
+    /// single ping, and their reports decide the verdict.
     pub(super) fn ping_as_witness_again(&mut self, seq: u32, now: Time) {
         let Some(round) = self.probes.repeat(seq) else {
             return;
@@ -56,13 +58,13 @@ impl Node {
         self.set_timer(Timer::Round(seq), now + rest);
     }
 
-    /// How long a witness looks.
+    /// The timeout of a witness round.
     fn witness_patience(&self, subject: &Name) -> Duration {
         let patience = self.round_trip_of(subject).patience(&self.config);
         self.health.stretch(patience)
     }
 
-    /// A witness round is over.
+    /// Reports the result of a witness round.
     pub(super) fn report_probe(
         &mut self,
         subject: &Name,

@@ -1,17 +1,17 @@
-//! What is asked for when keys are changed.
+//! Requests to change the cluster's keys.
 
 use std::time::Duration;
 
 use crate::wire::encryption::{Key, KeyId};
 
-/// The number of a ring that is to be kept; never used twice by one node. See the example of
-/// [`Node::handle_keys_kept`](crate::Node::handle_keys_kept).
+/// Identifies a keyring that the caller must store. A node never reuses a ticket. See the example
+/// of [`Node::handle_keys_kept`](crate::Node::handle_keys_kept).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyTicket(pub u64);
 
-/// What is to be done to the keys of the cluster.
+/// A change to the cluster's keys.
 ///
-/// A new key takes the place of an old one in three changes, each once the one before is done:
+/// Rotating a key takes three changes, each after the previous one has completed:
 ///
 /// ```
 /// use muster_swim::{Key, KeyChange};
@@ -26,23 +26,24 @@ pub struct KeyTicket(pub u64);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyChange {
-    /// Nothing: only to see who has which. Members that are behind are told all the same.
+    /// Only list which member has which keys. Members that are behind still receive the keyring.
     Look,
-    /// All are to have this key as well. When it is here already, those are told that lack it.
+    /// Install a key on all members, for decryption only. If this member already has it, it is sent
+    /// to those that lack it.
     Add(Key),
-    /// All are to have this key, which is here already: those are told that lack it, also when
-    /// their rings were changed as often in another way.
+    /// Send a key that this member has to those that lack it, even if their keyrings have diverged
+    /// at the same generation.
     Spread(KeyId),
-    /// All are to seal with this key, which all must have. When this member does already, those
-    /// are told that do not.
+    /// Make all members encrypt with this key, which all must have. If this member already does,
+    /// the others are updated.
     Use(KeyId),
-    /// All are to forget this key, which nobody may seal with.
+    /// Remove a key from all members. No member may be encrypting with it.
     Remove {
-        /// Which.
+        /// The key to remove.
         id: KeyId,
-        /// How long it still opens: for members that are away now.
+        /// How long the key is still accepted, for members that are currently away.
         grace: Duration,
-        /// Also when somebody does not answer, or seals with it.
+        /// Remove it even if a member does not answer or still encrypts with it.
         force: bool,
     },
 }

@@ -1,4 +1,4 @@
-//! Others seal with a key that this node lacks.
+//! Requests the keyring when other members encrypt with a key that this node lacks.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,13 +10,13 @@ use crate::time::Time;
 /// How long this node waits after it asked a member for its keys.
 const AFTER_QUESTION: Duration = Duration::from_secs(10);
 
-/// How long it takes no notice of such datagrams after one that is of no member: to find out takes
-/// a look at all of them.
+/// How long such datagrams are ignored after one from a non-member, because the check scans the
+/// whole member table.
 const AFTER_STRANGER: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// A datagram came under a key that this node lacks. If it is of a member, a change of keys
-    /// reached that one and not this node: it is told which keys are here, and gives its own.
+    /// Handles a datagram with an unknown key. If it comes from a member, this node has missed a
+    /// key change. It offers its keyring to that member, which answers with its own.
     pub(in crate::node) fn on_unknown_key(&mut self, from: SocketAddr, now: Time) {
         if now < self.keying.patient_until || self.seal.keyring().is_none() {
             return;

@@ -1,28 +1,28 @@
-//! What came of a change of keys: who has which, or why nothing was changed.
+//! The result of a key change: which member has which keys, or why nothing was changed.
 
 use crate::members::Name;
 use crate::wire::encryption::{HeldKeys, KeyError, KeyId};
 
-/// A member, and the keys that it has.
+/// A member and its keys.
 ///
 /// ```
 /// use muster_swim::{HeldKeys, Key, KeyHolder, KeyId, Name, Plaintext};
 ///
-/// /// Whether a member answered and seals with this key.
-/// fn seals_with(holder: &KeyHolder, id: KeyId) -> bool {
+/// /// Whether a member answered and encrypts with this key.
+/// fn encrypts_with(holder: &KeyHolder, id: KeyId) -> bool {
 ///     holder.ids().is_some_and(|ids| ids.first() == Some(&id))
 /// }
 /// let (old, new) = (Key::new([1; 32]).id(), Key::new([2; 32]).id());
 /// let held = HeldKeys { generation: 2, ids: vec![old, new], plaintext: Plaintext::Refuse };
 /// let bert = KeyHolder { name: Name::new("bert")?, held: Some(held) };
-/// assert!(seals_with(&bert, old) && !seals_with(&bert, new));
+/// assert!(encrypts_with(&bert, old) && !encrypts_with(&bert, new));
 /// # Ok::<(), muster_swim::NameError>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyHolder {
-    /// Who.
+    /// The member's name.
     pub name: Name,
-    /// `None`: it did not answer, or could not open the question.
+    /// `None` if it did not answer, or could not decrypt the request.
     pub held: Option<HeldKeys>,
 }
 
@@ -33,7 +33,7 @@ impl KeyHolder {
     }
 }
 
-/// What came of a change, or of a look.
+/// The result of a [`KeyChange`](super::KeyChange).
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -72,13 +72,13 @@ impl KeyHolder {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeyReport {
-    /// Who has which now, in order of their names.
+    /// The current keys of each member, sorted by name.
     pub holders: Vec<KeyHolder>,
     /// Why nothing was changed.
     pub refused: Option<KeyRefusal>,
 }
 
-/// Why a change was not made, by anybody.
+/// Why a key change was refused. No member was changed.
 ///
 /// ```
 /// use muster_swim::{KeyRefusal, Name};
@@ -89,28 +89,28 @@ pub struct KeyReport {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyRefusal {
-    /// The ring of this member does not allow it.
+    /// The change is invalid for this member's keyring.
     #[error(transparent)]
     Key(#[from] KeyError),
     /// This member has no key.
     #[error("this member has no key to change: its traffic is not encrypted")]
     NoKeys,
-    /// Another change is under way here.
+    /// Another change is in progress on this member.
     #[error("another key change is in progress on this member: try again when it has finished")]
     Busy,
-    /// It could not be kept here.
+    /// This member could not store the new keyring.
     #[error(
         "the key file could not be written, so nothing was changed; see this agent's log for the \
          cause"
     )]
     NotKept,
-    /// These have not the key, or did not answer.
+    /// These members do not have the key, or did not answer.
     #[error(
         "these members do not have the key, or did not answer: {}. Nothing was changed; add the \
          key again, or wait until they answer", list(.0)
     )]
     Lacking(Vec<Name>),
-    /// These seal with the key, or did not answer.
+    /// These members still encrypt with the key, or did not answer.
     #[error(
         "these members still encrypt with the key, or did not answer: {}. Nothing was changed; \
          switch to another key first, wait until they answer, or force the removal", list(.0)

@@ -1,9 +1,9 @@
-//! Links, as their users see them.
+//! The public view of links.
 
 use crate::members::Name;
 use crate::time::Time;
 
-/// How far a link is that this node opens.
+/// The state of a link.
 ///
 /// ```
 /// use std::time::Duration;
@@ -22,18 +22,18 @@ use crate::time::Time;
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LinkState {
-    /// It is being opened.
+    /// The link is being opened.
     Opening,
-    /// It stands.
+    /// The link is established.
     Up,
-    /// It does not; it is tried again then.
+    /// The link is down and will be retried.
     Down {
-        /// When.
+        /// The time of the next attempt.
         again: Time,
     },
 }
 
-/// A link, as its users see it.
+/// A link to or from another member.
 ///
 /// ```
 /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
@@ -66,12 +66,12 @@ pub enum LinkState {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LinkInfo {
-    /// Who is at the other end.
+    /// The peer.
     pub name: Name,
-    /// Whether this node opens it.
+    /// Whether the link is outbound.
     pub ours: bool,
-    /// How far it is.
+    /// The link's state.
     pub state: LinkState,
-    /// Since when.
+    /// When it entered that state.
     pub since: Time,
 }

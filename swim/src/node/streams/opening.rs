@@ -1,4 +1,4 @@
-//! Streams that this node asked for: opened, sealed if all is, and then used for what they are for.
+//! Outbound streams: the handshake, if encryption is on, and the first frame for each purpose.
 
 use super::super::outputs::Action;
 use super::super::{Node, Timer};
@@ -11,9 +11,10 @@ use crate::wire::encryption::Channel;
 use crate::wire::{Frame, encode_frame};
 
 impl Node {
-    /// A stream that this node asked for is open.
+    /// Reports that the stream of an [`Action::Connect`] is connected.
     ///
-    /// Here bert joins anna. `sent` drains a node, and gives what it sends on the stream:
+    /// In this example, bert joins anna. `sent` drains a node, and returns the bytes that it sends
+    /// on the stream:
     ///
     /// ```
     /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
@@ -30,7 +31,7 @@ impl Node {
     /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
     /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
     /// # }
-    /// # /// Drains a node, and gives what it sends on its stream.
+    /// # /// Drains a node, and returns the bytes that it sends on its stream.
     /// # fn sent(node: &mut Node) -> Vec<u8> {
     /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
     /// #     while node.poll_event().is_some() {}
@@ -53,7 +54,7 @@ impl Node {
     /// let Some(Action::Connect { stream, to }) = bert.poll_action() else { panic!() };
     /// assert_eq!(to, anna.me().addr);
     /// sent(&mut bert);
-    /// // At the other end the stream has another number.
+    /// // Each side has its own ID for the stream.
     /// let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("there is room");
     /// sent(&mut anna);
     /// bert.handle_stream_connected(stream, now);
@@ -78,7 +79,7 @@ impl Node {
         open.channel = channel;
         let is_open = open.channel.is_open();
         if let Purpose::Probe { seq } = open.purpose {
-            // The kernel accepts it, whatever the process does.
+            // The kernel accepts a connection even if the process is stalled.
             self.on_stream_probe(seq, StreamProbe::Accepted, now);
         }
         if is_open {
@@ -91,7 +92,7 @@ impl Node {
         self.keep_stream(stream, now);
     }
 
-    /// A stream that this node asked for can be spoken on: that is done which it is for.
+    /// Sends the first frame on an outbound stream that is ready.
     pub(super) fn on_stream_open(&mut self, stream: StreamId, now: Time) {
         let Some(open) = self.streams.open.get(&stream) else {
             return;
@@ -127,7 +128,7 @@ impl Node {
             }
             Purpose::Consensus(frame) => {
                 let frame = frame.clone();
-                // The reader closes the stream when it has it.
+                // The receiver closes the stream once it has the message.
                 self.send_bytes(stream, [frame]);
             }
             Purpose::Link { to } => {
@@ -153,7 +154,7 @@ impl Node {
         self.keep_stream(stream, now);
     }
 
-    /// Closes the stream of a round that is over.
+    /// Closes the stream of a finished probe round.
     pub(in crate::node) fn close_stream_of_round(&mut self, round: u32) {
         let of_round = |stream: &Stream| match stream.purpose {
             Purpose::Probe { seq } => seq == round,

@@ -1,4 +1,4 @@
-//! What a stream is for, and how long it may take.
+//! The purposes of streams, and their timeouts.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,48 +14,40 @@ use crate::wire::wiped::Wiped;
 /// What a stream is for.
 #[derive(Debug)]
 pub(in crate::node) enum Purpose {
-    /// To see whether a member answers on a stream.
+    /// A stream probe.
     Probe {
-        /// The round.
+        /// The round's sequence number.
         seq: u32,
     },
-    /// To compare tables.
+    /// A synchronization of member tables.
     Pull(Box<Pull>),
-    /// To catch up with the agreed views.
+    /// A request for missed views.
     Catch(Box<RosterParts>),
-    /// To send one message of the consensus, encoded.
+    /// The delivery of one encoded consensus message.
     Consensus(Wiped),
-    /// A link that this node opens ([`links`](crate::node::links)).
-    Link {
-        /// To whom.
-        to: Name,
-    },
-    /// A link that somebody else opened.
-    Linked {
-        /// Who.
-        by: Name,
-    },
-    /// To see whether the member that has this node's name answers.
+    /// An outbound link ([`links`](crate::node::links)).
+    Link { to: Name },
+    /// An inbound link.
+    Linked { by: Name },
+    /// A probe of the member that holds this node's name.
     Holder {
-        /// Where it listens.
         addr: SocketAddr,
-        /// Its life.
         instance: Instance,
     },
-    /// To tell a member of our keys, and hear which it has.
+    /// An offer of this node's keyring, which the peer answers with its key IDs.
     Keys(Offer),
-    /// To hear which protocol a voter speaks.
+    /// A query of a voter's protocol version.
     Speaks(Asked),
-    /// To call a member.
+    /// Outbound calls.
     Calls,
-    /// Somebody else calls this one.
+    /// Inbound calls.
     Called,
-    /// Somebody else opened it.
+    /// Any other inbound stream, including one that has sent no frame yet.
     Serve(Serve),
 }
 
 impl Purpose {
-    /// How long it may take without a byte.
+    /// The idle timeout.
     pub(super) fn patience(&self) -> Duration {
         match self {
             Purpose::Keys(_) => limits::KEY_PATIENCE,
@@ -72,7 +64,7 @@ impl Purpose {
         }
     }
 
-    /// Whether it stands for ever without a word.
+    /// Whether the stream may stay idle indefinitely.
     pub(super) fn is_link(&self) -> bool {
         match self {
             Purpose::Link { .. } | Purpose::Linked { .. } | Purpose::Calls | Purpose::Called => {
