@@ -1,4 +1,4 @@
-//! Which address the others are told.
+//! Chooses the address that the agent advertises to other members.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -9,38 +9,40 @@ use smol::LocalExecutor;
 use super::sockets::plain;
 use crate::settings::Advertise;
 
-/// How long the first attempt to choose is away from the second.
+/// The delay before the first retry. It doubles with each attempt.
 const FIRST_REST: Duration = Duration::from_secs(1);
 
-/// The most that attempts are away from each other.
+/// The longest delay between attempts.
 const LONGEST_REST: Duration = Duration::from_secs(30);
 
-/// Why no address can be told.
+/// Why the agent has no address to advertise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AdvertiseError {
-    /// Bound to every address of the host, and there is no seed to look for a route to.
+    /// The bind address is a wildcard, the host has no usable address, and there are no seeds.
     #[error(
         "cannot determine the address to advertise when bound to {0}: set it with --advertise, or \
          bind to a specific address with --bind"
     )]
     NoSeed(SocketAddr),
-    /// Bound to every address of the host, which has none but loopback, and no seed shows one.
+    /// The bind address is a wildcard, and there is no route to any seed.
     #[error(
         "cannot determine the address to advertise when bound to {bind}, because there is no route \
          to any seed ({}): set it with --advertise", .tried.join("; ")
     )]
     NoRoute {
-        /// Where the agent listens.
+        /// The bind address.
         bind: SocketAddr,
-        /// What each seed met.
+        /// The error for each seed.
         tried: Vec<String>,
     },
 }
 
-/// The address to tell others: `advertise`, else `bound` itself when it is one address, else the
-/// one on the route to the first seed that has one, else what `own` gives of the host's addresses.
-/// `resolve` gives a seed's addresses, `route` the local address of a route. A seed shows the
-/// better address, and its name may come to resolve soon: `waited` tells when that had its time.
+/// Returns the first of: `advertise`; `bound`, unless it is a wildcard; the source address of the
+/// route to the first routable seed; the host address that `own` picks.
+///
+/// `resolve` looks up a seed, and `route` returns the source address for a destination. A route to
+/// a seed is better evidence, and the seed's name may resolve soon, so failed seeds fall back to
+/// `own` only once `waited` returns true.
 pub(super) async fn choose(
     advertise: Option<Advertise>,
     bound: SocketAddr,
@@ -65,15 +67,15 @@ pub(super) async fn choose(
     let mut tried = Vec::new();
     for (seed, found) in seeds.iter().zip(routes) {
         match found {
-            // Better ones may follow.
+            // A later seed may give an address that is not loopback.
             Ok(ip) if ip.is_loopback() => loopback = loopback.or(Some((seed, ip))),
             Ok(ip) => return Ok(SocketAddr::new(ip, bound.port())),
             Err(error) => tried.push(format!("{seed}: {error}")),
         }
     }
     if let Some((seed, ip)) = loopback {
-        // With its own port it is this agent, under the host's name: many hosts keep that as
-        // 127.0.1.1, and others know the host by another address.
+        // A loopback seed with our port is this agent under its host name. Many hosts resolve that
+        // name to 127.0.1.1, while other hosts know it by a different address.
         let is_self = seed.ends_with(&format!(":{}", bound.port()));
         let ip = own(bound).filter(|_| is_self).unwrap_or(ip);
         return Ok(SocketAddr::new(ip, bound.port()));
@@ -83,14 +85,14 @@ pub(super) async fn choose(
     own.map(|ip| taken(ip, bound, &error)).ok_or(error)
 }
 
-/// An address of this host, of which nothing shows that others reach it.
+/// Falls back to a host address, with a warning: other members may be unable to reach it.
 fn taken(ip: IpAddr, bound: SocketAddr, why: &AdvertiseError) -> SocketAddr {
     let addr = SocketAddr::new(ip, bound.port());
     tracing::warn!(%addr, %why, "address-of-host-taken");
     addr
 }
 
-/// Looks all seeds up side by side: one whose name server is silent holds up no other.
+/// Resolves all seeds concurrently, so that one slow lookup does not delay the others.
 async fn find_routes<'a>(
     bound: SocketAddr,
     seeds: &'a [String],
@@ -110,8 +112,8 @@ async fn find_routes<'a>(
     executor.run(all).await
 }
 
-/// Of the addresses of this host the one that others reach most probably: the first that is more
-/// than loopback or link-local, IPv4 before IPv6.
+/// Picks the host address that other members can most likely reach: the first that is neither
+/// loopback nor link-local, preferring IPv4.
 pub(super) fn best_of(bound: SocketAddr, own: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
     let is_reached = |ip: &IpAddr| match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local() && !ip.is_unspecified(),
@@ -120,12 +122,12 @@ pub(super) fn best_of(bound: SocketAddr, own: impl Iterator<Item = IpAddr>) -> O
             bound.is_ipv6() && !is_local
         }
     };
-    // The first of equal ones.
+    // `min_by_key` returns the first of equal elements.
     own.filter(is_reached).min_by_key(IpAddr::is_ipv6)
 }
 
-/// Chooses again and again while neither the seeds nor the host show an address: its network may be
-/// on its way. The rests between become longer. What stands in the way is told when it is new.
+/// Retries with exponential backoff until there is an address, because the network may still be
+/// coming up. Logs the error whenever it changes.
 pub(super) async fn retry(
     choose: impl AsyncFn() -> Result<SocketAddr, AdvertiseError>,
     rest: impl AsyncFn(Duration),
@@ -156,7 +158,7 @@ async fn find_route(
         "none of its addresses can be reached from the bind address",
     ));
     for to in resolve(seed).await?.into_iter().map(plain) {
-        // A socket of IPv4 alone does not reach IPv6.
+        // An IPv4 socket cannot reach IPv6 addresses.
         if to.is_ipv6() && bound.is_ipv4() || to.ip().is_unspecified() {
             continue;
         }
@@ -185,13 +187,13 @@ mod tests {
         text.parse().expect("an address")
     }
 
-    /// The choice on a host whose own addresses are not known.
+    /// The choice on a host that has no usable address of its own.
     fn chosen(advertise: Option<&str>, bound: &str, seeds: &[&str]) -> Result<String, String> {
         chosen_with(advertise, bound, seeds, None)
     }
 
-    /// A network in which `db` and `v6` are other hosts, `me` is this one, `gone` has no name.
-    /// `late` has no answer before `other` was asked for.
+    /// The choice in a fake network: `db` and `v6` are other hosts, `me` is this host, and `gone`
+    /// does not resolve. The lookup of `late` finishes only after that of `other` has started.
     fn chosen_with(
         advertise: Option<&str>,
         bound: &str,

@@ -1,4 +1,4 @@
-//! Apps: what the local socket asks for, and what becomes of one that nobody holds any more.
+//! App commands, and the cleanup after a client drops an app, a call or a lock.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,30 +14,30 @@ use smol::channel::Sender;
 
 use super::handle::{CommandError, Handle, Outcome};
 
-/// A change of an app of this member.
+/// A change to one of this member's apps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AppCommand {
-    /// It begins to live beside this member.
+    /// Attach an app to this member.
     Attach {
-        /// Its name.
+        /// The app's name.
         app: String,
     },
-    /// It ended.
+    /// Report that an app has ended.
     End {
-        /// Its name.
+        /// The app's name.
         app: String,
-        /// Which attachment; else whichever runs.
+        /// The attachment that ended; `None` for the current one.
         attachment: Option<Attachment>,
-        /// How.
+        /// How it ended.
         ending: Ending,
     },
-    /// It reports its health.
+    /// Report an app's health.
     Report {
-        /// Its name.
+        /// The app's name.
         app: String,
-        /// How it is.
+        /// Its new health.
         health: AppHealth,
-        /// A few words to it; one line of them is told, as far as it fits.
+        /// A short explanation. It is reduced to one line and truncated to fit.
         note: String,
     },
 }
@@ -112,7 +112,8 @@ impl Handle {
     }
 }
 
-/// An attachment: when the last clone is dropped and nobody said how the app ended, it is lost.
+/// An attached app. If the last clone is dropped before the app's end is reported, the app is
+/// reported as lost.
 #[derive(Clone)]
 pub struct Attached(Arc<Hold>);
 
@@ -122,23 +123,23 @@ struct Hold {
     lost: Sender<Lost>,
 }
 
-/// Something that nobody holds any more.
+/// Notifies the loop that a client has dropped something.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     App {
         app: String,
         attachment: Attachment,
     },
-    /// Nobody waits for its outcome.
+    /// The caller no longer waits for the outcome.
     Call(CallId),
-    /// It takes no more calls.
+    /// The consumer no longer accepts calls.
     Consumer(ConsumerId),
-    /// It wants the lock no more.
+    /// The client releases the lock, or stops waiting for it.
     Lock(LockId),
-    /// It watches locks no more.
+    /// A client stopped watching locks.
     Watcher,
-    /// Not a loss: a job of [`Handle::run_in_loop`] is due. It runs after the losses before it,
-    /// which may free a name that it needs.
+    /// A job of [`Handle::run_in_loop`] is due. It shares this queue so that it runs after earlier
+    /// drops, which may free a name that it needs.
     Job,
 }
 
@@ -152,12 +153,12 @@ impl Attached {
         })))
     }
 
-    /// The name of the app.
+    /// The app's name.
     pub fn app(&self) -> &str {
         &self.0.app
     }
 
-    /// Which attachment of it.
+    /// The number of this attachment.
     pub fn attachment(&self) -> Attachment {
         self.0.attachment
     }
@@ -180,13 +181,13 @@ impl fmt::Debug for Attached {
 impl Drop for Hold {
     fn drop(&mut self) {
         let (app, attachment) = (std::mem::take(&mut self.app), self.attachment);
-        // Nobody listens once the agent ends; then the goodbye says it.
+        // This fails only when the agent is stopping, and its leave message then covers the app.
         let _ = self.lost.try_send(Lost::App { app, attachment });
     }
 }
 
 impl AppCommand {
-    /// Has the node do it.
+    /// Applies the command to the node.
     pub(crate) fn apply(self, handle: &Handle, now: Time) -> Result<Outcome, CommandError> {
         match self {
             AppCommand::Attach { app } => {
@@ -219,11 +220,11 @@ fn with_note<T>(note: &str, publish: impl Fn(&str) -> Result<T, AppError>) -> Re
     }
 }
 
-/// What stands in the place of the rest of a note.
+/// Marks a truncated note.
 const REST: char = '…';
 
-/// The note as the core takes one: a line that is not too long. An app that fails says so with
-/// whatever its error gives it, and must not be refused for that.
+/// Reduces a note to one line within the core's size limit. A failing app often passes on an
+/// arbitrary error message, and its report must not be rejected for that.
 fn fitted(note: &str) -> Cow<'_, str> {
     if note.len() <= limits::APP_NOTE_BYTES && !note.chars().any(char::is_control) {
         return Cow::Borrowed(note);
@@ -241,19 +242,19 @@ fn fitted(note: &str) -> Cow<'_, str> {
 }
 
 impl Lost {
-    /// Has the node tell it, unless it ended already.
+    /// Applies the drop to the node.
     pub(crate) fn apply(&self, handle: &Handle, now: Time) {
         match self {
             Lost::App { app, attachment } => {
                 let ended = Some(*attachment);
-                // What ended already was told when it did.
+                // This fails if the app has already ended, which was reported then.
                 let _ = handle.change(|node| node.end_app(app, ended, Ending::Lost, now));
             }
             Lost::Job => handle.run_next_job(now),
             Lost::Call(id) => handle.change(|node| node.give_up_call(*id, now)),
             Lost::Consumer(id) => handle.change(|node| node.dismiss(*id, now)),
             Lost::Lock(id) => handle.change(|node| node.unlock(*id, now)),
-            // The desk knows whether others still do.
+            // Handled with the waiting clients, where the watchers are counted.
             Lost::Watcher => {}
         }
     }

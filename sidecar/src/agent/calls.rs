@@ -1,5 +1,4 @@
-//! Calls: who among the local clients waits for which, and what the node tells them. Who waits for
-//! ledgers and locks is kept with them.
+//! Call commands, and the table of local clients that wait for calls, ledgers and locks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,46 +12,46 @@ use super::apps::{Lost, Resumers};
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 use super::locks::Lockers;
 
-/// What a client wants of the calls.
+/// A client's request to make or serve calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum CallCommand {
-    /// Call members.
+    /// Call one or more members.
     Call(NewCall),
-    /// Take the calls of a topic.
+    /// Become a consumer of a topic's calls.
     Attend {
-        /// Which.
+        /// The topic.
         topic: Name,
-        /// So many at a time.
+        /// The maximum number of concurrent calls.
         room: usize,
     },
-    /// Begin what was offered.
+    /// Mark an offered call as begun.
     Begin(OfferId),
-    /// Say what came of it.
+    /// Send the result of a call.
     Answer {
-        /// Of which call.
+        /// The call.
         offer: OfferId,
         /// 0 for success.
         status: u8,
-        /// A few words to it.
+        /// The response body.
         body: Vec<u8>,
     },
 }
 
-/// A call under way. Nobody waits for it any more when the last clone is dropped.
+/// A call in progress. Dropping the last clone abandons it.
 #[derive(Clone, Debug)]
 pub struct Calling {
     hold: Arc<Hold>,
     news: Receiver<CallNews>,
 }
 
-/// Calls of one topic as they come. When the last clone is dropped no more are taken.
+/// A consumer of one topic's calls. Dropping the last clone unregisters it.
 #[derive(Clone, Debug)]
 pub struct Attending {
     hold: Arc<Hold>,
     offers: Receiver<Offer>,
 }
 
-/// Says so when it is dropped.
+/// Notifies the loop when it is dropped.
 #[derive(Debug)]
 pub(super) struct Hold {
     pub(super) what: Lost,
@@ -61,20 +60,20 @@ pub(super) struct Hold {
 
 impl Drop for Hold {
     fn drop(&mut self) {
-        // Nobody listens once the agent ends.
+        // This fails only when the agent is stopping.
         let _ = self.lost.try_send(self.what.clone());
     }
 }
 
 impl Calling {
-    /// What becomes of it.
+    /// The call's progress and outcomes.
     pub(crate) fn news(&self) -> Receiver<CallNews> {
         self.news.clone()
     }
 }
 
 impl Attending {
-    /// What is to be done.
+    /// The calls that are offered to this consumer.
     pub(crate) fn offers(&self) -> Receiver<Offer> {
         self.offers.clone()
     }
@@ -96,7 +95,7 @@ impl PartialEq for Attending {
 
 impl Eq for Attending {}
 
-/// Those who wait.
+/// The local clients that are waiting for output from the node.
 #[derive(Default)]
 pub(crate) struct Desk {
     calls: BTreeMap<CallId, Sender<CallNews>>,
@@ -108,7 +107,8 @@ pub(crate) struct Desk {
 }
 
 impl Desk {
-    /// Has the node do it. The answer comes at once, but to who wants to begin.
+    /// Applies the command to the node. Replies immediately, except to a successful `Begin`, which
+    /// is answered once the node knows whether the call may begin.
     pub(crate) fn apply(
         &mut self,
         command: CallCommand,
@@ -155,7 +155,7 @@ impl Desk {
         reply(answer, result);
     }
 
-    /// Tells those who wait what the node knows by now.
+    /// Delivers the node's pending output to the waiting clients.
     pub(crate) fn tell_all(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(muster_swim::Node::poll_call) {
             self.tell(news);
@@ -190,7 +190,7 @@ impl Desk {
         }
     }
 
-    /// Nobody holds it any more.
+    /// Removes a client that has gone away.
     pub(crate) fn forget(&mut self, lost: &Lost, handle: &Handle, now: Time) {
         match lost {
             Lost::App { .. } | Lost::Job => {}

@@ -1,6 +1,6 @@
-//! How much of the others' trouble is logged. When many members fail at once, or one is reached now
-//! and then, each agent would write a line for each change. The event stream has all of them; the
-//! log gets some a minute, and the number of the others.
+//! Rate limiting for log lines about other members. When many members fail together, or one flaps,
+//! every agent would log each change. The event stream has all events; the log gets a limited
+//! number per minute, and a count of the rest.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -9,16 +9,16 @@ use muster_swim::Time;
 
 use crate::shapes::Event;
 
-/// In any span of this length there are so many lines.
+/// The sliding window to which the limits apply.
 const SPAN: Duration = Duration::from_secs(60);
 
-/// Lines of one kind about one member.
+/// The limit for one event type and one member.
 const OF_ONE: usize = 4;
 
-/// Lines of one kind about all members.
+/// The limit for one event type across all members.
 const OF_ALL: usize = 40;
 
-/// When lines were written, as far as they still count.
+/// The times of the lines that were logged within the window.
 #[derive(Debug, Default)]
 struct Lines(VecDeque<Time>);
 
@@ -32,7 +32,7 @@ impl Lines {
     }
 }
 
-/// What was logged, and what was left out since that was told.
+/// Tracks what was logged, and what was suppressed since the last summary.
 #[derive(Debug, Default)]
 pub(super) struct Chatter {
     of_kind: BTreeMap<String, Lines>,
@@ -43,7 +43,7 @@ pub(super) struct Chatter {
 }
 
 impl Chatter {
-    /// Whether an event gets a line of its own.
+    /// Whether to log this event. Counts it either way.
     pub(super) fn takes(&mut self, event: &Event, now: Time) -> bool {
         self.look(now);
         let is_of_others = event.kind.starts_with("member-");
@@ -55,7 +55,7 @@ impl Chatter {
         let lines = self.of_kind.entry(kind.clone()).or_default();
         let told = self.of_each.entry((kind.clone(), name.clone()));
         let told = told.or_default();
-        // A verdict falls once; what is believed changes again and again.
+        // A verdict happens once per instance, whereas hints can flap.
         let is_verdict = matches!(&*event.kind, "member-up" | "member-dead" | "member-left");
         if lines.count(now) < OF_ALL && (told.count(now) < OF_ONE || is_verdict) {
             lines.0.push_back(now);
@@ -67,7 +67,7 @@ impl Chatter {
         false
     }
 
-    /// Says at the end of a span what was left out.
+    /// Logs a summary of the suppressed events, if the window has ended.
     pub(super) fn look(&mut self, now: Time) {
         if self.since.is_none_or(|since| now.since(since) < SPAN) {
             return;

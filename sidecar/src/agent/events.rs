@@ -1,21 +1,22 @@
-//! The log of recent events: one ring buffer that every stream reads at its own pace.
+//! Recent events, in one ring buffer that each stream reads at its own pace.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
 use crate::shapes::{Cursor, EVENT_TYPES, Event, RESET, Word};
 
-/// Most bytes of rendered events kept, whatever the capacity: an agent with a full history stays
-/// under 32 MiB. That is 32,768 events of the usual 500 bytes; larger ones push older ones out.
+/// The limit on the size of the rendered events, regardless of the capacity. It keeps an agent with
+/// a full history under 32 MiB, and holds about 16,000 typical events of 500 bytes.
 pub(crate) const LOG_BYTES: usize = 8 * 1024 * 1024;
 
-/// Most events looked at in one step of a stream, so that a narrow filter does not hold the thread.
+/// The most events that a stream scans in one step, so that a narrow filter cannot block the
+/// thread.
 const SCAN: usize = 4096;
 
 /// The recent events of this agent, each rendered once for all streams.
 ///
-/// Streams hold a cursor and nothing else: one that reads slowly costs nobody anything, and one
-/// that falls out of the buffer is told so.
+/// A stream holds only a cursor, so a slow reader costs nothing. A reader that falls behind the
+/// buffer is notified of the gap.
 #[derive(Debug)]
 pub struct EventLog {
     origin: u64,
@@ -25,7 +26,7 @@ pub struct EventLog {
     bytes: usize,
     last_seq: u64,
     last: Option<Event>,
-    /// How many of each type were published.
+    /// The number of published events of each type.
     published: BTreeMap<Word, u64>,
     waiting: BTreeMap<ReaderId, Waker>,
     next_reader: u64,
@@ -38,28 +39,28 @@ struct Entry {
     frame: Box<[u8]>,
 }
 
-/// A stream that may wait for the next event.
+/// Identifies an event stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ReaderId(u64);
 
-/// Why a stream cannot go on after a cursor: it starts anew from a snapshot.
+/// Why a stream cannot resume from a cursor, and must restart from a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Gap {
-    /// The cursor is of another agent, or of another start of this one.
+    /// The cursor comes from another agent, or from an earlier run of this one.
     OtherOrigin,
-    /// What came next is no longer kept.
+    /// The following events have been evicted.
     TooOld,
-    /// This agent has not come that far.
+    /// The cursor is ahead of the last event.
     Unknown,
 }
 
-/// The types of event that a stream carries.
+/// A filter on event types.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Types(Option<Vec<&'static str>>);
 
 impl EventLog {
-    /// An empty log that keeps the last `capacity` events (at least one, and at most
-    /// 8 MiB of them). `origin` is the instance of the agent at its start.
+    /// Creates an empty log that keeps the last `capacity` events (at least one, and at most 8
+    /// MiB). `origin` is the agent's instance number at startup.
     pub fn new(origin: u64, capacity: usize) -> EventLog {
         EventLog {
             origin,
@@ -76,7 +77,7 @@ impl EventLog {
         }
     }
 
-    /// Gives the event its cursor, keeps it and wakes the streams. Returns it as published.
+    /// Assigns the event a cursor, stores it and wakes the streams. Returns it with its cursor.
     pub fn publish(&mut self, mut event: Event) -> &Event {
         self.last_seq += 1;
         *self.published.entry(event.kind.clone()).or_default() += 1;
@@ -105,7 +106,7 @@ impl EventLog {
         }
     }
 
-    /// Where a stream that saw everything up to `cursor` goes on.
+    /// Checks that a stream can resume after `cursor`, and returns its sequence number.
     pub(crate) fn resume(&self, cursor: Cursor) -> Result<u64, Gap> {
         if cursor.origin != self.origin {
             return Err(Gap::OtherOrigin);
@@ -113,8 +114,8 @@ impl EventLog {
         self.index_after(cursor.seq).map(|_| cursor.seq)
     }
 
-    /// Appends the frames after event `seq` that `types` wants, until `chunk` has `limit` bytes or
-    /// enough were looked at. Returns the last event looked at.
+    /// Appends to `chunk` the frames after event `seq` that match `types`. Stops once `chunk` has
+    /// `limit` bytes or `SCAN` events were scanned. Returns the last scanned sequence number.
     pub(crate) fn copy_after(
         &self,
         seq: u64,
@@ -136,19 +137,19 @@ impl EventLog {
         Ok(seen)
     }
 
-    /// A new stream.
+    /// Registers a stream.
     pub(crate) fn add_reader(&mut self) -> ReaderId {
         self.next_reader += 1;
         self.readers += 1;
         ReaderId(self.next_reader)
     }
 
-    /// Has `waker` woken by the next event.
+    /// Wakes `waker` at the next event.
     pub(crate) fn wait(&mut self, reader: ReaderId, waker: &Waker) {
         self.waiting.insert(reader, waker.clone());
     }
 
-    /// Forgets a stream.
+    /// Unregisters a stream.
     pub(crate) fn remove_reader(&mut self, reader: ReaderId) {
         self.readers -= 1;
         self.waiting.remove(&reader);
@@ -161,7 +162,7 @@ impl EventLog {
         }
     }
 
-    /// Streams that are open.
+    /// The number of open streams.
     pub(crate) fn readers(&self) -> usize {
         self.readers
     }
@@ -171,12 +172,12 @@ impl EventLog {
         self.published.get(kind).copied().unwrap_or_default()
     }
 
-    /// Events that are kept, and their bytes.
+    /// The number of stored events, and their size in bytes.
     pub(crate) fn kept(&self) -> (usize, usize) {
         (self.entries.len(), self.bytes)
     }
 
-    /// Streams that wait for the next event.
+    /// The number of streams that are waiting for an event.
     #[cfg(test)]
     pub(crate) fn waiting(&self) -> usize {
         self.waiting.len()
@@ -191,7 +192,7 @@ impl EventLog {
 }
 
 impl Gap {
-    /// The word in `reset`.
+    /// The reason as it appears in a `reset` event.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Gap::OtherOrigin => "other-origin",
@@ -201,16 +202,15 @@ impl Gap {
     }
 }
 
-/// The types of events about locks.
 const OF_LOCKS: [&str; 2] = ["lock-held", "lock-free"];
 
 impl Types {
-    /// Every type but those of locks, which are told only to those that name them.
+    /// All types except lock events, which a client must request by name.
     pub(crate) fn all() -> Types {
         Types(None)
     }
 
-    /// The types named in a comma list, or the first name that is none. `reset` is always carried.
+    /// Parses a comma-separated list. The error is the first unknown name. `reset` always matches.
     pub(crate) fn parse(list: &str) -> Result<Types, String> {
         let known = |word: &str| EVENT_TYPES.into_iter().find(|known| *known == word);
         let words = list.split(',').map(str::trim);
@@ -220,7 +220,7 @@ impl Types {
             .map(|types| Types(Some(types)))
     }
 
-    /// Whether one that is about locks was named.
+    /// Whether the filter names a lock event.
     pub(crate) fn names_locks(&self) -> bool {
         let mut named = self.0.iter().flatten();
         named.any(|named| OF_LOCKS.contains(named))
@@ -234,10 +234,10 @@ impl Types {
     }
 }
 
-/// Ends the data and the event.
+/// Terminates the data line and the event.
 pub(crate) const FRAME_END: &[u8] = b"\n\n";
 
-/// An event as it goes over the wire: its cursor, its type, and its data as one line of JSON.
+/// Renders a server-sent event: the cursor, the type, and the data as one line of JSON.
 pub(crate) fn frame(cursor: &str, kind: &str, data: &impl serde::Serialize) -> Vec<u8> {
     let mut frame = format!("id: {cursor}\nevent: {kind}\ndata: ").into_bytes();
     serde_json::to_writer(&mut frame, data).expect("the shapes have only text as keys");

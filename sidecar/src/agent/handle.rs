@@ -1,4 +1,4 @@
-//! What the local socket may do with the running node: read it, and ask the loop for a change.
+//! The API's access to the running node: it reads directly, and sends changes to the loop.
 
 use std::cell::{OnceCell, RefCell, RefMut};
 use std::collections::{BTreeMap, VecDeque};
@@ -25,13 +25,13 @@ use super::memory::StoreFigures;
 use crate::agent::EventLog;
 use crate::clock::Clock;
 
-/// Commands that may wait for the loop; whoever sends one more waits for a place.
+/// The capacity of the command queue. Senders wait while it is full.
 const COMMANDS: usize = 64;
 
 /// How far the loop may be behind its deadline before it counts as stuck.
 const STUCK: Duration = Duration::from_secs(10);
 
-/// The running node as seen by the local socket. A cheap clone; stays on its thread.
+/// A handle to the running node. It is cheap to clone, and cannot be sent to another thread.
 #[derive(Clone)]
 pub struct Handle(Rc<Shared>);
 
@@ -42,14 +42,14 @@ struct Shared {
     log: Rc<RefCell<EventLog>>,
     clock: Clock,
     requests: Sender<Request>,
-    /// One for each attachment, of which the core takes few at a time.
+    /// Unbounded, so that a destructor can always send.
     lost: (Sender<Lost>, Receiver<Lost>),
     desk: RefCell<Desk>,
     jobs: RefCell<VecDeque<Job>>,
     waiting: RefCell<Waiting>,
-    /// The app that this member waits for before it joins.
+    /// The app that must attach before this member joins.
     waits_for: RefCell<Option<String>>,
-    /// What is known of the store; none without a data directory.
+    /// Unset without a data directory.
     store: OnceCell<StoreFigures>,
     places: RefCell<Places>,
     /// Where reload requests go, once the loop runs.
@@ -68,7 +68,7 @@ pub(crate) enum ReloadError {
     Unavailable(CommandError),
 }
 
-/// Files that the agent works with; as absolute paths, since whoever is told may be elsewhere.
+/// The agent's files. The paths are absolute, because a client has its own working directory.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Places {
     pub(crate) config: Option<PathBuf>,
@@ -76,143 +76,143 @@ pub(crate) struct Places {
     pub(crate) key_file: Option<PathBuf>,
 }
 
-/// Who waits for the agreed state or a member to change.
+/// The tasks that are waiting for the agreed state or a member to change.
 #[derive(Default)]
 struct Waiting {
     wakers: BTreeMap<u64, Waker>,
     next: u64,
-    /// What they saw last.
+    /// The state when they were last woken.
     seen: Option<Standing>,
 }
 
-/// What waiting requests wait for: when none of it changed, nobody need look again. The number is
-/// the digest of the table.
+/// The state that waiting requests depend on. They are woken only when it changes. The last element
+/// is the digest of the member table.
 type Standing = (View, Epoch, Option<Name>, Quorum, Lifecycle, u64);
 
-/// A change that the loop is asked to make.
+/// A request for the agent's event loop.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Publish a tag.
+    /// Set a tag on this member.
     SetTag {
-        /// Its key.
+        /// The tag's key.
         key: String,
         /// Its new value.
         value: String,
     },
-    /// Publish a tag no longer.
+    /// Remove a tag from this member.
     RemoveTag {
-        /// Its key.
+        /// The tag's key.
         key: String,
     },
-    /// Add seeds and try them at once.
+    /// Add seeds and contact them immediately.
     Join {
-        /// Each `host:port`.
+        /// The seeds, as `host:port`.
         seeds: Vec<String>,
     },
-    /// Say goodbye and stop.
+    /// Leave the cluster and stop.
     Leave,
-    /// Ask the coordinator which view is the last, and wait for it.
+    /// Ask the coordinator for the latest view, and wait until this member has it.
     ConfirmView,
     /// Ask the coordinator to remove a member.
     Remove {
-        /// Its name.
+        /// The member's name.
         name: String,
-        /// Also when it answers.
+        /// Remove it even if it is reachable.
         force: bool,
     },
-    /// Change something about an app.
+    /// Attach or end an app, or report its health.
     App(AppCommand),
-    /// Call members, or be called.
+    /// Make or serve calls.
     Calls(CallCommand),
-    /// Write a ledger, or look for one.
+    /// Write, list, read or delete ledgers.
     Ledgers(LedgerCommand),
-    /// Want a lock, or look who has it.
+    /// Acquire, list, update, revoke or watch locks.
     Locks(LockCommand),
-    /// Ask which protocol the voters speak: the node knows it then.
+    /// Ask which protocol versions the voters support. The node stores the answer.
     Protocols,
-    /// Change the keys of the cluster, or see who has which.
+    /// Change the cluster's keys, or list each member's keys.
     Keys(KeyCommand),
-    /// Rebuild a lost quorum.
+    /// Recover from a permanent loss of quorum.
     Recover {
-        /// All members that answer.
+        /// All surviving members.
         survivors: Vec<Name>,
     },
 }
 
-/// What came of a command that was carried out.
+/// The result of a successful command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The command succeeded and has no result.
     Done,
-    /// This view has it, and this member knows it.
+    /// The confirmed view, or the view that contains the removal. This member has received it.
     View(View),
-    /// An app is attached, as long as this is held.
+    /// The app stays attached until this is dropped.
     Attached(Attached),
-    /// Members are being called, as long as this is held.
+    /// Dropping this abandons the call.
     Calling(Calling),
-    /// Calls are taken, as long as this is held.
+    /// The consumer receives calls until this is dropped.
     Attending(Attending),
-    /// These have these keys now.
+    /// The keys that each member now has.
     Keys(KeyReport),
-    /// This came of a question about ledgers.
+    /// The result of a ledger command.
     Ledger(LedgerAnswer),
-    /// A lock is wanted, or held, as long as this is.
+    /// The lock is requested or held until this is dropped.
     Locking(Locking),
-    /// This came of a question about locks.
+    /// The result of listing, updating or revoking locks.
     Locks(LockAnswer),
-    /// Changes of locks are told, as long as this is held.
+    /// Lock events are published until this is dropped.
     Watching(Watching),
 }
 
-/// Why a command was not carried out; nothing was changed.
+/// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// The tag is refused: the caller is at fault.
+    /// The tag is invalid.
     #[error(transparent)]
     Tag(#[from] TagError),
-    /// Nobody was called.
+    /// The call was not sent.
     #[error(transparent)]
     Call(#[from] CallError),
-    /// Nothing was begun or answered.
+    /// The offered call could not be begun or answered.
     #[error(transparent)]
     Offer(#[from] OfferError),
-    /// A ledger was not written, or not found.
+    /// The ledger command failed.
     #[error(transparent)]
     Ledger(#[from] LedgerError),
-    /// A lock was not had, or not changed.
+    /// The lock command failed.
     #[error(transparent)]
     Lock(#[from] LockError),
-    /// The change of an app is refused.
+    /// The app command was rejected.
     #[error(transparent)]
     App(#[from] AppError),
-    /// The seed is refused: the caller is at fault.
+    /// The seed is invalid.
     #[error(transparent)]
     Seed(#[from] SeedError),
     /// There is no tag with this key.
     #[error("this member has no tag {0:?}")]
     NoSuchTag(String),
-    /// The coordinator could not be asked, or refused.
+    /// The coordinator is unavailable, or rejected the request.
     #[error(transparent)]
     Ask(#[from] AskError),
     /// The keys were not changed.
     #[error(transparent)]
     Keys(#[from] KeyRefusal),
-    /// The quorum was not rebuilt.
+    /// The recovery was rejected.
     #[error(transparent)]
     Recover(#[from] RecoverError),
-    /// So many questions are open that no more are taken.
+    /// Too many requests to the coordinator are pending.
     #[error("too many requests are waiting for the coordinator; try again in a moment")]
     Busy,
-    /// The member waits for its app and has begun nothing yet.
+    /// The member has not joined yet, because its required app is not attached.
     #[error(
         "this member is waiting for its app {0:?} before it joins: attach the app first, with \
          `muster attach --name {0}`"
     )]
     WaitsForApp(String),
-    /// The agent is about to end.
+    /// The agent is stopping.
     #[error("this agent is stopping and no longer accepts commands")]
     Stopping,
-    /// Another member has the name of this one, which waits for it.
+    /// Another member has taken this member's name. This member waits for it to become free.
     #[error(
         "another member is using this member's name: stop it (`muster status` shows its address), \
          or restart this agent with a different --name"
@@ -220,17 +220,17 @@ pub enum CommandError {
     NameLost,
 }
 
-/// A command on its way to the loop, with the place its answer goes to.
+/// A command and the channel for its reply.
 #[derive(Debug)]
 pub struct Request {
-    /// What to do.
+    /// The command.
     pub command: Command,
-    /// Takes exactly one answer without waiting.
+    /// Has room for exactly one reply, so sending never blocks.
     pub answer: Sender<Result<Outcome, CommandError>>,
 }
 
 impl Handle {
-    /// Wraps a node; who holds the receiver carries out the commands.
+    /// Wraps a node. The owner of the returned receiver must execute the commands.
     pub fn new(
         node: Node,
         log: Rc<RefCell<EventLog>>,
@@ -254,12 +254,13 @@ impl Handle {
         (Handle(Rc::new(shared)), receiver)
     }
 
-    /// Lends the node for reading. `f` must not call this handle again for a change.
+    /// Borrows the node for reading. `f` must not change the node through this handle.
     pub fn read<T>(&self, f: impl FnOnce(&Node) -> T) -> T {
         f(&self.0.node.borrow())
     }
 
-    /// Has a command carried out by the loop; returns once it was, a leave once it is through.
+    /// Sends a command to the loop and waits for its result. `Leave` returns once the member has
+    /// left.
     pub async fn command(&self, command: Command) -> Result<Outcome, CommandError> {
         let (answer, answered) = bounded(1);
         let request = Request { command, answer };
@@ -299,7 +300,6 @@ impl Handle {
         self.0.waits_for.borrow().clone()
     }
 
-    /// The files that the agent works with.
     pub(crate) fn places(&self) -> Places {
         self.0.places.borrow().clone()
     }
@@ -316,35 +316,35 @@ impl Handle {
         *self.0.waits_for.borrow_mut() = app;
     }
 
-    /// Whether the loop is far behind its own deadline: then nothing of the protocol gets on.
+    /// Whether the loop is so far behind its deadline that the protocol is making no progress.
     pub fn is_stuck(&self) -> bool {
         let deadline = self.read(|node| node.poll_timeout()).map(|next| next.at);
-        // Nothing of the protocol has begun while it waits for its app.
+        // The protocol does not run while the member waits for its app.
         is_far_behind(deadline, self.0.clock.now()) && self.waits_for().is_none()
     }
 
-    /// What is known of the store.
+    /// The storage metrics; `None` without a data directory.
     pub(crate) fn store(&self) -> Option<&StoreFigures> {
         self.0.store.get()
     }
 
-    /// Shows what is known of the store, from the start of the loop on.
+    /// Called when the loop starts.
     pub(super) fn show_store(&self, figures: StoreFigures) {
-        // There is one store in the life of an agent.
+        // An agent has only one store.
         let _ = self.0.store.set(figures);
     }
 
-    /// The apps that nobody holds any more; whoever drains the node ends them.
+    /// The notifications of drops. The code that drains the node must apply them.
     pub(crate) fn lost(&self) -> Receiver<Lost> {
         self.0.lost.1.clone()
     }
 
-    /// The clients that wait for news of calls, ledgers and locks.
+    /// The clients that are waiting for calls, ledgers and locks.
     pub(crate) fn desk(&self) -> RefMut<'_, Desk> {
         self.0.desk.borrow_mut()
     }
 
-    /// Fails as a command would, unless the loop takes commands now.
+    /// Fails as a command would, unless the loop is accepting commands.
     pub(super) fn check_running(&self) -> Result<(), CommandError> {
         match (self.waits_for(), self.read(Node::lifecycle)) {
             _ if self.0.requests.is_closed() => Err(CommandError::Stopping),
@@ -355,7 +355,7 @@ impl Handle {
         }
     }
 
-    /// Has the loop run a request that is no [`Command`]. Only the loop may change the node,
+    /// Runs a request that is not a [`Command`] in the loop. Only the loop may change the node,
     /// because it must drain the node after each change.
     pub(super) async fn run_in_loop<T: 'static>(
         &self,
@@ -390,11 +390,11 @@ impl Handle {
         self.0.lost.0.clone()
     }
 
-    /// Waits until `look` gives something. It looks at once, and again whenever the agreed state
-    /// or a member changed or `Handle::wake` was called.
-    pub async fn until<T>(&self, mut look: impl FnMut(&Node) -> Option<T>) -> T {
+    /// Waits until `check` returns a value. Calls it immediately, and again after each change to
+    /// the agreed state or a member, and after `Handle::wake`.
+    pub async fn until<T>(&self, mut check: impl FnMut(&Node) -> Option<T>) -> T {
         let waiter = Waiter::new(self);
-        poll_fn(|context| match self.read(&mut look) {
+        poll_fn(|context| match self.read(&mut check) {
             Some(found) => Poll::Ready(found),
             None => {
                 let mut waiting = self.0.waiting.borrow_mut();
@@ -405,7 +405,7 @@ impl Handle {
         .await
     }
 
-    /// Wakes who waits if the agreed state or a member changed; for whoever drains the node.
+    /// Wakes the waiting tasks if the agreed state or a member changed. Call it after each drain.
     pub(crate) fn look_around(&self) {
         if self.0.waiting.borrow().wakers.is_empty() {
             return;
@@ -427,7 +427,7 @@ impl Handle {
         }
     }
 
-    /// Has everybody who waits look again.
+    /// Wakes all tasks that are waiting in [`Handle::until`].
     pub(crate) fn wake(&self) {
         let wakers = std::mem::take(&mut self.0.waiting.borrow_mut().wakers);
         for waker in wakers.into_values() {
@@ -435,23 +435,23 @@ impl Handle {
         }
     }
 
-    /// How many wait.
+    /// The number of waiting tasks.
     #[cfg(test)]
     pub(crate) fn waiting(&self) -> usize {
         self.0.waiting.borrow().wakers.len()
     }
 
-    /// The events so far; the loop publishes into it.
+    /// The event log, to which the loop publishes.
     pub fn log(&self) -> &Rc<RefCell<EventLog>> {
         &self.0.log
     }
 
-    /// The clock of the node's times.
+    /// The clock that the node runs on.
     pub fn clock(&self) -> &Clock {
         &self.0.clock
     }
 
-    /// Lends the node for a change: for the loop, and for tests that stand in for it.
+    /// Borrows the node mutably. Only for the loop, and for tests that stand in for it.
     pub(crate) fn change<T>(&self, f: impl FnOnce(&mut Node) -> T) -> T {
         f(&mut self.0.node.borrow_mut())
     }
@@ -461,7 +461,7 @@ fn is_far_behind(deadline: Option<Time>, now: Time) -> bool {
     deadline.is_some_and(|deadline| deadline + STUCK <= now)
 }
 
-/// What came of a question to the coordinator.
+/// Converts the coordinator's answer to the result of a command.
 pub(crate) fn outcome(answer: muster_swim::Answer) -> Result<Outcome, CommandError> {
     match answer {
         muster_swim::Answer::Current(view) | muster_swim::Answer::Removed(view) => {
@@ -476,7 +476,7 @@ pub(crate) fn outcome(answer: muster_swim::Answer) -> Result<Outcome, CommandErr
     }
 }
 
-/// A place among those who wait, free again when it is dropped.
+/// A slot in the table of waiting tasks, freed on drop.
 struct Waiter<'a> {
     handle: &'a Handle,
     id: u64,
@@ -497,10 +497,10 @@ impl Drop for Waiter<'_> {
     }
 }
 
-/// Where the answer to a request goes.
+/// The channel for the reply to a request.
 pub(super) type Answer = Sender<Result<Outcome, CommandError>>;
 
-/// The place for the one answer is free; whoever asked may have gone.
+/// Sends the reply. The channel always has room, but the client may have disconnected.
 pub(super) fn reply(answer: &Answer, result: Result<Outcome, CommandError>) {
     let _ = answer.try_send(result);
 }

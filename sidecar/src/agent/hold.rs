@@ -1,7 +1,7 @@
-//! Waiting for the app that the member requires, before anything of the protocol begins.
+//! Waits for the required app to attach, before the protocol starts.
 //!
-//! The local socket is served and the apps are attached; the member's own sockets are closed, so
-//! that those who knew its former life meet a host that refuses.
+//! Meanwhile the API is served and apps can attach. The protocol sockets stay closed, so members
+//! that probe the previous instance get a refusal.
 
 use muster_swim::{Action, App, Node};
 use smol::channel::{Receiver, Sender};
@@ -13,12 +13,11 @@ use super::process::Signal;
 use super::report;
 use crate::shapes;
 
-/// What ended the waiting.
+/// How the wait ended.
 pub(crate) enum Held {
-    /// The app is attached. What the node wanted done meanwhile, and whether settings are to be
-    /// read again.
+    /// The app is attached. Carries the node's deferred actions, and a pending reload signal.
     Attached(Vec<Action>, Option<Signal>),
-    /// The agent is to end: it is in no cluster, so there is nobody to say goodbye to.
+    /// The agent must exit. It has not joined, so it sends no leave message.
     Ended,
 }
 
@@ -28,7 +27,7 @@ enum Input {
     Signal(Signal),
 }
 
-/// Whether the app runs beside this node.
+/// Whether the app is attached to this node and up.
 pub(crate) fn runs(node: &Node, app: &str) -> bool {
     node.apps().get(app).is_some_and(App::is_up)
 }
@@ -59,7 +58,7 @@ pub(crate) async fn until_attached(
                     Ended::Yes => Outcome::Done,
                     Ended::No(outcome) => outcome,
                 });
-                // Whoever asked may have gone.
+                // The client may have disconnected.
                 let _ = answer.try_send(result);
                 if ends {
                     tracing::info!(reason = "command", "ended-before-app");
@@ -90,7 +89,7 @@ async fn next(
     }
 }
 
-/// The next message; a channel whose senders are gone stays silent.
+/// The next message. Never returns if the channel is closed.
 async fn received<T>(channel: &Receiver<T>) -> Option<T> {
     match channel.recv().await {
         Ok(message) => Some(message),
@@ -133,7 +132,7 @@ fn refuse(answer: &Sender<Result<Outcome, CommandError>>) {
     let _ = answer.try_send(Err(CommandError::Stopping));
 }
 
-/// Events are told as ever. Nobody is known yet to whom anything could be sent.
+/// Publishes events, defers actions, and discards datagrams: no other member is known yet.
 fn drain(handle: &Handle, actions: &mut Vec<Action>) {
     let mut buffer = Vec::new();
     while handle

@@ -1,4 +1,4 @@
-//! Everything that can happen to the agent, and the tasks that wait for it.
+//! The inputs of the event loop, and the tasks that accept connections and resolve seeds.
 
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -22,34 +22,34 @@ use super::streams::StreamInput;
 use crate::clock::Clock;
 use crate::settings::Settings;
 
-/// Inputs of tasks that may wait for the loop; a task with one more waits itself.
+/// The capacity of the input queue. Tasks wait while it is full.
 pub(super) const INPUTS: usize = 64;
 
-/// How long accepting rests when the system has nothing left to accept with.
+/// The pause after `accept` fails, usually for lack of file descriptors.
 const ACCEPT_REST: Duration = Duration::from_millis(100);
 
-/// One thing that happened.
+/// An input to the event loop.
 #[derive(Debug)]
 pub(super) enum Input {
-    /// The core's deadline has come.
+    /// The core's deadline has passed.
     Timeout,
-    /// Datagrams may be there.
+    /// The UDP socket may be readable.
     Datagrams,
-    /// The local socket asks for a change.
+    /// An API client sent a command.
     Request(Request),
-    /// Nobody holds an app any more.
+    /// A client dropped an app, a call or a lock.
     Lost(Lost),
-    /// The process got a signal.
+    /// The process received a signal.
     Signal(Signal),
-    /// Somebody opened a stream.
+    /// A peer opened a stream.
     Accepted(Connection, SocketAddr),
-    /// Something about a stream.
+    /// A stream connected, received data or closed.
     Stream(StreamId, StreamInput),
-    /// A seed's addresses; none when its name has none.
+    /// A seed's addresses; empty if the lookup failed.
     Resolved(String, Vec<SocketAddr>),
-    /// The key file was replaced, or not.
+    /// Whether the key file was written.
     KeysKept(KeyTicket, bool),
-    /// Settings that are to be taken, with what was read of the key file.
+    /// Reloaded settings, with the result of reading their key file.
     Loaded(Box<Settings>, Result<keys::Taken, KeyFileError>),
     /// A client requests a reload.
     Reload(ReloadAnswer),
@@ -57,11 +57,11 @@ pub(super) enum Input {
     PollKeys,
     /// The key file was checked, and has these keys if it changed.
     KeysPolled(Option<keys::Taken>),
-    /// A save is on the disk, or failed for this reason.
+    /// A write to storage is durable, or failed with this error.
     Saved(SaveTicket, Result<(), String>),
 }
 
-/// Accepts streams for ever.
+/// Accepts streams until the loop stops.
 pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clock) {
     let mut watch = AcceptWatch::default();
     loop {
@@ -79,7 +79,7 @@ pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clo
     }
 }
 
-/// Resolves names on the side.
+/// Resolves seed names in the background.
 pub(super) struct Resolver {
     executor: Rc<LocalExecutor<'static>>,
     inputs: Sender<Input>,
@@ -95,7 +95,7 @@ impl Resolver {
         }
     }
 
-    /// Looks `seed` up, unless that is being done: name servers can be slower than the next try.
+    /// Starts a lookup, unless one is in progress: DNS can be slower than the retry interval.
     pub(super) fn start(&mut self, seed: String) {
         if !self.under_way.insert(seed.clone()) {
             return;
@@ -107,19 +107,19 @@ impl Resolver {
                 tracing::debug!(seed, %error, "resolve-failed");
             }
             let addresses = found.unwrap_or_default().into_iter().map(plain).collect();
-            // Nobody listens once the agent ends; then nothing is left to say.
+            // This fails only when the agent is stopping.
             let _ = inputs.send(Input::Resolved(seed, addresses)).await;
         };
         self.executor.spawn(look_up).detach();
     }
 
-    /// The answer for `seed` has been taken.
+    /// Marks the lookup of `seed` as finished.
     pub(super) fn finish(&mut self, seed: &str) {
         self.under_way.remove(seed);
     }
 }
 
-/// The next message; a channel whose senders are gone stays silent.
+/// Polls for the next message. A closed channel stays pending.
 pub(super) fn poll_channel<T>(
     channel: &mut Pin<Box<Receiver<T>>>,
     context: &mut Context<'_>,

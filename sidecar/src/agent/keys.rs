@@ -1,9 +1,10 @@
-//! The key file: read at the start, on a reload and when it changes, and replaced when the keys of
-//! the cluster change.
+//! The key file. It is read at startup, on a reload and when it changes, and is rewritten when the
+//! cluster's keys change.
 //!
-//! One key in each line, in base64, the one that seals first; `until=SECONDS` behind a key is the
-//! Unix time at which it is forgotten, `new` says that it was added and nobody has sealed with it.
-//! A line that begins with `#` says nothing, but `# generation N`, which counts the changes.
+//! Each line has one key in base64, and the first key encrypts. A key may be followed by
+//! `until=SECONDS`, the Unix time at which it expires, or by `new`, meaning that it was added but
+//! has never been used to encrypt. Lines that start with `#` are comments, except for `# generation
+//! N`, which counts the changes.
 
 mod file;
 mod keeper;
@@ -21,30 +22,30 @@ pub(crate) use self::file::read;
 pub(super) use self::keeper::{Errand, Keep, Keeper, Taken};
 use crate::clock::Clock;
 
-/// What an operator wants done to the keys of the cluster.
+/// An operation on the cluster's keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeyCommand {
-    /// See who has which.
+    /// List each member's keys.
     Look,
-    /// Have all have this one too.
+    /// Install a key on all members, for decryption only.
     Add(Key),
-    /// Have all have this one too, which is here.
+    /// Install a key that this member already has on all members.
     Spread(KeyId),
-    /// Have all seal with this one.
+    /// Make all members encrypt with this key.
     Use(KeyId),
-    /// Have all forget this one.
+    /// Remove a key from all members.
     Remove {
-        /// Which.
+        /// The key.
         id: KeyId,
-        /// For how long it still opens; `None`: as the setting says.
+        /// How long it is still accepted for decryption; `None` for the `key_grace` setting.
         grace: Option<Duration>,
-        /// Also when somebody may need it.
+        /// Remove it even if a member may still need it.
         force: bool,
     },
 }
 
 impl KeyCommand {
-    /// The change, where nothing is said about how long with this grace.
+    /// Converts the command for the core. `usual` is the default grace period.
     pub(crate) fn with_grace(self, usual: Duration) -> KeyChange {
         match self {
             KeyCommand::Look => KeyChange::Look,
@@ -62,35 +63,35 @@ impl KeyCommand {
 
 const GENERATION: &str = "generation";
 
-/// A key file that cannot be used.
+/// Why a key file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyFileError {
-    /// It cannot be read.
+    /// The file cannot be read.
     #[error("cannot read the key file {path}: {error}; {}", advice(.error))]
     Unreadable {
         /// The file.
         path: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// It is something else than a file.
+    /// The path is not a regular file.
     #[error(
         "the key file {path} is {what}: use a regular file, because the agent rereads it and \
          replaces it when the keys change; `muster keys generate FILE` creates one"
     )]
     NoFile {
-        /// What was named.
+        /// The path.
         path: PathBuf,
-        /// What it is.
+        /// Its file type, such as "a directory".
         what: &'static str,
     },
-    /// It is longer than any ring.
+    /// The file is too large to be a key file.
     #[error("the key file {path} is larger than {} KiB: check that --key-file names the right file", file::FILE_BYTES / 1024)]
     TooLong {
         /// The file.
         path: PathBuf,
     },
-    /// Others can read it.
+    /// The file's permissions are too open.
     #[error(
         "the key file {path} is world-readable or writable by other users (mode {mode:04o}): run \
          `chmod 600` on it, and rotate the keys if someone else may have read it"
@@ -101,18 +102,18 @@ pub enum KeyFileError {
         /// Its mode.
         mode: u32,
     },
-    /// What stands in it is no ring. Never says what.
+    /// A key or the keyring is invalid. The message never quotes the file's contents.
     #[error("{path}:{line}: {error}")]
     Line {
         /// The file.
         path: PathBuf,
-        /// From 1; 0: the whole.
+        /// The line number, from 1; 0 for the file as a whole.
         line: usize,
-        /// Why.
+        /// The cause.
         error: KeyError,
     },
-    /// What should be the number of the changes. Taken for none, the ring of the others would count
-    /// before this one, and its keys be lost.
+    /// The `# generation` line is invalid or repeated. Ignoring it would give the other members'
+    /// keyring precedence, and this file's keys would be lost.
     #[error(
         "{path}:{line}: `# generation` must appear only once, followed by a whole number that \
          counts the key changes: restore the line, or delete it to let the other members' keyring \
@@ -121,22 +122,22 @@ pub enum KeyFileError {
     Generation {
         /// The file.
         path: PathBuf,
-        /// From 1.
+        /// The line number, from 1.
         line: usize,
     },
-    /// What stands behind a key.
+    /// A key is followed by unexpected text.
     #[error(
         "{path}:{line}: a key may be followed only by `new` or by `until=SECONDS` (a Unix time)"
     )]
     Words {
         /// The file.
         path: PathBuf,
-        /// From 1.
+        /// The line number, from 1.
         line: usize,
     },
 }
 
-/// What to do about a file that cannot be read. A new key is no way out where there is one.
+/// The next step after a read error. Suggests a new key only if the file does not exist.
 fn advice(error: &io::Error) -> &'static str {
     let known = [
         (
@@ -157,7 +158,6 @@ fn advice(error: &io::Error) -> &'static str {
 }
 
 impl KeyFileError {
-    /// Nothing is there.
     fn is_missing(&self) -> bool {
         if let KeyFileError::Unreadable { error, .. } = self {
             return error.kind() == io::ErrorKind::NotFound;
@@ -166,21 +166,21 @@ impl KeyFileError {
     }
 }
 
-/// A key that nobody can guess.
+/// Generates a random key.
 pub(crate) fn draw() -> io::Result<Key> {
     let mut bytes = Zeroizing::new([0; 32]);
     super::draw(&mut *bytes)?;
     Ok(Key::new(*bytes))
 }
 
-/// What stands in a key file.
+/// The contents of a key file.
 pub(crate) struct Parsed {
     pub(crate) ring: Keyring,
-    /// As it is written there; the ring's own has a bound.
+    /// The number as written in the file. The keyring caps its own copy.
     pub(crate) generation: u64,
 }
 
-/// Reads a ring from a text that stands at `path`.
+/// Parses the text of a key file. `path` is used only in errors.
 pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, KeyFileError> {
     let (mut generation, mut keys, mut new) = (None, Vec::new(), Vec::new());
     // Some editors put a byte order mark before the first line.
@@ -230,7 +230,7 @@ pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, Ke
     Ok(Parsed { ring, generation })
 }
 
-/// What stands behind `# generation`, in whatever way that is written by hand.
+/// The text after `# generation`. Tolerates the variations in case and punctuation of manual edits.
 fn generation_in(line: &str) -> Option<&str> {
     let rest = line.strip_prefix('#')?.trim_start();
     let (word, rest) = rest.split_at_checked(GENERATION.len())?;
@@ -241,18 +241,18 @@ fn generation_in(line: &str) -> Option<&str> {
 
 fn until(word: &str, clock: &Clock) -> Option<Time> {
     let seconds = word.strip_prefix("until=")?.parse().ok()?;
-    // A time that no clock can tell is no time.
+    // Rejects times that `SystemTime` cannot represent.
     let wall = UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?;
     Some(on_clock(wall, clock))
 }
 
-/// A wall time on the clock of the node; what has passed is now.
+/// Converts a wall-clock time to the node's clock. A time in the past becomes now.
 fn on_clock(wall: SystemTime, clock: &Clock) -> Time {
     let left = wall.duration_since(SystemTime::now()).unwrap_or_default();
     clock.now() + left
 }
 
-/// The text of a ring, for its file.
+/// Renders a keyring as the text of a key file.
 pub(crate) fn render(ring: &Keyring, clock: &Clock) -> Zeroizing<String> {
     let mut text = Zeroizing::new(String::with_capacity(file::FILE_BYTES));
     text.push_str("# Cluster keys; the first one encrypts. Written by muster.\n");

@@ -1,25 +1,25 @@
-//! Ledgers: what local clients want of them, and the answers.
+//! Ledger commands and their replies.
 
 use muster_swim::{LedgerPick, NewLedger, Node, Time};
 
 use super::calls::Desk;
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 
-/// What a client wants of the ledgers.
+/// A client's operation on ledgers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LedgerCommand {
-    /// Write one.
+    /// Write a ledger.
     Write(NewLedger),
-    /// Find those that were left behind.
+    /// List the orphaned ledgers.
     List,
-    /// Find what was written last.
+    /// Read the last version of a ledger.
     Read(LedgerPick),
-    /// Have nobody hold it any more.
+    /// Delete a ledger.
     Drop(LedgerPick),
 }
 
 impl Desk {
-    /// Has the node do it; the answer comes later.
+    /// Starts the operation. The reply follows later, unless it is rejected immediately.
     pub(crate) fn look_up(
         &mut self,
         command: LedgerCommand,
@@ -41,7 +41,7 @@ impl Desk {
         }
     }
 
-    /// Gives the answers that the node has by now.
+    /// Delivers the results that the node has ready.
     pub(super) fn tell_ledgers(&mut self, handle: &Handle) {
         while let Some((ticket, result)) = handle.change(Node::poll_ledger) {
             if let Some(answer) = self.ledgers.remove(&ticket) {

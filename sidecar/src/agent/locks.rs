@@ -1,4 +1,4 @@
-//! Locks: which local clients want one, and what the node tells them.
+//! Lock commands, and the delivery of lock updates to local clients.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,30 +14,30 @@ use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 use super::report;
 use crate::shapes;
 
-/// What a client wants of the locks.
+/// A client's operation on locks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockCommand {
-    /// Have one.
+    /// Acquire a lock.
     Want(NewLock),
-    /// See who has one, or all.
+    /// Show the holder of one lock, or of all locks.
     List(Option<Name>),
-    /// Have its holder publish something.
+    /// Set the value that a lock's holder publishes.
     Publish {
-        /// Which.
+        /// The lock.
         name: Name,
-        /// That of its holder.
+        /// The holder's fencing token.
         token: Token,
-        /// What.
+        /// The new value.
         value: String,
     },
-    /// Take it away from its holder.
+    /// Revoke a lock.
     Take {
-        /// Which.
+        /// The lock.
         name: Name,
-        /// From this one only.
+        /// Revoke it only if the holder has this fencing token.
         token: Option<Token>,
     },
-    /// Hear of all changes.
+    /// Subscribe to lock events.
     Watch,
 }
 
@@ -49,7 +49,7 @@ pub(crate) enum Resumption {
     Now { secret: LockSecret, until: Time },
 }
 
-/// A lock that is wanted, or held. The next one has it when the last clone is dropped.
+/// A requested or held lock. Dropping the last clone releases it or cancels the request.
 #[derive(Clone, Debug)]
 pub struct Locking {
     hold: Arc<Hold>,
@@ -57,17 +57,17 @@ pub struct Locking {
     news: Receiver<LockNews>,
 }
 
-/// As long as this is held, events tell who has which lock.
+/// A subscription to lock events. Dropping the last clone ends it.
 #[derive(Clone, Debug)]
 pub struct Watching(Arc<Hold>);
 
 impl Locking {
-    /// How it stands.
+    /// Updates on the state of the request.
     pub(crate) fn news(&self) -> Receiver<LockNews> {
         self.news.clone()
     }
 
-    /// Which it is at the node.
+    /// The node's ID for the request.
     pub(crate) fn id(&self) -> LockId {
         self.id
     }
@@ -89,7 +89,7 @@ impl PartialEq for Watching {
 
 impl Eq for Watching {}
 
-/// Those who want locks, ask for them or watch them.
+/// The clients that request, query or watch locks.
 #[derive(Default)]
 pub(super) struct Lockers {
     wanted: BTreeMap<LockId, Sender<LockNews>>,
@@ -110,7 +110,7 @@ impl Lockers {
         self.wanted.remove(&id);
     }
 
-    /// One less watches.
+    /// Removes a watcher. The node stops watching when the last one is gone.
     pub(super) fn dismiss(&mut self, handle: &Handle, now: Time) {
         self.watchers -= 1;
         if self.watchers == 0 {
@@ -159,7 +159,8 @@ impl Handle {
 }
 
 impl Desk {
-    /// Has the node do it; what comes of a question is told later.
+    /// Applies the command to the node. `Want` and `Watch` are answered immediately, the rest
+    /// later.
     pub(crate) fn lock(
         &mut self,
         command: LockCommand,
@@ -199,7 +200,7 @@ impl Desk {
         }
     }
 
-    /// Tells those who wait what the node knows by now.
+    /// Delivers the node's pending lock updates and results.
     pub(super) fn tell_locks(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(Node::poll_lock) {
             let lock = match &news {
@@ -225,7 +226,7 @@ impl Desk {
     }
 }
 
-/// Tells all who listen that a lock has another holder, or none.
+/// Publishes and logs a change of a lock's holder.
 fn publish(change: &LockChange, handle: &Handle) {
     let event = handle.read(|node| shapes::lock_event(change, node, handle.clock()));
     report::event(handle.log().borrow_mut().publish(event));

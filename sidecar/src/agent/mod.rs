@@ -1,8 +1,8 @@
-//! The running sidecar: the core on real sockets.
+//! The agent: runs the sans-IO core on real sockets.
 //!
-//! The way of a datagram: `sockets`, then `running` (`select`, `apply`), `Node::handle_datagram`,
-//! `drain`, which sends, logs and publishes what the node has to say. `streams`, `input` and
-//! `process` wait for everything else and tell the loop; `handle` is what the local socket sees.
+//! A datagram arrives in `sockets`. The loop in `running` wakes in `select`, and `apply` passes it
+//! to `Node::handle_datagram`. Then `drain` sends, logs and publishes the node's output. `streams`,
+//! `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
 
 mod advertise;
 mod apps;
@@ -70,43 +70,43 @@ pub(crate) use rest::Rest;
 pub(crate) use running::Running;
 pub(crate) use sockets::Sockets;
 
-/// How long the start waits for the names of seeds, which may show the address to tell. They are
-/// looked up again to join.
+/// How long startup waits for seed names to resolve when it chooses the address to advertise. They
+/// are resolved again for joining.
 const NAME_PATIENCE: Duration = Duration::from_secs(1);
 
-/// Why the agent could not start, or had to end without having left.
+/// Why the agent failed to start, or exited without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
-    /// The protocol's sockets cannot be opened. Nothing was started.
+    /// The protocol sockets cannot be opened. The agent did not start.
     #[error(transparent)]
     Sockets(#[from] SocketsError),
-    /// No address that others could be told. Nothing was started.
+    /// There is no address to advertise. The agent did not start.
     #[error(transparent)]
     Advertise(#[from] AdvertiseError),
-    /// The key file cannot be used. Nothing was started.
+    /// The key file cannot be used. The agent did not start.
     #[error(transparent)]
     Keys(#[from] KeyFileError),
-    /// The data directory cannot be used. Nothing was started.
+    /// The data directory cannot be used. The agent did not start.
     #[error(transparent)]
     Memory(#[from] MemoryError),
-    /// The core refuses a setting, or what is stored. Nothing was started.
+    /// The core rejected a setting or the stored state. The agent did not start.
     #[error("{}{}", .0, advice(.0))]
     New(#[from] NewError),
-    /// The core refuses a seed. Nothing was started.
+    /// The core rejected a seed. The agent did not start.
     #[error("--join: {0}")]
     Seed(SeedError),
-    /// There is no log. Nothing was started.
+    /// Logging cannot be set up. The agent did not start.
     #[error(transparent)]
     Log(#[from] LogError),
-    /// The system refuses what the agent needs. Nothing was started.
+    /// A system call failed. The agent did not start.
     #[error("cannot {what}: {error}")]
     System {
-        /// For what.
+        /// The operation that failed.
         what: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// Another member answers for this name; this one gave way.
+    /// A live member already has this name.
     #[error(
         "the name {name:?} is taken: another member with that name (instance {instance}) is \
          running at {addr}; stop it, or choose a different name with --name"
@@ -114,27 +114,27 @@ pub enum AgentError {
     NameTaken {
         /// The name.
         name: String,
-        /// Where the other one listens.
+        /// The other member's address.
         addr: SocketAddr,
-        /// Its life.
+        /// The other member's instance.
         instance: Instance,
     },
-    /// A second signal came while it was leaving.
+    /// A second signal arrived while the agent was leaving.
     #[error(
         "terminated by a second signal ({signal}) before the other members had received the \
              leave message"
     )]
     Interrupted {
-        /// Its name.
+        /// The signal's name.
         signal: &'static str,
-        /// The exit code that belongs to it.
+        /// The exit status for that signal.
         code: u8,
     },
 }
 
 impl AgentError {
-    /// The exit code: 2 for settings, 3 for a name that is taken, 128 and the number for a signal,
-    /// else 1.
+    /// The exit status: 2 for invalid settings, 3 if the name is taken, 128 plus the signal number
+    /// after a signal, and otherwise 1.
     pub fn exit_code(&self) -> u8 {
         match self {
             AgentError::New(NewError::Config(_)) | AgentError::Seed(_) => 2,
@@ -151,15 +151,15 @@ impl AgentError {
     }
 }
 
-/// How a life of a member ended.
+/// How an instance ended.
 pub(crate) enum End {
-    /// It was to leave, and did.
+    /// It left the cluster as requested.
     Left,
-    /// It had lost its name, which is free again.
+    /// It had lost its name to another member, and the name is now free.
     NameFree {
-        /// Where the voters listen: through them it finds its cluster also without a seed.
+        /// The voters' addresses, through which the next instance can rejoin even without seeds.
         voters: Vec<String>,
-        /// What it published last.
+        /// Its last tags.
         tags: Tags,
     },
 }
@@ -176,7 +176,8 @@ impl End {
     }
 }
 
-/// The ring of the key file, and who goes on with the file. Its disk may not answer.
+/// Loads the key file on another thread, because its disk may hang. Returns the keyring, and the
+/// state for later operations on the file.
 pub(crate) async fn read_keys_of(
     settings: &Settings,
     clock: &Clock,
@@ -222,14 +223,14 @@ pub(crate) async fn identify(
     })
 }
 
-/// Randomness of the operating system.
+/// Generates the seed of the core's random number generator.
 pub(crate) fn draw_seed() -> io::Result<Seed> {
     let mut seed = Seed([0; 32]);
     draw(&mut seed.0)?;
     Ok(seed)
 }
 
-/// What makes a new memory of a voter its own.
+/// Generates the key that identifies a voter's storage.
 fn draw_voter_key() -> io::Result<VoterKey> {
     let mut seed = Zeroizing::new([0; 32]);
     draw(&mut *seed)?;
@@ -250,8 +251,8 @@ fn draw(bytes: &mut [u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// What this member remembers, and where it goes on remembering. `places`: where, if no directory
-/// is given.
+/// Loads this member's persistent state, and opens its store if it has one. `places` are the
+/// default directories, used if `data_dir` is not set.
 pub(crate) fn remember(
     settings: &Settings,
     places: Option<[PathBuf; 2]>,
@@ -274,9 +275,9 @@ pub(crate) fn remember(
     Ok((memory, Some(store)))
 }
 
-/// The files of these settings.
+/// The paths that the API reports for these settings.
 pub(crate) fn places(settings: &Settings, data_dir: Option<&Path>) -> Places {
-    // What has no absolute form is told as it was given.
+    // A path that cannot be made absolute is reported as it was given.
     let told = |path: &Path| path::absolute(path).unwrap_or_else(|_| path.into());
     Places {
         config: settings.config().map(told),

@@ -1,8 +1,8 @@
-//! What is news to the users of this agent.
+//! Publishes the node's events, except those about instances that ended before this agent started.
 //!
-//! A member that joins learns of all that ended before: from the tables of others, and from the
-//! first view that it sees. The core tells each difference to what it knew. Who listens here would
-//! take the deaths of last week for new ones, and do again what was done about them.
+//! A joining member learns of past failures from other members' tables and from its first view, and
+//! the core reports each one as an event. A client would mistake last week's failures for new ones,
+//! and repeat its reaction to them.
 
 use std::collections::BTreeMap;
 
@@ -13,19 +13,19 @@ use super::handle::Handle;
 use super::report;
 use crate::shapes;
 
-/// Names that are kept beside those that the node remembers.
+/// Slack in the number of names that are tracked before pruning.
 const SPARE: usize = 64;
 
-/// What happened since this agent began.
+/// Filters, publishes and logs events.
 #[derive(Debug, Default)]
 pub(super) struct News {
-    /// The first life of each name that was there since then.
+    /// For each name, the first instance that was live since this agent started.
     first: BTreeMap<Name, Instance>,
     chatter: Chatter,
 }
 
 impl News {
-    /// Publishes and logs what the node has to tell.
+    /// Publishes and logs the node's pending events.
     pub(super) fn tell(&mut self, handle: &Handle) {
         let now = handle.clock().now();
         self.chatter.look(now);
@@ -43,8 +43,8 @@ impl News {
         }
     }
 
-    /// Whether what is told of a member happened since this agent began: it is there, or this life
-    /// or an earlier one of its name was.
+    /// Whether an event about this member is new: the member is live, or this agent has seen this
+    /// or an earlier instance of it live.
     fn is_new(&mut self, member: &MemberInfo) -> bool {
         let first = self.first.get(&member.name).copied();
         if first.is_some_and(|first| first <= member.instance) {
@@ -62,7 +62,7 @@ impl News {
         is_there
     }
 
-    /// Lets go of names that the node has forgotten, once there are many.
+    /// Prunes the names that the node has forgotten, once there are many.
     fn forget(&mut self, node: &Node) {
         if self.first.len() > 2 * node.remembered() + SPARE {
             self.first
@@ -107,7 +107,7 @@ pub(super) mod tests {
         let (up, dead) = (Some(Verdict::Up), Some(Verdict::Dead));
         let mut news = News::default();
         for (name, instance, state, verdict, expected) in [
-            // It ended before this agent began, in the order in which table and view may come.
+            // It ended before this agent started. The table and the view can arrive in any order.
             ("a", 5, State::Unreachable, None, false),
             ("a", 5, State::Dead, dead, false),
             ("a", 5, State::Left, None, false),
@@ -116,9 +116,10 @@ pub(super) mod tests {
             ("a", 5, State::Dead, dead, false),
             ("a", 7, State::Unreachable, up, true),
             ("a", 7, State::Dead, dead, true),
-            // So does a later life that nobody here saw: it began after one that was seen.
+            // A later instance dies unseen. That is new, because it started after one that was
+            // seen.
             ("a", 9, State::Dead, dead, true),
-            // A member that is silent when this agent begins, and is removed after that.
+            // A member is unreachable when this agent starts, and is removed later.
             ("b", 3, State::Unreachable, None, false),
             ("b", 3, State::Unreachable, up, true),
             ("b", 3, State::Dead, dead, true),

@@ -1,23 +1,23 @@
-//! What the agent tells its supervisor, if that wants to hear it (sd_notify): that it serves, that
-//! it gets on, that it stops. Without `NOTIFY_SOCKET` in its environment all of this does nothing.
+//! Reports readiness, liveness and shutdown to the service manager (sd_notify). Does nothing unless
+//! `NOTIFY_SOCKET` is set.
 
 use sd_notify::NotifyState;
 use smol::{LocalExecutor, Task, Timer};
 
 use super::handle::Handle;
 
-/// The local socket is served: what stands behind this agent may start.
+/// The API is available, so dependent services may start.
 pub(crate) fn ready() {
     tell(NotifyState::Ready);
 }
 
-/// It says goodbye, which takes a moment.
+/// The agent is leaving the cluster, which takes a moment.
 pub(crate) fn stopping() {
     tell(NotifyState::Stopping);
 }
 
-/// Shows signs of life twice in the time that the supervisor gives, as long as the loop gets on.
-/// They end with what is returned.
+/// Pings the watchdog twice per timeout, unless the loop is stuck. Dropping the task stops the
+/// pings.
 pub(crate) fn watchdog(executor: &LocalExecutor<'static>, handle: &Handle) -> Option<Task<()>> {
     let interval = sd_notify::watchdog_enabled()? / 2;
     let handle = handle.clone();
@@ -31,7 +31,7 @@ pub(crate) fn watchdog(executor: &LocalExecutor<'static>, handle: &Handle) -> Op
     }))
 }
 
-/// A supervisor that is not there any more is none.
+/// Errors are only logged, because the service manager may be gone.
 fn tell(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::debug!(%error, "supervisor-not-told");

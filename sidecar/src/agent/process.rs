@@ -1,4 +1,4 @@
-//! What the agent asks of its process: signals, descriptors, an end together with its parent.
+//! Process setup: signals, the descriptor limit, and exiting with the parent.
 
 use std::io;
 
@@ -12,19 +12,19 @@ use smol::stream::StreamExt;
 
 use crate::settings::Parent;
 
-/// Signals that may wait for the loop.
+/// The capacity of the signal queue.
 const SIGNALS: usize = 8;
 
-/// A signal that means something to the agent.
+/// A signal that the agent handles.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Signal {
-    /// TERM: leave; the second one: end.
+    /// TERM: leave the cluster. A second signal exits immediately.
     Terminate,
     /// INT: the same.
     Interrupt,
-    /// HUP: read the settings again.
+    /// HUP: reload the settings.
     Reload,
-    /// Of no process: leave, by whoever holds an embedded member; said again, it changes nothing.
+    /// Not an OS signal: the program that embeds the agent asks it to leave. Repeats are ignored.
     Leave,
 }
 
@@ -44,7 +44,7 @@ impl Signal {
         }
     }
 
-    /// As a shell reports a process that the signal ended.
+    /// The status that a shell reports for a process killed by this signal.
     pub(crate) fn exit_code(self) -> u8 {
         match self {
             Signal::Reload => 129,
@@ -54,7 +54,7 @@ impl Signal {
     }
 }
 
-/// Takes the signals of this process from now on.
+/// Installs the signal handlers.
 pub(crate) fn signals(executor: &LocalExecutor<'static>) -> io::Result<Receiver<Signal>> {
     let mut arriving = Signals::new(Signal::OF_SYSTEM.map(|(signal, _)| signal))?;
     let (sender, receiver) = bounded(SIGNALS);
@@ -73,19 +73,20 @@ pub(crate) fn signals(executor: &LocalExecutor<'static>) -> io::Result<Receiver<
     Ok(receiver)
 }
 
-/// Has the kernel kill this process when its parent ends. An error: the parent ended already.
+/// Makes the kernel kill this process when its parent exits. Fails if the parent has already
+/// exited.
 pub(crate) fn end_with(parent: Parent) -> io::Result<()> {
     let id = || getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     let expected = parent.pid.or_else(id);
     set_parent_process_death_signal(Some(DeathSignal::KILL))?;
-    // It may have ended before the kernel was asked; then another process is the parent now.
+    // If the parent exited before that call, this process has been reparented.
     if expected.is_none() || id() != expected {
         return Err(io::Error::other("the parent process has already exited"));
     }
     Ok(())
 }
 
-/// Allows as many descriptors as the system lets us: each stream and each client takes one.
+/// Raises the descriptor limit to the hard limit, because each stream and client needs one.
 pub(crate) fn raise_descriptor_limit() {
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

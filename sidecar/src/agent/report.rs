@@ -1,4 +1,4 @@
-//! What the agent says in its log.
+//! The agent's log messages, and the state that keeps them from repeating.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,7 +13,7 @@ use rustix::io::Errno;
 use super::notify;
 use crate::shapes::Event;
 
-/// The line of an event; its level must be a constant.
+/// Logs an event. This is a macro because `tracing` needs a constant level.
 macro_rules! log_event {
     ($level:expr, $event:expr) => {{
         let (event, member, details) = ($event, &$event.member, &$event.details);
@@ -64,9 +64,9 @@ macro_rules! log_event {
 /// Logs an event as one line.
 pub(crate) fn event(event: &Event) {
     match &*event.kind {
-        // Whoever looks for what went wrong begins with these.
+        // These are the first things to look for in an incident.
         "quorum-lost" | "self-removed" => log_event!(tracing::Level::WARN, event),
-        // An operator gave up what only the lost voters knew.
+        // A forced recovery discards whatever only the lost voters knew.
         "quorum-regained" if event.details.recovered == Some(true) => {
             log_event!(tracing::Level::WARN, event);
         }
@@ -74,7 +74,7 @@ pub(crate) fn event(event: &Event) {
     }
 }
 
-/// Says that this member says goodbye, to the supervisor too if the process is its own.
+/// Logs that this member is leaving. Also notifies the service manager, unless it is embedded.
 pub(crate) fn leaving(reason: &str, app: Option<&str>, is_own: bool) {
     tracing::info!(reason, app, "leaving");
     if is_own {
@@ -82,7 +82,7 @@ pub(crate) fn leaving(reason: &str, app: Option<&str>, is_own: bool) {
     }
 }
 
-/// Says that nothing can be saved any more. Told once: everything after it fails too.
+/// Logs a storage failure. Call it only once: all later writes fail too.
 pub(crate) fn memory_failed(error: &str) {
     tracing::error!(
         error,
@@ -93,7 +93,7 @@ pub(crate) fn memory_failed(error: &str) {
     );
 }
 
-/// Says once that a seed fails, and once that it works again.
+/// Logs when a seed's error changes, and when the seed works again.
 #[derive(Debug, Default)]
 pub(crate) struct SeedWatch(BTreeMap<String, SeedError>);
 
@@ -105,7 +105,7 @@ impl SeedWatch {
         for (seed, last_error) in seeds {
             match last_error {
                 Some(error) if self.0.get(seed) == Some(error) => {}
-                // That was said when the settings were read.
+                // This was already reported when the settings were read.
                 Some(_) if seed.contains('%') => {}
                 Some(error) => {
                     tracing::warn!(seed, %error, "seed-failed");
@@ -121,10 +121,11 @@ impl SeedWatch {
     }
 }
 
-/// How long something may take at the start before that is told.
+/// How long a startup step may take before a warning.
 const SLOW: Duration = Duration::from_secs(3);
 
-/// Says `reason` in the log unless what it gives is dropped soon. The thread that waits cannot.
+/// Logs `reason` unless the returned sender is dropped within [`SLOW`]. Uses a separate thread,
+/// because the caller may be blocked.
 pub(crate) fn tell_if_slow(reason: &'static str) -> mpsc::Sender<()> {
     let (done, ended) = mpsc::channel();
     thread::spawn(move || {
@@ -135,13 +136,13 @@ pub(crate) fn tell_if_slow(reason: &'static str) -> mpsc::Sender<()> {
     done
 }
 
-/// How long it waits before that is told: a start takes a moment.
+/// How long a wait must last to be logged. Short waits are normal at startup.
 const WAIT: Duration = Duration::from_secs(4);
 
 const VOTERS_MISSING: &str = "start them again; if they are gone permanently, as the deleted pods of \
                               a Deployment are, run `muster recover` on one remaining member";
 
-/// Says for whom this member waits, once for each, and when that is over.
+/// Logs what this member is waiting for whenever that changes, and when the wait ends.
 #[derive(Debug, Default)]
 pub(crate) struct WaitWatch {
     awaited: Option<(Awaited, Time)>,
@@ -170,11 +171,11 @@ impl WaitWatch {
     }
 }
 
-/// How often it is told that no connection can be accepted.
+/// The minimum interval between `accept-failed` warnings.
 const FULL: Duration = Duration::from_secs(60);
 
-/// Says that no connection can be accepted: mostly no descriptor is left. It is tried all the time,
-/// and may succeed now and then in between.
+/// Rate-limits warnings that `accept` failed, usually for lack of descriptors. The limit is by
+/// time, because retries are constant and some of them succeed.
 #[derive(Debug, Default)]
 pub(crate) struct AcceptWatch {
     told: Option<Time>,
@@ -182,7 +183,7 @@ pub(crate) struct AcceptWatch {
 }
 
 impl AcceptWatch {
-    /// `door` says where, `members` for the protocol's own streams.
+    /// `door` names the listener, and is the key in the log. It is `members` for the protocol port.
     pub(crate) fn failed(&mut self, door: &str, error: &io::Error, now: Time) {
         self.failures += 1;
         if self.told.is_some_and(|told| now < told + FULL) {
@@ -201,19 +202,19 @@ impl AcceptWatch {
     }
 }
 
-/// How often it is told that strangers speak to this member.
+/// The minimum interval between `stranger-refused` warnings of one kind.
 const STRANGERS: Duration = Duration::from_secs(60);
 
-/// Says that what somebody says cannot be opened here: otherwise only that one would know.
+/// Logs rejected traffic from unauthenticated peers. Otherwise only the sender would notice.
 #[derive(Debug, Default)]
 pub(crate) struct StrangerWatch {
-    /// Of what came under an unknown key, and of what came without a seal.
+    /// The counts at the last warning: messages with an unknown key, and unencrypted messages.
     seen: [u64; 2],
     told: [Option<Time>; 2],
 }
 
 impl StrangerWatch {
-    /// Looks at the counters after something came `from` there.
+    /// Checks the drop counters after a message from `from`.
     pub(crate) fn look(&mut self, dropped: &Dropped, from: Option<SocketAddr>, now: Time) {
         let counted = [dropped.key, dropped.unsealed];
         let why = [
@@ -240,19 +241,19 @@ impl StrangerWatch {
     }
 }
 
-/// Says of each kind of error once that datagrams cannot be sent.
+/// Logs each kind of send error once, and detects address families without a route.
 #[derive(Debug, Default)]
 pub(crate) struct SendWatch {
     told: BTreeSet<io::ErrorKind>,
-    /// Whether any datagram ever left for an IPv4 address, and for an IPv6 one.
+    /// Whether any datagram was ever sent over IPv4, and over IPv6.
     ways: [bool; 2],
-    /// Whither this host has no way, and the core has not heard so yet.
+    /// Unroutable addresses that the core has not been notified of yet.
     unsent: Vec<SocketAddr>,
 }
 
 impl SendWatch {
-    /// What became of a datagram on its first step. It may be lost anywhere: to the core that makes
-    /// no difference, unless none of its kind ever leaves.
+    /// Records the result of a send. To the core, a failed send is ordinary packet loss, unless no
+    /// datagram of that address family has ever been sent.
     pub(crate) fn look(&mut self, to: SocketAddr, sent: &io::Result<()>) {
         let way = &mut self.ways[usize::from(to.is_ipv6())];
         let Err(error) = sent else {
@@ -278,7 +279,7 @@ impl SendWatch {
         }
     }
 
-    /// The next address to which this host has no way.
+    /// Takes the next unroutable address.
     pub(crate) fn without_way(&mut self) -> Option<SocketAddr> {
         self.unsent.pop()
     }
@@ -327,7 +328,7 @@ mod tests {
         let lines = written(LevelFilter::WARN, LogFormat::Text, || {
             watch.look(near, &Ok(()));
             watch.look(far, &unreachable());
-            // Others of its kind were reached: that one is gone.
+            // IPv4 has worked before, so the problem is that one address.
             watch.look(near, &unreachable());
         });
         assert!(
@@ -391,7 +392,7 @@ mod tests {
         );
     }
 
-    /// An event with what belongs to its type, and its line after level and time.
+    /// The log line of an event with these details, without the timestamp.
     fn line(kind: &str, details: serde_json::Value) -> String {
         let mut document = serde_json::json!({
             "cursor": "1.1", "time": "2026-01-02T03:04:05.678Z", "type": kind, "view": 17,

@@ -1,9 +1,7 @@
-//! Where the thread of the agent rests: one system call waits for datagrams, for the deadline of
-//! the node, and for whoever wakes the thread.
+//! The agent thread's reactor: one `epoll_wait` covers datagrams, the node's deadline and wakers.
 //!
-//! smol's reactor could do that too, but it has a thread of its own that takes turns with this one:
-//! for each datagram both woke up, several times. What is rare stays there: streams, the local
-//! socket, signals, time limits.
+//! smol's reactor could do this too, but it has its own thread, and each datagram woke both threads
+//! several times. Infrequent work still uses it: streams, the local socket, signals and timeouts.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -20,13 +18,13 @@ use muster_peer::fork::ProcessLocal;
 use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::event::{EventfdFlags, Timespec, eventfd};
 
-/// Notices that are taken at once.
+/// The most events that one `epoll_wait` returns.
 const NOTICES: usize = 8;
 
-/// The number of the alarm; those of posts follow.
+/// The epoll token of the eventfd. The sockets' tokens follow it.
 const ALARM: u64 = 0;
 
-/// The resting place of one thread.
+/// The reactor of one thread.
 #[derive(Debug)]
 pub(crate) struct Rest {
     epoll: OwnedFd,
@@ -34,13 +32,13 @@ pub(crate) struct Rest {
     posts: RefCell<Vec<Weak<Post>>>,
 }
 
-/// A socket and a deadline that the thread waits for.
+/// A registered UDP socket, with a deadline.
 #[derive(Debug)]
 pub(crate) struct Post {
     socket: ProcessLocal<UdpSocket>,
     /// There may be datagrams.
     readable: Cell<bool>,
-    /// There may be words in the error queue.
+    /// The error queue may have entries.
     troubled: Cell<bool>,
     deadline: Cell<Option<Instant>>,
     waker: RefCell<Option<Waker>>,
@@ -58,7 +56,7 @@ impl Rest {
     pub(crate) fn new() -> io::Result<Rest> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
         let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
-        // Told once for each time that it rings, so nobody need read it.
+        // Edge-triggered: each write causes one event, so the eventfd never has to be read.
         let flags = EventFlags::IN | EventFlags::ET;
         epoll::add(&epoll, &bell, EventData::new_u64(ALARM), flags)?;
         let alarm = Arc::new(Alarm {
@@ -73,7 +71,7 @@ impl Rest {
         })
     }
 
-    /// Waits for this socket too, as long as the post is held.
+    /// Registers a socket until the returned value is dropped.
     pub(crate) fn watch(&self, socket: ProcessLocal<UdpSocket>) -> io::Result<Rc<Post>> {
         let mut posts = self.posts.borrow_mut();
         let number = ALARM + 1 + posts.len() as u64;
@@ -85,7 +83,7 @@ impl Rest {
         )?;
         let post = Rc::new(Post {
             socket,
-            // What came before is not known.
+            // Something may have arrived before the registration.
             readable: Cell::new(true),
             troubled: Cell::new(true),
             deadline: Cell::default(),
@@ -109,7 +107,7 @@ impl Rest {
         }
     }
 
-    /// Rests until something is to be done; looks at the sockets in any case.
+    /// Blocks until there is work. Polls the sockets even if a wakeup is already pending.
     fn wait(&self) {
         let mut notices = [Event {
             flags: EventFlags::empty(),
@@ -117,7 +115,7 @@ impl Rest {
         }; NOTICES];
         self.alarm.resting.store(true, Ordering::SeqCst);
         let timeout = self.timeout();
-        // What fails is tried again: the sockets show their own errors when they are read.
+        // A failed wait is simply retried. Socket errors surface when the sockets are read.
         let count = epoll::wait(&self.epoll, &mut notices[..], timeout.as_ref()).unwrap_or(0);
         self.alarm.resting.store(false, Ordering::SeqCst);
         let posts = self.posts.borrow();
@@ -137,7 +135,7 @@ impl Rest {
         due.for_each(|post| post.wake());
     }
 
-    /// How long to rest; `None`: until something happens.
+    /// How long to block; `None` for indefinitely.
     fn timeout(&self) -> Option<Timespec> {
         if self.alarm.rung.load(Ordering::SeqCst) {
             return Some(Timespec::default());
@@ -146,7 +144,7 @@ impl Rest {
         let deadlines = posts.iter().filter_map(Weak::upgrade);
         let first = deadlines.filter_map(|post| post.deadline.get()).min()?;
         let ahead = first.saturating_duration_since(Instant::now());
-        // Beyond what the system can wait for, nothing else happening, is never.
+        // A deadline that is too distant for a `timespec` counts as none.
         Timespec::try_from(ahead).ok()
     }
 }
@@ -156,8 +154,8 @@ impl Post {
         &self.socket
     }
 
-    /// Ready when there may be a datagram or a word in the error queue. Pending: the task is woken
-    /// then, and when the deadline comes.
+    /// Ready if there may be a datagram or an entry in the error queue. Otherwise the task is woken
+    /// when there is, or at the deadline.
     pub(crate) fn poll(&self, context: &Context<'_>) -> Poll<()> {
         if self.readable.get() {
             return Poll::Ready(());
@@ -170,17 +168,17 @@ impl Post {
         Poll::Pending
     }
 
-    /// When to wake the task that polls.
+    /// Sets the time at which the polling task is woken.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.deadline.set(deadline);
     }
 
-    /// The socket has no more datagrams: the next one is told.
+    /// Records that the socket has been drained, so that `poll` waits for the next datagram.
     pub(crate) fn is_read(&self) {
         self.readable.set(false);
     }
 
-    /// Whether the error queue may hold a word; true once for each notice.
+    /// Whether the error queue may have entries. Returns true once for each epoll event.
     pub(crate) fn take_trouble(&self) -> bool {
         self.troubled.take()
     }
@@ -199,7 +197,7 @@ impl Wake for Alarm {
 
     fn wake_by_ref(self: &Arc<Self>) {
         if !self.rung.swap(true, Ordering::SeqCst) && self.resting.load(Ordering::SeqCst) {
-            // It cannot be full: nobody lives to ring it so often.
+            // The 64-bit counter cannot overflow in practice.
             let _ = rustix::io::write(&self.bell, &1_u64.to_ne_bytes());
         }
     }

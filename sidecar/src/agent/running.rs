@@ -1,4 +1,4 @@
-//! The loop: wait for one thing, apply it, drain what the node has to say.
+//! The event loop: wait for one input, apply it, and drain the node's output.
 
 mod reload;
 mod requests;
@@ -30,13 +30,13 @@ use crate::log::Log;
 use crate::settings::Settings;
 use reload::Reload;
 
-/// Datagrams taken in one turn before everything else is looked at again.
+/// The most datagrams handled in one turn, so that other inputs are not starved.
 const DATAGRAMS: usize = 64;
 
-/// The sources that `select` looks at, beside the timer.
+/// The number of sources that `select` polls, besides the timer.
 const SOURCES: usize = 5;
 
-/// The agent at work.
+/// The state of the event loop.
 pub(crate) struct Running {
     handle: Handle,
     datagrams: Datagrams,
@@ -53,21 +53,21 @@ pub(crate) struct Running {
     lost: Pin<Box<Receiver<Lost>>>,
     signals: Pin<Box<Receiver<Signal>>>,
     inputs: Pin<Box<Receiver<Input>>>,
-    /// The source that is looked at first, so that none starves.
+    /// The source to poll first. It rotates, so that no source starves.
     first_source: usize,
     deadline: Option<Time>,
     last_was_timeout: bool,
-    /// What saves; none without a data directory.
+    /// The storage thread; `None` without a data directory.
     memory: Option<Writer>,
     memory_failed: bool,
     /// Reads and writes the key file.
     keeper: Sender<Errand>,
     reload: Reload,
-    /// Saves that found no room on their way to the disk.
+    /// Writes that the storage thread rejected, to be reported to the node as failed.
     unsaved: VecDeque<SaveTicket>,
-    /// Who waits for an answer of the core.
+    /// The clients that are waiting for an answer from the core.
     asked: BTreeMap<Ticket, Answer>,
-    /// Who waits for the goodbye to be through.
+    /// The clients that are waiting for the leave to complete.
     leaving: Vec<Answer>,
     stop: Option<Stop>,
     second_signal: Option<Signal>,
@@ -143,15 +143,15 @@ impl Running {
         })
     }
 
-    /// Runs until the node has stopped or a second signal came, and all is saved. `missed` is a
-    /// signal that came before there was a node, `early` what the node wanted done before it joins.
+    /// Runs until the node stops or a second signal arrives, then flushes storage. `missed` is a
+    /// signal that arrived before the loop started, and `early` has the node's deferred actions.
     pub(crate) async fn run(
         mut self,
         missed: Option<Signal>,
         early: Vec<Action>,
     ) -> Result<End, AgentError> {
         let result = self.run_until_end(missed, early).await;
-        // Nobody takes them any more, and the thread that saves must not wait for it.
+        // The loop no longer reads its inputs, and the storage thread must not block on them.
         self.inputs.close();
         if let Some(memory) = self.memory.take() {
             memory.close().await;
@@ -167,7 +167,7 @@ impl Running {
         for action in early {
             self.execute(action);
         }
-        // A voter may have something to save or to tell as soon as it remembers.
+        // A voter may have output as soon as it has loaded its state.
         self.drain();
         let (seeds, now) = (self.at_start.seeds.clone(), self.handle.clock().now());
         let joined = self.handle.change(|node| node.join(&seeds, now));
@@ -191,11 +191,11 @@ impl Running {
         }
     }
 
-    /// Waits for whatever comes first. All waiting of the agent is here.
+    /// Waits for the next input. This is the only place where the loop waits.
     ///
-    /// A timer that is due goes ahead of what queued up meanwhile: after a pause the node must
-    /// learn how late it is before it judges by what others sent. Never twice in a row, though,
-    /// while anything else waits.
+    /// An expired timer goes before queued inputs: after a pause, the node must learn how late it
+    /// is before it acts on other members' messages. It never goes twice in a row while other
+    /// inputs wait.
     async fn select(&mut self) -> Input {
         let input = poll_fn(|context| {
             let is_due = self.is_due();
@@ -220,7 +220,7 @@ impl Running {
         input
     }
 
-    /// Whether the deadline has come; else it wakes us.
+    /// Whether the node's deadline has passed. If not, the reactor wakes the loop when it does.
     fn is_due(&self) -> bool {
         let deadline = self.deadline;
         deadline.is_some_and(|deadline| self.handle.clock().now() >= deadline)
@@ -239,12 +239,12 @@ impl Running {
         }
     }
 
-    /// Applies one input to the node. All changes of the agent are here.
+    /// Applies one input to the node.
     fn apply(&mut self, input: Input) {
         let now = self.handle.clock().now();
         match input {
             Input::Timeout => {
-                // It has fired: whatever the next deadline is, the timer is to be set for it.
+                // Make `arm` set the timer again, even if the next deadline is the same.
                 self.deadline = None;
                 let memory_failed = self.handle.change(|node| {
                     node.handle_timeout(now);
@@ -307,7 +307,7 @@ impl Running {
             .change(|node| node.handle_saved(ticket, done, now));
     }
 
-    /// Takes what is there, up to a bound, each with the time at which it is handled.
+    /// Handles up to [`DATAGRAMS`] pending datagrams, reading the clock for each.
     fn receive(&mut self) {
         if self.datagrams.take_trouble() {
             self.take_refusals();
@@ -317,7 +317,7 @@ impl Running {
                 Ok(()) => {}
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => return,
-                // The kernel reports what earlier datagrams met; the next one is not concerned.
+                // The error belongs to a datagram that was sent earlier, not to the next one.
                 Err(error) => tracing::trace!(%error, "receive-failed"),
             }
             for at in 0..self.received.len() {
@@ -406,7 +406,7 @@ impl Running {
         });
     }
 
-    /// Takes everything the node has to say: the draining rule of [`muster_swim::Node`].
+    /// Takes all of the node's output, as the draining rule of [`muster_swim::Node`] requires.
     fn drain(&mut self) {
         self.drain_once();
         while let Some(ticket) = self.unsaved.pop_front() {
@@ -425,7 +425,7 @@ impl Running {
         self.arm();
     }
 
-    /// The member leaves when the app that it requires has ended.
+    /// Leaves the cluster if the required app has ended.
     fn leave_with_app(&mut self) {
         let Some(app) = &self.at_start.require else {
             return;
@@ -474,7 +474,7 @@ impl Running {
         }
     }
 
-    /// Never answers at once: the node is still being drained.
+    /// Queues a write. A rejection is reported later, because the node is still being drained.
     fn save(&mut self, ticket: SaveTicket, writes: Vec<Write>) {
         let memory = self.memory.as_ref();
         if !memory.is_some_and(|memory| memory.save(ticket, writes)) {
@@ -495,7 +495,7 @@ impl Running {
         self.datagrams.set_deadline(instant);
     }
 
-    /// Answers everybody who still waits.
+    /// Replies to all clients that are still waiting.
     fn end(&mut self, stop: Stop) -> Result<End, AgentError> {
         self.requests.close();
         let (answer, result) = match stop {

@@ -1,4 +1,4 @@
-//! The sockets of the protocol: UDP and TCP on one address and port.
+//! The protocol sockets: UDP and TCP on the same address and port.
 
 #[cfg(test)]
 mod tests;
@@ -24,32 +24,32 @@ use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
 use super::rest::{Post, Rest};
 
-/// Received datagrams that the kernel may hold for us, in bytes, as far as it allows: those of a
-/// pause, and of a cluster that answers all at once.
+/// The requested UDP receive buffer. It absorbs a pause of the agent, or a burst of replies from
+/// the whole cluster.
 const RECEIVE_BUFFER: usize = 4 * 1024 * 1024;
 
-/// The same for those that go out.
+/// The requested UDP send buffer.
 const SEND_BUFFER: usize = 1024 * 1024;
 
-/// Datagrams that one call of the kernel brings.
+/// The most datagrams that one `recvmmsg` returns.
 pub(crate) const BATCH: usize = 8;
 
-/// One more byte than a datagram may have shows the core that one is too long.
+/// One byte more than the limit, so that the core can detect an oversized datagram.
 const RECEIVED_BYTES: usize = limits::DATAGRAM_BYTES + 1;
 
-/// Streams that may wait to be accepted.
+/// The TCP listen backlog.
 const BACKLOG: i32 = 1024;
 
-/// What a packet of a stream carries at most.
+/// The maximum TCP segment size.
 const SEGMENT_BYTES: u32 = limits::DATAGRAM_BYTES as u32;
 
-/// The protocol's sockets have descriptors from here on. A process that is killed closes the
-/// largest first (Linux: `exit_files`, then `task_work_run` from the last to the first). So when
-/// the end of a link makes others ask what became of the process, nobody listens any more and they
-/// are refused; whoever was still let in would hear nothing for the time of a ping.
+/// The lowest descriptor for the protocol sockets. Linux closes a killed process's descriptors from
+/// the highest down (`exit_files`, then `task_work_run` in reverse order), so these close before
+/// the links. A buddy that sees its link close and probes again is then refused immediately. If the
+/// listener were still open, the buddy would have to wait for a probe timeout.
 const FIRST_CLOSED: RawFd = 1000;
 
-/// How often a port that is free for UDP is tried for TCP too, when any port will do.
+/// With port 0, the number of attempts to find a port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 64;
 
 /// The TCP listener for other members. Like every socket of the agent, it is not inherited by the
@@ -64,23 +64,23 @@ pub(crate) type Connection = Async<ProcessLocal<TcpStream>>;
 pub(crate) struct Sockets {
     pub(crate) datagrams: Datagrams,
     pub(crate) listener: Listener,
-    /// Where both listen, with the port that was chosen.
+    /// The bound address, with the actual port.
     pub(crate) addr: SocketAddr,
 }
 
-/// The UDP socket; its callers see IPv4 addresses as such, whatever the socket's family.
+/// The UDP socket. Callers see plain IPv4 addresses, even on a dual-stack socket.
 #[derive(Debug)]
 pub(crate) struct Datagrams {
     post: Rc<Post>,
     is_dual: bool,
 }
 
-/// Room for datagrams that came together, and what it holds.
+/// Buffers for one batch of received datagrams.
 #[derive(Debug)]
 pub(crate) struct Batch {
     headers: MultiHeaders<SockaddrStorage>,
     buffers: Box<[[u8; RECEIVED_BYTES]; BATCH]>,
-    /// How many bytes each has, and who sent it.
+    /// The length and the sender of each datagram.
     marks: Vec<(usize, SocketAddr)>,
 }
 
@@ -93,52 +93,52 @@ impl Batch {
         }
     }
 
-    /// How many it holds.
+    /// The number of datagrams.
     pub(crate) fn len(&self) -> usize {
         self.marks.len()
     }
 
-    /// One of them, and who sent it.
+    /// A datagram and its sender.
     pub(crate) fn get(&self, at: usize) -> Option<(&[u8], SocketAddr)> {
         let (bytes, from) = *self.marks.get(at)?;
         Some((self.buffers.get(at)?.get(..bytes)?, from))
     }
 }
 
-/// A socket that cannot be opened.
+/// Why a protocol socket cannot be opened.
 #[derive(Debug, thiserror::Error)]
 pub enum SocketsError {
-    /// Another process listens there.
+    /// The address is already in use.
     #[error(
         "{addr} ({protocol}) is in use, possibly by another agent; choose another address or port \
          with --bind"
     )]
     InUse {
-        /// Where.
+        /// The bind address.
         addr: SocketAddr,
         /// `UDP` or `TCP`.
         protocol: &'static str,
     },
-    /// The address is not one of this host.
+    /// The address does not belong to this host.
     #[error("{addr} is not an address of this host; choose a local address with --bind")]
     NotOurs {
         /// The address.
         addr: SocketAddr,
     },
-    /// Something else.
+    /// Any other error.
     #[error("cannot listen on {addr} ({protocol}): {error}; choose another address with --bind")]
     Other {
-        /// Where.
+        /// The bind address.
         addr: SocketAddr,
         /// `UDP` or `TCP`.
         protocol: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
 impl Sockets {
-    /// Whether they can send to IPv4 addresses, and to IPv6 ones.
+    /// Whether the sockets can send to IPv4 addresses, and to IPv6 addresses.
     pub(crate) fn kinds(&self) -> (bool, bool) {
         match self.addr.ip() {
             IpAddr::V4(_) => (true, false),
@@ -146,7 +146,7 @@ impl Sockets {
         }
     }
 
-    /// Opens both on `addr`. Port 0: on one that is free for both.
+    /// Binds both sockets to `addr`. Port 0 selects a port that is free for both.
     pub(crate) fn open(addr: SocketAddr, rest: &Rest) -> Result<Sockets, SocketsError> {
         let mut tries = if addr.port() == 0 { PORT_TRIES } else { 1 };
         loop {
@@ -180,8 +180,8 @@ impl Sockets {
 }
 
 impl Datagrams {
-    /// Takes datagrams that are there, as many as the batch has room for; `WouldBlock` when there
-    /// is none. Fewer: there were no more.
+    /// Fills the batch with pending datagrams, or fails with `WouldBlock` if there are none. A
+    /// partial batch means that the socket is drained.
     pub(crate) fn receive(&self, batch: &mut Batch) -> io::Result<()> {
         batch.marks.clear();
         let received = self.receive_into(batch);
@@ -204,27 +204,27 @@ impl Datagrams {
         let received = recvmmsg(socket, &mut batch.headers, &mut slices, flags, None)?;
         for datagram in received {
             let from = datagram.address.as_ref().and_then(socket_addr);
-            // The kernel names the sender of every datagram; without one it is of no use.
+            // The kernel always gives the sender, so the fallback is only a placeholder.
             let from = from.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), plain);
             batch.marks.push((datagram.bytes, from));
         }
         Ok(())
     }
 
-    /// Hands a datagram to the kernel. Never waits.
+    /// Sends a datagram. Never blocks.
     pub(crate) fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         let to = if self.is_dual { mapped(to) } else { to };
         let send = || self.post.socket().send_to(datagram, to).map(drop);
         match send() {
-            // Said of an earlier datagram, and once; the error queue says of which. What concerns
-            // this one is said again.
+            // The error may belong to an earlier datagram, in which case the kernel returns it only
+            // once. An error that belongs to this datagram recurs on the retry.
             Err(error) if is_of_another(&error) => send(),
             result => result,
         }
     }
 
-    /// Takes the next word of the error queue; `WouldBlock` when there is none. An address: a host
-    /// says that nobody listens there, where a datagram of ours went (ip(7), `IP_RECVERR`).
+    /// Takes the next entry of the error queue, or fails with `WouldBlock`. Returns the destination
+    /// if the entry is an ICMP "port unreachable" (ip(7), `IP_RECVERR`).
     pub(crate) fn take_refusal(&self) -> io::Result<Option<SocketAddr>> {
         let mut head = [0; 16];
         let mut datagram = [IoSliceMut::new(&mut head)];
@@ -244,29 +244,29 @@ impl Datagrams {
         Ok(to.filter(|_| refused).map(plain))
     }
 
-    /// Whether the error queue may hold a word; true once for each notice.
+    /// Whether the error queue may have entries. Returns true once for each epoll event.
     pub(crate) fn take_trouble(&self) -> bool {
         self.post.take_trouble()
     }
 
-    /// Ready when there may be datagrams or words in the error queue. Pending: the task is woken
-    /// then, and when the deadline comes.
+    /// Ready if there may be a datagram or an entry in the error queue. Otherwise the task is woken
+    /// when there is, or at the deadline.
     pub(crate) fn poll_readable(&self, context: &Context<'_>) -> Poll<()> {
         self.post.poll(context)
     }
 
-    /// When to wake the task that polls, whatever comes.
+    /// Sets the time at which the polling task is woken.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
         self.post.set_deadline(deadline);
     }
 }
 
-/// Room for what the error queue says beside the head of a datagram: `sock_extended_err` and the
-/// address of who said it.
+/// Space for the control message of an error queue entry: a `sock_extended_err` and the address of
+/// the host that reported it.
 const CONTROL_BYTES: usize = 128;
 
-/// Whether an error may be what ICMP told of an earlier datagram (`icmp_err_convert` in Linux, and
-/// addresses that no neighbour has).
+/// Whether this may be the ICMP error of an earlier datagram (see `icmp_err_convert` in Linux), or
+/// a failed neighbour lookup.
 fn is_of_another(error: &io::Error) -> bool {
     let told = [
         libc::ECONNREFUSED,
@@ -306,10 +306,11 @@ const TCP: &str = "TCP";
 fn open_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP))?;
     set_family(&socket, addr)?;
-    // Both are wishes: the kernel gives less where its own limits are lower.
+    // Best effort: the kernel caps both sizes at its own limits.
     let _ = socket.set_recv_buffer_size(RECEIVE_BUFFER);
     let _ = socket.set_send_buffer_size(SEND_BUFFER);
-    // Also a wish: without it a dead process is found by silence. A dual socket hears of both.
+    // Also best effort: without ICMP errors, a dead process is detected by timeout. A dual-stack
+    // socket needs both options.
     if addr.is_ipv6() {
         let _ = setsockopt(&socket, sockopt::Ipv6RecvErr, &true);
     }
@@ -324,12 +325,11 @@ fn open_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
 fn open_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM, Some(Protocol::TCP))?;
     set_family(&socket, addr)?;
-    // A restart must not wait for the old connections to fade. A live listener still excludes us.
+    // A restart must not wait for old connections in TIME_WAIT. A live listener still excludes us.
     socket.set_reuse_address(true)?;
     socket.set_nonblocking(true)?;
-    // Where datagrams pass streams do, too, though something on the way drops larger packets
-    // without a word. It binds both ends of what comes here. A wish: without it they are as large
-    // as usual.
+    // Limit segments to the datagram size, so that streams work wherever datagrams do, even across
+    // a path MTU black hole. This applies to both ends of accepted connections. Best effort.
     let _ = setsockopt(&socket, sockopt::TcpMaxSeg, &SEGMENT_BYTES);
     socket.bind(&addr.into())?;
     socket.listen(BACKLOG)?;
@@ -363,7 +363,7 @@ pub(crate) async fn connect(to: SocketAddr) -> io::Result<Connection> {
     stream.get_ref().take_error()?.map_or(Ok(stream), Err)
 }
 
-/// The same under a large descriptor, if there may be one.
+/// Moves the socket to a descriptor from [`FIRST_CLOSED`] up, if the limit allows.
 fn closed_first(socket: Socket) -> Socket {
     let moved = rustix::io::fcntl_dupfd_cloexec(&socket, FIRST_CLOSED);
     moved.map_or(socket, Socket::from)
@@ -376,7 +376,7 @@ fn set_family(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
     Ok(())
 }
 
-/// Bound to `[::]` a socket serves IPv4 too.
+/// A socket that is bound to `[::]` also serves IPv4.
 fn is_dual(ip: IpAddr) -> bool {
     ip == IpAddr::V6(Ipv6Addr::UNSPECIFIED)
 }
@@ -395,7 +395,7 @@ fn fault(addr: SocketAddr, protocol: &'static str, error: io::Error) -> SocketsE
     }
 }
 
-/// An IPv4 address that came as a mapped IPv6 one, as what it is.
+/// Converts an IPv4-mapped IPv6 address to IPv4.
 pub(crate) fn plain(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
         IpAddr::V4(ip) => SocketAddr::from((ip, addr.port())),
@@ -403,7 +403,7 @@ pub(crate) fn plain(addr: SocketAddr) -> SocketAddr {
     }
 }
 
-/// The address as a dual socket wants it.
+/// Converts an IPv4 address to the mapped form that a dual-stack socket needs.
 fn mapped(addr: SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V4(v4) => SocketAddr::from((v4.ip().to_ipv6_mapped(), v4.port())),
@@ -421,8 +421,7 @@ pub(crate) fn own_addresses() -> Vec<IpAddr> {
     addresses.map(|addr| addr.ip()).collect()
 }
 
-/// Whether this host can send to IPv4 addresses, and to IPv6 ones, from a socket that is bound
-/// there.
+/// Whether a socket that is bound to `bound` can send to IPv4 addresses, and to IPv6 addresses.
 pub(crate) fn ways(bound: IpAddr) -> (bool, bool) {
     let own = own_addresses();
     let is_local = |addr: &IpAddr| match addr {

@@ -1,8 +1,8 @@
-//! TCP streams: a task for each, which waits; the loop, which decides.
+//! TCP streams. Each has a task that does its I/O, and the loop makes all decisions.
 //!
-//! Bounded on both sides. What comes in takes one of a few permits before it is read and gives it
-//! back once the loop has applied it: a peer that sends much waits in its own kernel. What goes out
-//! is counted: a peer that takes nothing loses its stream.
+//! Memory is bounded in both directions. A read needs one of a few permits, which is returned once
+//! the loop has applied the data, so a fast sender meets TCP backpressure. Outgoing bytes are
+//! counted, and a stream whose peer stops reading is dropped.
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -25,24 +25,23 @@ use super::sockets::{self, Connection};
 #[cfg(test)]
 mod tests;
 
-/// Most bytes taken from a stream at a time.
+/// The most bytes in one read.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// Chunks read and not yet applied, of all streams.
+/// The most chunks that have been read but not yet applied, across all streams.
 const CHUNKS: usize = 16;
 
-/// Bytes that may wait to be sent on one stream: the state of a full table in most clusters. More
-/// is only asked for when the peer takes nothing.
+/// The limit on one stream's send queue. It fits the full member table of most clusters, so it is
+/// exceeded only if the peer stops reading.
 const STREAM_BYTES: usize = 32 * 1024 * 1024;
 
-/// The same for all streams.
+/// The limit on all send queues together.
 const ALL_BYTES: usize = 128 * 1024 * 1024;
 
-/// How long a stream that the core has closed may take to send what waits. The core watches it no
-/// longer.
+/// How long a stream may take to flush after the core has closed it and stopped tracking it.
 const LINGER: Duration = Duration::from_secs(5);
 
-/// How long the other end of a stream may be silent, or take nothing, before the stream is over.
+/// How long a peer may be unresponsive, or accept no data, before its stream is closed.
 const SILENCE: Duration = Duration::from_secs(600);
 
 /// The idle time before a TCP keepalive probe. Firewalls and load balancers silently drop idle
@@ -53,21 +52,21 @@ const KEEPALIVE: Duration = Duration::from_secs(180);
 /// Unanswered probes before the stream is closed. They fill the rest of [`SILENCE`], 15 s apart.
 const KEEPALIVE_TRIES: u32 = 28;
 
-/// Streams that may do so at a time; more are cut off.
+/// The most closed streams that may be flushing at a time. Further ones are dropped immediately.
 const LINGERING: usize = 256;
 
-/// What a stream's task has to say.
+/// A message from a stream's task to the loop.
 #[derive(Debug)]
 pub(super) enum StreamInput {
-    /// The connection was made, from this end to that one.
+    /// The connection is established. Carries the local and the remote address.
     Connected(SocketAddr, SocketAddr),
-    /// Bytes came.
+    /// Data arrived.
     Data(Chunk),
-    /// It is over.
+    /// The stream ended.
     Closed(StreamEnd),
 }
 
-/// Bytes that came, with their permit.
+/// Received bytes, with their read permit.
 #[derive(Debug)]
 pub(super) struct Chunk {
     pub(super) bytes: Vec<u8>,
@@ -79,7 +78,7 @@ pub(super) struct Streams {
     executor: Rc<LocalExecutor<'static>>,
     open: HashMap<StreamId, Open>,
     shared: Shared,
-    /// Bytes that wait to be sent, on all streams.
+    /// The queued bytes of all streams.
     waiting: Rc<Cell<usize>>,
     lingering: Rc<Cell<usize>>,
 }
@@ -88,21 +87,21 @@ struct Open {
     outgoing: Sender<Vec<u8>>,
     waiting: Rc<Waiting>,
     is_connected: Rc<Cell<bool>>,
-    /// Who opened it, unless it was opened here.
+    /// The peer's address, for an accepted stream.
     from: Option<SocketAddr>,
     task: Task<()>,
 }
 
-/// What all tasks use.
+/// The state that all stream tasks share.
 #[derive(Clone)]
 struct Shared {
     inputs: Sender<Input>,
     permits: Arc<Semaphore>,
-    /// Bytes are read into it and copied out at their true size.
+    /// The read buffer. Data is copied out of it at its actual size.
     scratch: Rc<RefCell<Vec<u8>>>,
 }
 
-/// The bytes that wait on one stream, also counted among those of all.
+/// The number of queued bytes on one stream. It also updates the total of all streams.
 struct Waiting {
     bytes: Cell<usize>,
     all: Rc<Cell<usize>>,
@@ -127,7 +126,7 @@ impl Drop for Waiting {
 }
 
 impl Streams {
-    /// No streams yet; their tasks run on `executor` and speak to the loop through `inputs`.
+    /// The streams' tasks will run on `executor` and report to the loop through `inputs`.
     pub(super) fn new(executor: Rc<LocalExecutor<'static>>, inputs: Sender<Input>) -> Streams {
         let shared = Shared {
             inputs,
@@ -166,7 +165,7 @@ impl Streams {
         });
     }
 
-    /// Carries a stream that somebody else opened.
+    /// Starts serving an accepted stream.
     pub(super) fn adopt(&mut self, id: StreamId, stream: Connection, from: SocketAddr) {
         let shared = self.shared.clone();
         self.start(id, Some(from), async move |outgoing, waiting, _| {
@@ -174,7 +173,7 @@ impl Streams {
         });
     }
 
-    /// Queues bytes in order. A stream on which too many wait is cut off.
+    /// Queues bytes for sending. Drops the stream if that would exceed a limit.
     pub(super) fn send(&mut self, id: StreamId, bytes: Vec<u8>) {
         let Some(open) = self.open.get(&id) else {
             return;
@@ -189,12 +188,12 @@ impl Streams {
         }
         open.waiting.add(bytes.len());
         if let Err(refused) = open.outgoing.try_send(bytes) {
-            // The task is over and the loop will hear of it.
+            // The task has ended, and reports that to the loop itself.
             open.waiting.remove(refused.into_inner().len());
         }
     }
 
-    /// Ends a stream: one that is open once all is sent, one that is being opened at once.
+    /// Closes a stream: after flushing if it is connected, and otherwise immediately.
     pub(super) fn close(&mut self, id: StreamId) {
         let Some(open) = self.open.remove(&id) else {
             return;
@@ -206,7 +205,7 @@ impl Streams {
         let lingering = Rc::clone(&self.lingering);
         lingering.set(lingering.get() + 1);
         let Open { outgoing, task, .. } = open;
-        // Without a sender the task sends the rest and ends.
+        // Once its channel is closed, the task flushes and exits.
         drop(outgoing);
         let limited = async move {
             let limit = async {
@@ -218,13 +217,13 @@ impl Streams {
         self.executor.spawn(limited).detach();
     }
 
-    /// Streams that are open or being opened.
+    /// The number of streams that are open or connecting.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
         self.open.len()
     }
 
-    /// Who opened a stream to here.
+    /// The peer's address, for an accepted stream.
     pub(super) fn opener(&self, id: StreamId) -> Option<SocketAddr> {
         self.open.get(&id)?.from
     }
@@ -233,7 +232,7 @@ impl Streams {
     where
         F: AsyncFnOnce(Receiver<Vec<u8>>, Rc<Waiting>, Rc<Cell<bool>>) + 'static,
     {
-        // Without a bound of its own: `send` counts the bytes.
+        // The channel needs no bound, because `send` counts the bytes.
         let (outgoing, chunks) = unbounded();
         let all = Rc::clone(&self.waiting);
         let waiting = Rc::new(Waiting {
@@ -261,16 +260,16 @@ impl Streams {
 
 impl Shared {
     async fn tell(&self, id: StreamId, input: StreamInput) {
-        // Nobody listens once the agent ends; then nothing is left to say.
+        // This fails only when the agent is stopping.
         let _ = self.inputs.send(Input::Stream(id, input)).await;
     }
 }
 
-/// A connection, and its own end.
+/// Returns the connection and its local address.
 async fn connect(to: SocketAddr) -> io::Result<(Connection, SocketAddr)> {
     let stream = sockets::connect(to).await?;
-    // On one host a connection to a port where nobody listens can, by chance, get that very port as
-    // its own and meet itself (RFC 9293, simultaneous open).
+    // A connection to a closed local port can be assigned that same port as its source, and so
+    // connect to itself (RFC 9293, simultaneous open).
     let own = stream.get_ref().local_addr()?;
     if own == stream.get_ref().peer_addr()? {
         return Err(io::ErrorKind::ConnectionRefused.into());
@@ -278,7 +277,7 @@ async fn connect(to: SocketAddr) -> io::Result<(Connection, SocketAddr)> {
     Ok((stream, own))
 }
 
-/// Carries bytes both ways until either side ends it.
+/// Transfers data in both directions until either side closes the stream.
 async fn carry(
     id: StreamId,
     stream: Connection,
@@ -286,20 +285,20 @@ async fn carry(
     waiting: Rc<Waiting>,
     shared: Shared,
 ) {
-    // Frames are small and each is waited for.
+    // Frames are small and latency-sensitive.
     let _ = stream.get_ref().set_nodelay(true);
     let _ = end_when_silent(&SockRef::from(stream.get_ref()));
     let reading = async {
         let end = read_all(id, &stream, &shared).await;
         shared.tell(id, StreamInput::Closed(end)).await;
-        // What was to be sent still goes out; the loop closes the channel.
+        // Keep sending the queued data until the loop closes the channel.
         std::future::pending().await
     };
     let writing = write_all(&stream, outgoing, &waiting);
     match writing.or(reading).await {
         Ok(()) => {
-            // The peer sees the end of what was sent; were the socket dropped while bytes of the
-            // peer are unread, a reset could take away what it has not yet read.
+            // Half-close and keep reading. Closing a socket with unread data sends a reset, which
+            // could discard data that the peer has not read yet.
             let _ = stream.get_ref().shutdown(Shutdown::Write);
             discard(&stream, &shared).await;
         }
@@ -307,10 +306,11 @@ async fn carry(
     }
 }
 
-/// A link to a host that went without a word, and came back under the same name, ends some time.
+/// Sets timeouts, so that a link eventually closes if its host vanished or rebooted without a
+/// reset.
 fn end_when_silent(socket: &SockRef<'_>) -> io::Result<()> {
-    // Left to itself the kernel tries nine times, 75 s apart, and what was sent for a quarter of an
-    // hour, during which it does not look whether anybody is there (tcp(7)).
+    // By default the kernel sends nine probes 75 s apart. It retransmits unacknowledged data for
+    // about 15 minutes, and sends no probes meanwhile (tcp(7)).
     let keepalive = TcpKeepalive::new()
         .with_time(KEEPALIVE)
         .with_interval((SILENCE - KEEPALIVE) / KEEPALIVE_TRIES)
@@ -319,7 +319,7 @@ fn end_when_silent(socket: &SockRef<'_>) -> io::Result<()> {
     socket.set_tcp_user_timeout(Some(SILENCE))
 }
 
-/// Hands over what comes until the peer ends it.
+/// Passes received data to the loop until the stream ends.
 async fn read_all(id: StreamId, stream: &Connection, shared: &Shared) -> StreamEnd {
     while stream.readable().await.is_ok() {
         let permit = shared.permits.acquire_arc().await;
@@ -348,7 +348,7 @@ fn read_some(stream: &Connection, shared: &Shared) -> io::Result<Vec<u8>> {
     Ok(scratch[..count].to_vec())
 }
 
-/// Sends until there is no more sender.
+/// Sends the queued data until the channel is closed.
 async fn write_all(
     stream: &Connection,
     outgoing: Receiver<Vec<u8>>,
@@ -372,7 +372,7 @@ async fn write_all(
     Ok(())
 }
 
-/// Takes and forgets what the peer still sends.
+/// Reads and discards whatever the peer still sends.
 async fn discard(stream: &Connection, shared: &Shared) {
     while stream.readable().await.is_ok() {
         let count = socket(stream).read(&mut shared.scratch.borrow_mut());

@@ -1,4 +1,4 @@
-//! The key file on its disk: read without waiting for what never comes, and replaced whole.
+//! Key file I/O: reads that cannot block on a pipe or a device, and atomic replacement.
 
 use std::fs::{self, File, FileType, Metadata, OpenOptions};
 use std::io::{self, Read, Write};
@@ -15,38 +15,38 @@ use zeroize::Zeroizing;
 use super::{KeyFileError, Parsed, parse};
 use crate::clock::Clock;
 
-/// Longest key file: eight keys and some remarks.
+/// The size limit, ample for eight keys and some comments.
 pub(super) const FILE_BYTES: usize = 16 * 1024;
 
-/// How the names of files begin that are about to take the place of a key file.
+/// The prefix of the temporary files that replace a key file.
 const UNFINISHED: &str = ".muster-keys-";
 
-/// Reads the ring of a key file. May block as long as the file's disk does.
+/// Reads and parses a key file. Blocks if its disk hangs.
 pub(crate) fn read(path: &Path, clock: &Clock) -> Result<Keyring, KeyFileError> {
     let text = contents(path)?;
     parse(path, &text, clock).map(|Parsed { ring, .. }| ring)
 }
 
-/// What stands in a key file that nobody else may read.
+/// Reads a key file, after checking its type and permissions.
 pub(super) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
     let unreadable = |error| KeyFileError::Unreadable {
         path: path.into(),
         error,
     };
-    // Only to open a device can do something; what is no file is not opened.
+    // Check the type first, because merely opening a device can have side effects.
     check_kind(path, &fs::metadata(path).map_err(unreadable)?)?;
     let file = open(path).map_err(unreadable)?;
     let meta = file.metadata().map_err(unreadable)?;
     check_kind(path, &meta)?;
     let mode = meta.mode() & 0o777;
-    // A group may read it: so secrets are mounted for a container's user.
+    // Group read access is allowed, because that is how secrets are mounted into containers.
     if mode & OF_OTHERS != 0 {
         return Err(KeyFileError::Open {
             path: path.into(),
             mode,
         });
     }
-    // Grown while it is read, a text would be left behind in memory that was given back.
+    // Allocate once: a reallocation would leave key material in freed memory.
     let mut text = Zeroizing::new(String::with_capacity(FILE_BYTES + 2));
     let most = FILE_BYTES as u64 + 1;
     file.take(most)
@@ -58,7 +58,7 @@ pub(super) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
     Ok(text)
 }
 
-/// It may have become a pipe since it was looked at: to open one waits for whoever writes.
+/// Opens without blocking, because the path may have become a FIFO since it was checked.
 fn open(path: &Path) -> io::Result<File> {
     let mut options = OpenOptions::new();
     let flags = OFlags::NONBLOCK | OFlags::NOCTTY;
@@ -66,7 +66,7 @@ fn open(path: &Path) -> io::Result<File> {
     options.open(path)
 }
 
-/// What only the owner may do, and what nobody else but a group that reads.
+/// The forbidden mode bits: write access for the group, and any access for others.
 const OF_OTHERS: u32 = 0o027;
 
 fn check_kind(path: &Path, meta: &Metadata) -> Result<(), KeyFileError> {
@@ -92,7 +92,7 @@ fn kind(kind: FileType) -> &'static str {
     }
 }
 
-/// The file behind a path, and the folder in which it can be replaced.
+/// The file's path with symbolic links resolved, and its directory.
 pub(crate) fn place(path: &Path) -> (PathBuf, PathBuf) {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.into());
     let folder = path
@@ -102,7 +102,7 @@ pub(crate) fn place(path: &Path) -> (PathBuf, PathBuf) {
     (path, folder)
 }
 
-/// Puts a key file in place of the one before, whole or not at all. Blocks.
+/// Replaces a key file atomically. Blocks.
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     let (path, folder) = place(path);
     let mut file = unfinished(&folder)?;
@@ -113,20 +113,20 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
     file.as_file().sync_all()?;
     let folder = File::open(folder);
     file.persist(&path)?;
-    // From here on it has the new text, whatever a crash would leave of it.
+    // The file has been replaced, so a failure to sync the directory is not reported.
     let _ = folder.and_then(|folder| folder.sync_all());
     Ok(())
 }
 
-/// A new file beside a key file, locked while it is written: what has no lock was left behind.
+/// Creates a temporary file and locks it. An unlocked one is therefore known to be stale.
 fn unfinished(folder: &Path) -> io::Result<NamedTempFile> {
     loop {
         let file = tempfile::Builder::new()
             .prefix(UNFINISHED)
             .permissions(fs::Permissions::from_mode(0o600))
             .tempfile_in(folder)?;
-        // Another agent that clears up may have found it before it was locked. Where there are no
-        // locks nobody clears up.
+        // Another agent's cleanup may have found the file before it was locked. On a file system
+        // without locks, no cleanup happens.
         let locked = flock(file.as_file(), FlockOperation::NonBlockingLockExclusive);
         if locked != Err(Errno::WOULDBLOCK) && file.as_file().metadata()?.nlink() > 0 {
             return Ok(file);
@@ -134,14 +134,14 @@ fn unfinished(folder: &Path) -> io::Result<NamedTempFile> {
     }
 }
 
-/// Gives a new file the owner, group and mode of the one before, as far as this process may.
+/// Copies the old file's owner, group and mode, as far as this process is permitted to.
 fn belong_as(file: &File, before: &Metadata) -> io::Result<()> {
     let mut mode = before.mode() & 0o777 & !OF_OTHERS;
     if fchown(file, Some(before.uid()), Some(before.gid())).is_err()
         && fchown(file, None, Some(before.gid())).is_err()
         && file.metadata()?.gid() != before.gid()
     {
-        // It was for another group than the one that would get it.
+        // Do not give the old group's access to a different group.
         mode &= 0o700;
     }
     if file.metadata()?.uid() != before.uid() {
@@ -150,7 +150,7 @@ fn belong_as(file: &File, before: &Metadata) -> io::Result<()> {
     file.set_permissions(fs::Permissions::from_mode(mode))
 }
 
-/// Removes what was left behind when a process ended before it had written a file.
+/// Removes the temporary files of processes that died while writing.
 pub(super) fn clear_up(path: &Path) {
     let (_, folder) = place(path);
     let Ok(entries) = fs::read_dir(folder) else {
@@ -160,7 +160,7 @@ pub(super) fn clear_up(path: &Path) {
         let is_file = |meta: Metadata| meta.is_file() && meta.uid() == geteuid().as_raw();
         let is_named_so = entry.file_name().to_string_lossy().starts_with(UNFINISHED);
         if is_named_so && entry.metadata().is_ok_and(is_file) {
-            // What cannot be removed stays.
+            // Best effort.
             let _ = remove_unlocked(&entry.path());
         }
     }

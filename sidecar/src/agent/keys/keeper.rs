@@ -1,5 +1,5 @@
-//! Who reads and writes the key file beside the loop, one thing after the other: so neither a disk
-//! that does not answer nor a reload in the middle of a change stops or confuses it.
+//! Reads and writes the key file off the loop's thread, one operation at a time. A hung disk
+//! therefore cannot block the loop, and a reload cannot interleave with a key change.
 
 use std::path::{Path, PathBuf};
 use std::thread;
@@ -19,37 +19,37 @@ use crate::settings::Settings;
 /// A changed file is loaded only if it stays the same for this long: it may be half written.
 const SETTLE: Duration = Duration::from_millis(200);
 
-/// What is to be done with the key file.
+/// An operation on the key file.
 pub(crate) enum Errand {
-    /// The ring goes into the file.
+    /// Write a keyring.
     Keep(Keep),
-    /// These settings are to be taken, with the ring of their key file.
+    /// Load the key file that these reloaded settings name.
     Load(Box<Settings>),
-    /// Load the file if it has changed since this reading.
+    /// Load the file if it has changed since this revision.
     Poll { path: PathBuf, reading: u64 },
 }
 
-/// A ring on its way to its file.
+/// A keyring to be written.
 pub(in crate::agent) struct Keep {
     pub(in crate::agent) ticket: KeyTicket,
     pub(in crate::agent) path: Option<PathBuf>,
     pub(in crate::agent) text: Zeroizing<String>,
     pub(in crate::agent) generation: u64,
     pub(in crate::agent) primary: KeyId,
-    /// Which reading of the file the ring goes back to.
+    /// The revision of the file on which the keyring is based.
     pub(in crate::agent) reading: u64,
 }
 
-/// What was read.
+/// The result of loading the key file.
 #[derive(Debug)]
 pub(in crate::agent) struct Taken {
     /// None without a key file.
     pub(in crate::agent) ring: Option<Keyring>,
-    /// Counts how often something else stood in the file than the agent had written or read.
+    /// The file's revision: a count of the external changes that the agent has seen.
     pub(in crate::agent) reading: u64,
 }
 
-/// What was last read from the file, or written.
+/// Remembers the text that was last read or written, to detect external changes.
 #[derive(Default)]
 pub(crate) struct Keeper {
     known: Option<(PathBuf, Zeroizing<String>)>,
@@ -58,7 +58,7 @@ pub(crate) struct Keeper {
     problem: Option<String>,
 }
 
-/// Why a ring was not written.
+/// Why a keyring was not written.
 #[derive(Debug, thiserror::Error)]
 enum NotKept {
     #[error("the file was modified by another process and has not been reloaded yet")]
@@ -70,7 +70,7 @@ enum NotKept {
 }
 
 impl Keeper {
-    /// Reads the ring of a key file, if there is one. Blocks.
+    /// Loads the key file, if one is configured. Blocks.
     pub(in crate::agent) fn load(
         &mut self,
         path: Option<&Path>,
@@ -139,7 +139,7 @@ impl Keeper {
         })
     }
 
-    /// How often something else was read than before.
+    /// The number of external changes seen so far.
     pub(in crate::agent) fn reading(&self) -> u64 {
         self.reading
     }
@@ -151,23 +151,23 @@ impl Keeper {
         }
     }
 
-    /// Writes a ring, unless it would take away what somebody else wrote. Blocks.
+    /// Writes a keyring, unless that would overwrite an external change. Blocks.
     fn keep(&mut self, keep: &Keep) -> Result<(), NotKept> {
         let Some(path) = &keep.path else {
             return Ok(());
         };
         let known = self.known.as_ref().filter(|(of, _)| of == path);
         let (Some((_, known)), true) = (known, keep.reading == self.reading) else {
-            // It was read again after the ring was made.
+            // The file was reloaded after this keyring was derived from it.
             return Err(NotKept::Edited);
         };
         match contents(path) {
-            // Another agent that has the same file may have kept the same.
+            // Another agent that shares the file may have written the same keys.
             Ok(found) if found != *known && !says_the_same(&found, &keep.text) => {
                 return Err(NotKept::Edited);
             }
             Ok(_) => {}
-            // Whoever took it away gets it back, whole.
+            // A deleted file is recreated.
             Err(error) if error.is_missing() => {}
             Err(error) => return Err(error.into()),
         }
@@ -176,7 +176,8 @@ impl Keeper {
         Ok(())
     }
 
-    /// Starts what runs errands, one after the other: the last ring is what stands in the file.
+    /// Starts the task that runs the operations in order, so the file ends up with the last
+    /// keyring.
     pub(in crate::agent) fn start(
         self,
         executor: &LocalExecutor<'static>,
@@ -246,8 +247,8 @@ fn tell(keep: &Keep, done: Result<(), NotKept>) {
     );
 }
 
-/// Whether two key files name the same keys and generation; each agent counts by its own clock
-/// until when a key opens.
+/// Whether two key files have the same keys and generation. Ignores expiry times, which each agent
+/// computes from its own clock.
 fn says_the_same(one: &str, other: &str) -> bool {
     fn words(line: &str) -> impl Iterator<Item = &str> {
         let words = line.split_whitespace();

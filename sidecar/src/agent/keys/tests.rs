@@ -83,7 +83,7 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
         let expected = "FILE:1: `# generation` must appear only once, followed by a whole number";
         assert!(said.starts_with(expected), "{number}: {said}");
     }
-    // However it is written by hand, and once.
+    // Variations of the line are recognized, and it may appear only once.
     for line in ["#generation x", "# Generation: y", "# GENERATION = -1"] {
         let said = said(&format!("{line}\n{good}"), 0o600);
         assert!(

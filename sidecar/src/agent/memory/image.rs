@@ -1,13 +1,13 @@
-//! The bytes of a store in memory: to make a new one, and to read one that may be damaged.
+//! In-memory images of the database file, used to create one and to verify one that may be damaged.
 //!
-//! redb takes the parts of a file that have no checksum of their own as they are, and panics where
-//! they make no sense. So a file is first read from a copy: what frames the trees is compared with
-//! what is known of them and with the length of the file, and the copy is marked so that redb
-//! verifies every checksum before it follows anything. A file that passes can be opened.
+//! redb trusts the parts of a file that have no checksum, and panics if they are invalid. So a file
+//! is first read from a copy. Its header is checked against the known values and the file's length,
+//! and the copy is flagged so that redb verifies every checksum before it follows a pointer. A file
+//! that passes is safe to open.
 //!
-//! redb keeps two bits for each page that a region may have, in memory and in the file, and would
-//! make regions of 4 GiB. Its builder has no setting for that, but its file says how large they
-//! are: so the first page of a new store is written here, and redb gets an empty store to open.
+//! redb keeps two bits for each possible page of a region, in memory and on disk, and its regions
+//! are 4 GiB by default. Its builder has no setting for that, but the size is stored in the file.
+//! So this module writes the first page of a new database itself, and lets redb open the result.
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -19,20 +19,20 @@ use redb::{
 use xxhash_rust::xxh3::xxh3_128;
 use zeroize::Zeroizing;
 
-/// Whose memory it is.
+/// The table that identifies the format and the owner.
 pub(super) const HEADER: TableDefinition<'_, &str, &[u8]> = TableDefinition::new("header");
 
-/// What the core saved.
+/// The table of the core's persistent state.
 pub(super) const CORE: TableDefinition<'_, &[u8], &[u8]> = TableDefinition::new("core");
 
-/// The format that is written. Raised when an older Muster would misread what a newer one wrote. Of
-/// format 1 voters had no keys.
+/// The current format. Increment it when an older version would misread a newer version's file.
+/// Format 1 had no voter keys.
 pub(super) const FORMAT: u64 = 2;
 
-/// Largest file that is read: far above what the core keeps.
+/// The size limit, far above what the core stores.
 pub(super) const FILE_BYTES: u64 = 1 << 30;
 
-/// What redb may hold in memory: few pages are read twice.
+/// redb's cache is small, because few pages are read twice.
 const CACHE_BYTES: usize = 256 << 10;
 
 // redb's file format (its `docs/design.md`, "Super-header"), version 3.
@@ -54,30 +54,30 @@ const SECOND_SLOT: u8 = 1;
 const RECOVERY_REQUIRED: u8 = 2;
 const TWO_PHASE: u8 = 4;
 
-/// A region of a store: what stands before its pages, which redb counts from how many it may have,
-/// and how many that is.
+/// A region's layout, in pages: its header, whose size redb derives from the capacity, and its
+/// capacity.
 #[derive(Clone, Copy)]
 struct Region {
     head: u32,
     most: u32,
 }
 
-/// 64 MiB: far more than any value, and than most stores.
+/// 64 MiB: far larger than any value, and than most databases.
 const REGION: Region = Region {
     head: 3,
     most: 16 * 1024,
 };
 
-/// Those of redb itself, in stores that earlier versions made.
+/// redb's default, found in databases that earlier versions created.
 const LARGE_REGION: Region = Region {
     head: 130,
     most: 1024 * 1024,
 };
 
-/// Pages of a new store, the first one and the head of its region aside.
+/// The data pages of a new database, excluding the first page and the region header.
 const FIRST_PAGES: u32 = 28;
 
-/// Whose memory it is.
+/// The format and the owner of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Header {
     pub(super) format: u64,
@@ -86,22 +86,22 @@ pub(super) struct Header {
     pub(super) key: VoterKey,
 }
 
-/// All that a store holds.
+/// The full contents of a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Contents {
     pub(super) header: Header,
-    /// In order of the keys.
+    /// Sorted by key.
     pub(super) rows: Vec<(Vec<u8>, Vec<u8>)>,
 }
 
 /// Why a file cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Unreadable {
-    /// A later Muster wrote it, of this version if it says so.
+    /// The format is newer. Carries its number, and the version that wrote it if known.
     Newer(u64, Option<String>),
-    /// An earlier one did, and what it wrote is of no use any more.
+    /// The format is obsolete.
     Older(u64),
-    /// It is not as it was written.
+    /// The file is corrupt.
     Damaged(String),
 }
 
@@ -111,7 +111,7 @@ impl Unreadable {
     }
 }
 
-/// How every store is opened.
+/// The options with which every database is opened.
 pub(super) fn builder() -> Builder {
     let mut builder = Builder::new();
     builder
@@ -120,15 +120,15 @@ pub(super) fn builder() -> Builder {
     builder
 }
 
-/// Every change is committed in two phases: then what redb takes for the last commit was wholly
-/// written, and it never falls back to the one before, which could have forgotten a vote.
+/// Begins a transaction with two-phase commit. redb's last commit is then always complete, so redb
+/// never falls back to the previous one, which could lack a vote.
 pub(super) fn begin(database: &Database) -> Result<WriteTransaction, redb::Error> {
     let mut transaction = database.begin_write()?;
     transaction.set_two_phase_commit(true);
     Ok(transaction)
 }
 
-/// The bytes of a new store.
+/// The bytes of a new database.
 pub(super) fn fresh(header: &Header) -> Result<Vec<u8>, redb::Error> {
     let image = Image::of(empty());
     let database = builder().create_with_backend(image.clone())?;
@@ -137,7 +137,7 @@ pub(super) fn fresh(header: &Header) -> Result<Vec<u8>, redb::Error> {
     Ok(image.take())
 }
 
-/// Says whose memory it is.
+/// Writes the header table, and creates the core's table.
 pub(super) fn write_header(database: &Database, header: &Header) -> Result<(), redb::Error> {
     let transaction = begin(database)?;
     {
@@ -146,14 +146,14 @@ pub(super) fn write_header(database: &Database, header: &Header) -> Result<(), r
         table.insert("cluster", header.cluster.as_bytes())?;
         table.insert("member", header.member.as_bytes())?;
         table.insert("key", header.key.to_seed().as_slice())?;
-        // For those that do not know the format.
+        // Lets an older version name the writer in its error message.
         table.insert("writer", env!("CARGO_PKG_VERSION").as_bytes())?;
         transaction.open_table(CORE)?;
     }
     Ok(transaction.commit()?)
 }
 
-/// The bytes of a store without tables, as if it had not been closed: redb counts its pages anew.
+/// A database without tables. It is flagged as not closed cleanly, so redb rebuilds its allocator.
 fn empty() -> Vec<u8> {
     let pages = 1 + REGION.head as usize + FIRST_PAGES as usize;
     let mut bytes = vec![0; pages * PAGE];
@@ -169,7 +169,7 @@ fn empty() -> Vec<u8> {
     bytes
 }
 
-/// What stands in the first page about pages and regions.
+/// The bytes of the first page that give the page and region sizes.
 fn geometry(region: Region) -> [u8; GEOMETRY.end - GEOMETRY.start] {
     let mut bytes = [0; GEOMETRY.end - GEOMETRY.start];
     for (at, number) in [
@@ -182,16 +182,16 @@ fn geometry(region: Region) -> [u8; GEOMETRY.end - GEOMETRY.start] {
     bytes
 }
 
-/// What a file of these bytes holds, if it is whole, and how long it must be at least.
+/// Verifies a file's bytes. Returns its contents, and the length that the file must have at least.
 ///
-/// When the power fails while a store grows, its first page may name pages that the file has not
-/// yet: those are added. If anything was in them, that does not go unnoticed.
+/// After a power failure while the file grew, its first page may count pages that do not exist.
+/// They are added as zeros. If they held data, the checksums reveal it.
 pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> {
     let length = check_frame(&bytes)?;
     bytes.resize(length.max(bytes.len()), 0);
     let primary = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT)];
     let other = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT == 0)];
-    // With nothing to fall back to, and no trust in a clean end, redb verifies all or reports.
+    // With no fallback commit and no clean shutdown, redb must verify every checksum or fail.
     bytes.copy_within(primary..primary + SLOT_BYTES, other);
     bytes[GOD_BYTE] = (bytes[GOD_BYTE] | RECOVERY_REQUIRED) & !TWO_PHASE;
     let database = builder()
@@ -200,7 +200,7 @@ pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> 
     Ok((contents(&database)?, length))
 }
 
-/// Compares what has no checksum; gives how long the first page says that the file is.
+/// Validates the fields that have no checksum. Returns the file length that the first page implies.
 fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     if bytes.len() < PAGE {
         let count = bytes.len();
@@ -228,7 +228,7 @@ fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     let named = 1 + number(FULL_REGIONS) * region(region_most) + region(number(TRAILING_PAGES));
     let length = bytes.len() as u64;
     let beyond = (length / page - 1) % region(region_most);
-    // A crash may leave more or less than the header names, in whole pages.
+    // After a crash the file may be longer or shorter than the header says, by whole pages.
     let is_whole = length.is_multiple_of(page) && (beyond == 0 || beyond > region_head);
     let wanted = named * page;
     if !is_whole || wanted > FILE_BYTES {
@@ -238,7 +238,7 @@ fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     Ok(usize::try_from(wanted).unwrap_or(usize::MAX))
 }
 
-/// What an opened store holds.
+/// Reads the full contents of an open database.
 pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     let transaction = database.begin_read().map_err(Unreadable::damaged)?;
     let table = match transaction.open_table(HEADER) {
@@ -264,7 +264,7 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
         let text = String::from_utf8(value(key)?);
         text.map_err(|_| Unreadable::Damaged(format!("its {key} field is not valid UTF-8")))
     };
-    // First of all: what follows may be otherwise in a later one.
+    // Check the format first, because the other fields may differ in a later one.
     let format = number("format")?;
     if format > FORMAT {
         return Err(Unreadable::Newer(format, text("writer").ok()));
@@ -290,7 +290,7 @@ pub(super) fn contents(database: &Database) -> Result<Contents, Unreadable> {
     Ok(Contents { header, rows })
 }
 
-/// A file that is only in memory.
+/// An in-memory file.
 #[derive(Clone, Debug, Default)]
 struct Image(Arc<Mutex<Vec<u8>>>);
 
@@ -308,7 +308,7 @@ impl Image {
     }
 }
 
-/// The place of `length` bytes in a file of `whole` bytes.
+/// The range of `length` bytes at `offset`, if it fits in a file of `whole` bytes.
 fn within(offset: u64, length: usize, whole: usize) -> io::Result<std::ops::Range<usize>> {
     let start = usize::try_from(offset).unwrap_or(usize::MAX);
     let end = start.saturating_add(length);

@@ -1,9 +1,8 @@
-//! The data directory: what a voter must remember over a restart.
+//! The data directory: the state that a voter must keep across a restart.
 //!
-//! One file, an embedded store (redb) with two tables: `header` says whose memory it is, `core`
-//! holds what the core saves, which nobody but the core can read. `image` reads a file without
-//! trusting it, `store` makes and opens it, `writer` saves on a thread of its own, `figures` tells
-//! the metrics how that goes.
+//! It is one redb database with two tables: `header` identifies the owner, and `core` holds the
+//! core's state as opaque bytes. `image` verifies a file, `store` creates and opens it, and
+//! `writer` writes to it on a separate thread.
 
 #![allow(
     clippy::result_large_err,
@@ -25,59 +24,59 @@ pub(crate) use figures::StoreFigures;
 pub(crate) use store::Store;
 pub(super) use writer::Writer;
 
-/// Why a data directory cannot be used. Nothing in it was changed.
+/// Why the data directory cannot be used. Its stored state is unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum MemoryError {
-    /// Something else has that name.
+    /// The path is not a directory.
     #[error("the data directory {} is not a directory: choose another path with --data-dir", .dir.display())]
     NotADirectory {
-        /// As it was named.
+        /// The path as it was given.
         dir: PathBuf,
     },
-    /// The system refused a step.
+    /// A system call failed.
     #[error("the data directory {}: cannot {step}: {error}; {}", .dir.display(), advice(.error))]
     System {
-        /// Which.
+        /// The data directory.
         dir: PathBuf,
-        /// The step.
+        /// The operation that failed.
         step: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// There are no random numbers.
+    /// The system's random number generator failed.
     #[error("cannot generate a voter key: {0}")]
     Random(io::Error),
-    /// Another agent has it.
+    /// Another agent is using the directory.
     #[error(
         "the data directory {} is in use by {holder}: members that share a directory could vote \
          twice; choose another one with --data-dir",
         .dir.display()
     )]
     InUse {
-        /// Which.
+        /// The data directory.
         dir: PathBuf,
-        /// Who, as far as can be seen.
+        /// A description of that agent, with its process ID if known.
         holder: String,
     },
-    /// It is the memory of somebody else.
+    /// The directory belongs to another member or cluster.
     #[error(
         "the data directory {} belongs to {what} {found:?}, not to {what} {wanted:?}: correct \
          --{flag}, or choose another directory with --data-dir",
         .dir.display()
     )]
     OfAnother {
-        /// Which.
+        /// The data directory.
         dir: PathBuf,
         /// `cluster` or `member`.
         what: &'static str,
-        /// The flag that names it.
+        /// The flag that sets that name.
         flag: &'static str,
-        /// Whose it is.
+        /// The name stored in the directory.
         found: String,
-        /// Who would use it.
+        /// The name in this agent's settings.
         wanted: String,
     },
-    /// A later version of Muster wrote it.
+    /// A later version of Muster wrote the file in a newer format.
     #[error(
         "{} has format {found}, written by {writer}, but this version supports formats only up to \
          {known}: run that version or a later one",
@@ -88,12 +87,12 @@ pub enum MemoryError {
         file: PathBuf,
         /// Its format.
         found: u64,
-        /// Which version wrote it.
+        /// The version that wrote it.
         writer: String,
-        /// The last one known here.
+        /// The newest format that this version supports.
         known: u64,
     },
-    /// An earlier version of Muster wrote it.
+    /// The file has an obsolete format.
     #[error(
         "{} has the obsolete format {found}, which has no voter keys, and the version that wrote \
          it is incompatible with this one: stop all members, move the file away on each, and start \
@@ -106,7 +105,7 @@ pub enum MemoryError {
         /// Its format.
         found: u64,
     },
-    /// It is not as it was written.
+    /// The file is corrupt.
     #[error(
         "{} is damaged ({what}) and was left unchanged: check the disk, move the file away and \
          start again; the member then rejoins as a new voter, which replaces the old one. Never \
@@ -121,7 +120,7 @@ pub enum MemoryError {
     },
 }
 
-/// What to do about an error of the system.
+/// The next step after a failed system call.
 fn advice(error: &io::Error) -> &'static str {
     let full = "free some disk space, or choose another directory with --data-dir";
     let known = [

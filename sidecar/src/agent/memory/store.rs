@@ -1,4 +1,4 @@
-//! One agent's hold on its data directory.
+//! Creates, locks and opens a data directory.
 
 use std::fs::{self, DirBuilder, File, OpenOptions};
 use std::io::{self, Read, Write as _};
@@ -16,14 +16,14 @@ use super::MemoryError;
 use super::backend::FileBackend;
 use super::image::{self, CORE, FILE_BYTES, FORMAT, Header, Unreadable};
 
-/// The store.
+/// The database.
 const FILE: &str = "voter.redb";
 
-/// A store that is being made. A start that was interrupted may leave one.
+/// A database that is being created. An interrupted start may leave it behind.
 const NEW_FILE: &str = "voter.redb.new";
 
-/// Its lock is held as long as an agent uses the directory. The file stays for ever: removing it
-/// would let two agents lock two files of the same name.
+/// Locked while an agent uses the directory. It is never deleted, because two agents could then
+/// lock two different files of the same name.
 const LOCK_FILE: &str = "lock";
 
 /// An open data directory.
@@ -31,13 +31,13 @@ const LOCK_FILE: &str = "lock";
 pub(crate) struct Store {
     dir: PathBuf,
     database: Database,
-    /// Dropped last: until then nobody else may open the file.
+    /// Dropped last, so that no other agent opens the database before it is closed.
     _lock: ProcessLocal<File>,
 }
 
 impl Store {
-    /// Opens the directory for one member of one cluster, and makes it when it is not there. Gives
-    /// all that is remembered.
+    /// Opens the directory for this member and cluster, creating it if necessary. Also returns the
+    /// stored state.
     pub(crate) fn open(
         dir: &Path,
         cluster: &Name,
@@ -93,9 +93,9 @@ impl Store {
         Ok((store, memory))
     }
 
-    /// The same in the first of the usual places that is this member's or nobody's. `None`, and a
-    /// warning, where nothing can be written: then it goes without, as in a container whose files
-    /// cannot be changed.
+    /// Opens the first default directory, or the second if the first belongs to another agent. If
+    /// the directory is not writable, as in a read-only container, logs a warning and returns
+    /// `None`: the agent then runs without storage.
     pub(crate) fn open_usual(
         places: &[PathBuf; 2],
         cluster: &Name,
@@ -122,17 +122,17 @@ impl Store {
         }
     }
 
-    /// Which directory it is.
+    /// The data directory.
     pub(crate) fn dir(&self) -> &Path {
         &self.dir
     }
 
-    /// Its file.
+    /// The database file.
     pub(crate) fn file(&self) -> PathBuf {
         self.dir.join(FILE)
     }
 
-    /// Makes all changes or none; when it returns they are on the disk.
+    /// Applies the writes atomically. They are durable when this returns.
     pub(crate) fn save<'a>(
         &self,
         writes: impl Iterator<Item = &'a Write>,
@@ -175,7 +175,7 @@ fn make_directory(dir: &Path) -> Result<(), MemoryError> {
     made.map_err(system(dir, "create it"))
 }
 
-/// The lock that lasts as long as the file is open, also through a crash.
+/// Locks the directory. The kernel releases the lock when the process exits, even in a crash.
 fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
     let mut options = OpenOptions::new();
     options
@@ -191,7 +191,7 @@ fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
         Ok(()) => {}
         Err(Errno::WOULDBLOCK) => {
             let mut pid = String::new();
-            // What cannot be read is not told.
+            // The process ID is optional in the message.
             let _ = file.take(20).read_to_string(&mut pid);
             let holder = match pid.trim() {
                 "" => "another agent".to_owned(),
@@ -202,13 +202,13 @@ fn lock(dir: &Path) -> Result<ProcessLocal<File>, MemoryError> {
         }
         Err(error) => return Err(system(dir, "lock it")(error.into())),
     }
-    // For people only: a full disk is told when something is saved.
+    // The process ID is only informational. A full disk is reported by the first real write.
     let _ = file.set_len(0);
     let _ = writeln!(file, "{}", std::process::id());
     Ok(lock)
 }
 
-/// Makes a new store, whole or not at all.
+/// Creates a new database atomically.
 fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> {
     let header = Header {
         format: FORMAT,
@@ -232,14 +232,14 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
         File::open(dir)?.sync_all()
     };
     write().map_err(|error| {
-        // What is left of it would be overwritten the next time.
+        // Best effort: the next start overwrites it anyway.
         let _ = fs::remove_file(&new);
         system(dir, "create its database")(error)
     })
 }
 
 fn read(dir: &Path, file: &File) -> Result<Vec<u8>, MemoryError> {
-    // Room for the whole at once: what grows step by step leaves gaps in the heap.
+    // Allocate once, because growing the buffer in steps fragments the heap.
     let length = file.metadata().map_or(0, |found| found.len());
     let room = usize::try_from(length.min(FILE_BYTES) + 1).unwrap_or(0);
     let mut bytes = Vec::with_capacity(room);

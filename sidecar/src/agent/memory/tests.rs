@@ -40,14 +40,14 @@ fn rows(memory: &Memory) -> Vec<(&str, &str)> {
     rows.map(|(key, value)| (text(key), text(value))).collect()
 }
 
-/// A folder, and the data directory that is to be in it.
+/// A temporary directory, and the path of a data directory inside it.
 fn place() -> (TempDir, PathBuf) {
     let folder = TempDir::new().expect("a temporary folder");
     let dir = folder.path().join("of/n1");
     (folder, dir)
 }
 
-/// A store with a few rows that nobody has open, and its file.
+/// A closed store with a few rows: the temporary directory, the data directory and the file.
 fn some_store() -> (TempDir, PathBuf, PathBuf) {
     let (folder, dir) = place();
     let (store, _) = opened(&dir);
@@ -210,7 +210,7 @@ fn a_file_without_its_last_pages_is_whole_if_nothing_was_in_them() {
     );
 }
 
-/// Where the file says which of its two commits is the last: alone in having no second witness.
+/// Selects which of the file's two commits is the latest. No other field can confirm it.
 const GOD_BYTE: usize = 9;
 
 #[test]
@@ -219,7 +219,7 @@ fn no_flipped_bit_goes_unnoticed_or_panics() {
     let whole = fs::read(&file).expect("the file is there");
     let (contents, _) = image::read(whole.clone()).expect("it is whole");
     let used: Vec<usize> = (0..whole.len()).filter(|at| whole[*at] != 0).collect();
-    // Every byte that frames the rest, and some of all others that hold anything.
+    // All of the file header, and a sample of the commit slots and of the other non-zero bytes.
     let head = (0..64).chain((64..320).step_by(3));
     let others = used.iter().copied().filter(|at| *at >= 320).step_by(1999);
     let mut noticed = 0;
@@ -247,7 +247,7 @@ fn random_damage_is_reported_and_never_a_panic() {
     let (_folder, _, file) = some_store();
     let whole = fs::read(&file).expect("the file is there");
     let (contents, _) = image::read(whole.clone()).expect("it is whole");
-    // Any sequence will do, as long as it is the same each time.
+    // Any deterministic sequence will do.
     let mut state = 7_u64;
     let mut draw = |below: usize| {
         state = state
@@ -339,17 +339,17 @@ fn a_store_with_the_large_regions_of_earlier_versions_is_used_on() {
     assert_eq!(rows(&opened(&dir).1), [("key", "value")]);
 }
 
-/// What release `b37cedb` wrote, of a voter among others, and the last view that it had told.
+/// Files that a voter of release `b37cedb` wrote, each with the last view that it had reported.
 const RELEASED: [(&str, u64); 4] = [
     ("voter.redb", 20),
     ("voter-grown.redb", 20),
-    // The power failed when it was about to grow: its first page is that of the larger file.
+    // The power failed as the file was about to grow: its first page describes the larger file.
     ("voter-torn.redb", 20),
-    // It has saved a change of voters that is not decided yet.
+    // It contains a change of voters that is not committed yet.
     ("voter-changing.redb", 12),
 ];
 
-/// The view that a member goes on with, from its data directory.
+/// The view that a member resumes with from this data directory.
 fn view_in(dir: &Path) -> Result<u64, MemoryError> {
     let (_store, memory) = Store::open(dir, &name("muster"), &name("n1"))?;
     let addr = "127.0.0.1:7946".parse().expect("an address");
@@ -362,7 +362,7 @@ fn view_in(dir: &Path) -> Result<u64, MemoryError> {
     };
     let node = Node::new(Config::lan(), identity, memory, 1, Time::default());
     let mut node = node.expect("it can be read");
-    // It takes up what was decided.
+    // This applies the committed entries.
     node.handle_timeout(Time::default());
     Ok(node.agreement(Time::default()).view.0)
 }
@@ -388,7 +388,7 @@ fn what_an_interrupted_start_left_is_in_nobodys_way() {
     assert!(!dir.join("voter.redb.new").exists());
 }
 
-/// The answers to all saves, in their order.
+/// The results of `count` writes, which must arrive in order.
 fn outcomes(answers: &Receiver<Input>, count: u64) -> Vec<Result<(), String>> {
     let answer = |number| match answers.recv_blocking() {
         Ok(Input::Saved(ticket, outcome)) => {
@@ -417,7 +417,7 @@ fn saves_are_answered_in_order_and_are_on_the_disk_when_the_writer_is_closed() {
     assert_eq!(rows(&memory)[500], ("last", "499"));
 }
 
-/// What came after a save that was not taken would leave a hole.
+/// Accepting a write after a rejected one would leave a gap.
 #[test]
 fn after_a_save_that_did_not_fit_none_is_taken() {
     let (_folder, dir) = place();
@@ -455,16 +455,16 @@ fn an_agent_that_takes_no_more_answers_does_not_hold_up_the_last_saves() {
     assert_eq!(opened(&dir).1.stored.len(), 100);
 }
 
-/// Set in the process that a test starts on a small disk of its own.
+/// Set in the child process that runs a test on its own small file system.
 const DISK: &str = "MUSTER_TEST_DISK";
 
-/// Runs this very test again, with a disk of its own at a folder that it finds in [`DISK`].
+/// Reruns a test in a child process with a private tmpfs, whose path is in [`DISK`].
 fn on_a_disk_of_its_own(test: &str, options: &str, prepare: &str) {
     let folder = TempDir::new().expect("a temporary folder");
     let script = format!(
         "mount -t tmpfs -o {options} tmpfs \"$0\" && {prepare} && exec \"$1\" --exact --nocapture \"$2\""
     );
-    // Whoever is not root becomes it in a user namespace.
+    // Without root, a user namespace gives the right to mount.
     let root = rustix::process::geteuid().is_root();
     let output = Command::new("unshare")
         .args(if root {
@@ -518,7 +518,7 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
     assert_eq!(again, error);
     smol::block_on(writer.close());
 
-    // Somebody makes room: all that was answered is there.
+    // After space is freed, every acknowledged write is present.
     let grown = Command::new("mount")
         .args(["-o", "remount,size=20m"])
         .arg(&disk)

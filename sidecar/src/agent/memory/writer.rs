@@ -1,4 +1,4 @@
-//! Saves on a thread of its own: a disk may take its time, and the protocol never waits for it.
+//! Writes to storage on a separate thread, so that a slow disk never blocks the protocol.
 
 use std::cell::Cell;
 use std::io;
@@ -14,17 +14,16 @@ use smol::future::or;
 use super::{Store, StoreFigures};
 use crate::agent::input::Input;
 
-/// Saves that may wait for the disk. A node with so many on their way gets no more answers from it
-/// anyway: the disk hangs.
+/// The capacity of the write queue. If it fills up, the disk is considered hung.
 const ORDERS: usize = 1024;
 
-/// How long the end of the agent waits for the last saves.
+/// How long shutdown waits for the last writes.
 const CLOSE: Duration = Duration::from_secs(2);
 
-/// The thread that saves.
+/// A handle to the storage thread.
 pub(in crate::agent) struct Writer {
     orders: SyncSender<Order>,
-    /// A save was refused: what follows it would leave a hole.
+    /// A write was rejected. Accepting a later one would leave a gap in the stored state.
     refused: Cell<bool>,
     ended: channel::Receiver<()>,
     figures: StoreFigures,
@@ -36,7 +35,7 @@ struct Order {
 }
 
 impl Writer {
-    /// Starts the thread. Every save is answered as [`Input::Saved`], in their order.
+    /// Starts the thread. Each write is acknowledged with [`Input::Saved`], in order.
     pub(in crate::agent) fn start(store: Store, inputs: Sender<Input>) -> io::Result<Writer> {
         let (orders, incoming) = sync_channel(ORDERS);
         let (end, ended) = channel::bounded(1);
@@ -44,7 +43,7 @@ impl Writer {
         let kept = figures.clone();
         let work = move || {
             save_all(&store, &incoming, &inputs, &kept);
-            // The lock is free before anybody hears of the end.
+            // Release the directory's lock before signalling completion.
             drop((store, end));
         };
         thread::Builder::new()
@@ -58,12 +57,11 @@ impl Writer {
         })
     }
 
-    /// What is known of the store, now and later.
     pub(in crate::agent) fn figures(&self) -> StoreFigures {
         self.figures.clone()
     }
 
-    /// Hands a save to the thread; false when too many wait for the disk already, and ever after.
+    /// Queues a write. Returns false if the queue is full, and for every later write.
     #[must_use]
     pub(in crate::agent) fn save(&self, ticket: SaveTicket, writes: Vec<Write>) -> bool {
         if !self.refused.get() {
@@ -73,11 +71,11 @@ impl Writer {
         !self.refused.get()
     }
 
-    /// Waits until all is saved and the directory is free, for two seconds at most.
+    /// Waits up to two seconds for the pending writes to finish and the directory to be unlocked.
     pub(in crate::agent) async fn close(self) {
         drop(self.orders);
         let end = async {
-            // Nothing is ever sent: the end of the channel is the message.
+            // Nothing is ever sent: closing the channel is the signal.
             let _ = self.ended.recv().await;
         };
         let late = async {
@@ -87,7 +85,7 @@ impl Writer {
     }
 }
 
-/// What waits together is saved together: one slow disk is asked once for all.
+/// Commits all queued writes in one transaction (group commit), which helps on a slow disk.
 fn save_all(
     store: &Store,
     incoming: &Receiver<Order>,
@@ -98,7 +96,7 @@ fn save_all(
     while let Ok(first) = incoming.recv() {
         let rest = incoming.try_iter().take(ORDERS);
         let orders: Vec<Order> = std::iter::once(first).chain(rest).collect();
-        // A store that failed once is not tried again: what it holds is not known.
+        // After a failure the stored state is unknown, so no further writes are attempted.
         if failure.is_none() {
             let start = Instant::now();
             let saved = store.save(orders.iter().flat_map(|order| &order.writes));
@@ -110,7 +108,7 @@ fn save_all(
                 None => Ok(()),
                 Some(error) => Err(format!("{}: {error}", store.dir().display())),
             };
-            // An agent that ends takes no more answers, but the rest is saved all the same.
+            // A stopping agent ignores acknowledgements, but the remaining writes still go to disk.
             let _ = inputs.send_blocking(Input::Saved(order.ticket, outcome));
         }
     }

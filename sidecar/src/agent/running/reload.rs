@@ -1,4 +1,4 @@
-//! What changes while the agent runs: reloaded settings, and keys that are read or written.
+//! Applies reloaded settings, and connects the key file to the loop.
 
 use std::time::Duration;
 
@@ -19,7 +19,7 @@ const KEY_FILE_POLL: Duration = Duration::from_secs(5);
 
 /// The state of reloading.
 pub(super) struct Reload {
-    /// The reading of the key file from which the node has its keys.
+    /// The revision of the key file that the node's keys came from.
     reading: u64,
     /// The clients of the reload that is waiting for the key file, if there is one.
     running: Option<Vec<ReloadAnswer>>,
@@ -31,7 +31,7 @@ pub(super) struct Reload {
 }
 
 impl Reload {
-    /// No reload is running, and the node has the keys that the keeper has read.
+    /// No reload is running, and the node has the keys that were last loaded.
     pub(super) fn new(
         keeper: &Keeper,
         executor: &LocalExecutor<'static>,
@@ -102,7 +102,7 @@ impl Running {
         let _ = self.keeper.try_send(Errand::Load(Box::new(reloaded)));
     }
 
-    /// The key file was read too.
+    /// Completes a reload, once the key file has been read.
     pub(super) fn on_loaded(
         &mut self,
         settings: Settings,
@@ -148,7 +148,7 @@ impl Running {
         if !waiting.is_empty() {
             tracing::warn!(settings = waiting.join(","), "restart-needed");
         }
-        // Of what is told of places only that of the keys can have changed.
+        // The key file is the only reported path that a reload can change.
         let key_file = places(&reloaded, None).key_file;
         self.handle.show_key_file(key_file);
         self.current = reloaded;
@@ -183,7 +183,7 @@ impl Running {
             .change(|node| node.set_keys(ring, plaintext, now));
     }
 
-    /// Has the key file written beside the loop, one ring after the other.
+    /// Queues a write of the key file.
     pub(super) fn keep_keys(&mut self, ticket: KeyTicket, ring: &Keyring) {
         let keep = Keep {
             ticket,
@@ -193,7 +193,7 @@ impl Running {
             primary: ring.primary(),
             reading: self.reload.reading,
         };
-        // Its task lives as long as the loop, and the core has few of them under way.
+        // Its task lives as long as the loop. The core limits the number of pending writes.
         let _ = self.keeper.try_send(Errand::Keep(keep));
     }
 }

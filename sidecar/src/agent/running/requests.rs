@@ -1,4 +1,4 @@
-//! What clients want of the agent: done at once, or once the cluster has answered.
+//! Executes client commands. Some are answered immediately, others when the cluster responds.
 
 use muster_swim::{Lifecycle, Name, Node, Ticket, Time};
 
@@ -6,7 +6,7 @@ use super::{Command, CommandError, Outcome, Request, Running};
 use crate::agent::handle::{Answer, reply};
 use crate::agent::report;
 
-/// Questions to the coordinator that may be open; the core answers each within seconds.
+/// The limit on pending requests to the coordinator. The core answers each within seconds.
 const QUESTIONS: usize = 256;
 
 impl Running {
@@ -26,7 +26,7 @@ impl Running {
                     return self.ask(answer, |node| node.change_keys(change, now));
                 }
                 Command::App(command) => {
-                    // Whoever asks may have just let go of the same name.
+                    // The client may have just dropped an app of the same name.
                     while let Ok(lost) = self.lost.try_recv() {
                         lost.apply(&self.handle, now);
                         self.drain_once();
@@ -74,7 +74,7 @@ impl Running {
         reply(&answer, result.map(|()| Outcome::Done));
     }
 
-    /// Asks the core what it answers later.
+    /// Starts a request that the core answers later.
     fn ask(&mut self, answer: Answer, question: impl FnOnce(&mut Node) -> Ticket) {
         if self.asked.len() >= QUESTIONS {
             return reply(&answer, Err(CommandError::Busy));
@@ -83,7 +83,7 @@ impl Running {
         self.asked.insert(ticket, answer);
     }
 
-    /// Loud: what a minority decides by itself must be found in the logs of whoever looks later.
+    /// Logs a warning either way: a decision forced by a minority must be easy to find afterwards.
     fn recover(&mut self, survivors: &[Name], now: Time) -> Result<(), CommandError> {
         let names: Vec<&str> = survivors.iter().map(Name::as_str).collect();
         let survivors_text = names.join(",");

@@ -59,10 +59,10 @@ fn an_address_of_another_host_is_named() {
     );
 }
 
-/// Whom the error queue names, once it says anything.
+/// Waits for an entry in the error queue, and returns its address.
 fn refusal(rest: &Rest, datagrams: &Datagrams) -> Option<SocketAddr> {
     rest.block_on(std::future::poll_fn(|context| {
-        // What was there before the notice is taken, so that the notice is waited for.
+        // Clear the readiness flag first, so that the poll waits for a real epoll event.
         let _ = datagrams.receive(&mut Batch::new());
         datagrams.poll_readable(context)
     }));
@@ -92,7 +92,7 @@ fn a_port_where_nobody_listens_is_told_and_no_datagram_is_lost_for_it() {
         );
         let none = sockets.datagrams.take_refusal().expect_err("said once");
         assert_eq!(none.kind(), io::ErrorKind::WouldBlock);
-        // The kernel fails the next call for what the last datagram met.
+        // The kernel fails the next send with this datagram's error.
         sockets.datagrams.send(b"ping", gone).expect("sent");
         let to = peer.local_addr().expect("bound");
         sockets
@@ -137,7 +137,7 @@ fn a_dual_socket_hears_and_answers_ipv4() {
     assert_eq!((&buffer[..bytes], back), (&b"ack"[..], here));
 }
 
-/// A tunnel on the way often drops packets that a host believes it may send.
+/// Tunnels often drop packets that fit the host's own MTU.
 #[test]
 fn packets_of_streams_are_no_larger_than_datagrams() {
     let listener = open_tcp(addr("127.0.0.1:0")).expect("a free port");

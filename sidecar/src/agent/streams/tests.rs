@@ -7,7 +7,7 @@ use super::*;
 
 const STREAM: StreamId = StreamId(1);
 
-/// Streams on an executor of their own, with what they tell.
+/// Streams on their own executor, and the inputs that they produce.
 struct Room {
     executor: Rc<LocalExecutor<'static>>,
     streams: Streams,
@@ -26,7 +26,7 @@ impl Room {
         }
     }
 
-    /// The next thing told about [`STREAM`].
+    /// The next input about [`STREAM`].
     fn next(&self) -> StreamInput {
         let next = async {
             let told = self.inputs.recv().await.expect("the streams keep a sender");
@@ -42,7 +42,7 @@ impl Room {
         smol::block_on(self.executor.run(next.or(late)))
     }
 
-    /// A stream to a listener, and the listener's end of it.
+    /// Connects a stream to a listener, and returns the listener's end.
     fn connected(&mut self) -> TcpStream {
         let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
         self.streams
@@ -68,7 +68,7 @@ fn a_port_where_nobody_listens_refuses() {
 #[test]
 fn another_failure_is_no_refusal() {
     let mut room = Room::new();
-    // A stream to a broadcast address cannot be.
+    // TCP cannot connect to a broadcast address.
     room.streams
         .connect(STREAM, "255.255.255.255:1".parse().expect("an address"));
     assert!(matches!(
@@ -213,7 +213,7 @@ fn a_dead_link_ends_after_ten_minutes() {
     let tries = socket.tcp_keepalive_retries().expect("an option");
     let ten_minutes = Duration::from_secs(600);
     assert_eq!(time + tries * interval, ten_minutes);
-    // The same while something waits to be taken.
+    // The same limit applies to unacknowledged data.
     assert_eq!(
         socket.tcp_user_timeout().expect("an option"),
         Some(ten_minutes)

@@ -8,7 +8,7 @@ use rustix::process::getgroups;
 
 use super::*;
 
-/// Far longer than any read of a file takes.
+/// Far longer than any file read takes.
 const LONG: Duration = Duration::from_secs(20);
 
 fn refused(path: &Path) -> String {

@@ -36,7 +36,7 @@ impl World {
         self.folder.path().join("keys")
     }
 
-    /// What an operator does.
+    /// Simulates an edit by an operator.
     fn edit(&self, ring: &Keyring) {
         replace(&self.path(), &render(ring, &self.clock)).expect("it is ours");
     }
@@ -78,7 +78,7 @@ fn rings_are_written_one_after_the_other() {
     world.keep(&ring(&[1], 4), reading).expect("it is missing");
 }
 
-/// Two agents may have one file: what the other kept is no edit.
+/// Two agents may share a key file. The other agent's identical write is not a conflict.
 #[test]
 fn what_another_agent_kept_in_the_same_file_is_kept() {
     let mut world = World::new();
@@ -99,7 +99,7 @@ fn what_an_operator_wrote_is_not_overwritten_before_it_is_taken() {
     let refused = world.keep(&ring(&[1, 2], 2), before);
     assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
     let after = world.load();
-    // The ring was made before the node had heard of the edit.
+    // This keyring was derived before the node saw the edit.
     let refused = world.keep(&ring(&[1, 2], 2), before);
     assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
     assert_eq!(world.found(), edited);

@@ -1,4 +1,4 @@
-//! The power fails while a store is written: what was saved is there afterwards, and it opens.
+//! Simulates power failures during writes: the store must open and contain every committed write.
 
 use std::io;
 use std::sync::{Arc, Mutex};
@@ -9,20 +9,20 @@ use redb::{Database, StorageBackend};
 
 use super::super::image::{self, CORE, Contents, FORMAT, Header};
 
-/// What redb asked of the disk.
+/// A disk operation by redb.
 #[derive(Clone, Debug)]
 enum Step {
     Write(usize, Vec<u8>),
     Resize(usize),
-    /// All before it is on the disk.
+    /// Makes all earlier operations durable.
     Sync,
 }
 
-/// A disk that notes all steps.
+/// A disk that records all operations.
 #[derive(Clone, Debug)]
 struct Recorder(Arc<Mutex<(Vec<u8>, Vec<Step>)>>);
 
-/// Sectors are written whole.
+/// A sector is written atomically.
 const SECTOR: usize = 512;
 
 fn apply(bytes: &mut Vec<u8>, step: &Step) {
@@ -68,8 +68,8 @@ impl StorageBackend for Recorder {
     }
 }
 
-/// What the disk holds when the power fails before step `end`: of what was not synchronised any
-/// sector may be there or not, and so may a new length.
+/// The disk's contents if the power fails before step `end`. Each sector write and resize since the
+/// last sync may or may not have happened.
 fn torn(first: &[u8], steps: &[Step], end: usize, dice: &mut Dice) -> Vec<u8> {
     let synced = steps[..end]
         .iter()
@@ -140,7 +140,7 @@ fn whenever_the_power_fails_all_that_was_saved_is_there() {
         for _ in 0..30 {
             let end = dice.number(0..steps.len() + 1);
             let found = image::read(torn(&first, &steps, end, &mut dice));
-            // That of the last save that was answered, or of the one under way.
+            // The state must be that of the last acknowledged write, or of the one in progress.
             let saved = states.iter().rposition(|(at, _)| *at <= end).unwrap_or(0);
             let under_way = states.get(saved + 1).map(|(_, state)| state);
             let (found, _) = found.unwrap_or_else(|why| panic!("seed {seed}, step {end}: {why:?}"));
