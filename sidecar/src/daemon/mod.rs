@@ -263,8 +263,8 @@ fn announce_http(http: &HttpListener) {
     } else {
         tracing::warn!(
             %addr,
-            consequence = "@@0@@xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx\
-        x",
+            consequence = "anyone who can reach this address can read members, events and metrics \
+                           without authentication",
             advice = "restrict it to a trusted network with a firewall, or use a loopback address",
             "http-open-to-network"
         );
