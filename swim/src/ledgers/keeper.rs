@@ -1,5 +1,5 @@
-//! Ledgers that this member holds for others. When the writer of one is gone, those that hold it
-//! see to it that there are as many as it wanted.
+//! The holder's side: ledger copies that this member stores for others. Once a ledger's writer is
+//! gone, its holders maintain the requested number of copies.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -13,20 +13,20 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What this member knows of somebody's ledger.
+/// This member's entry for another member's ledger.
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) what: What,
-    /// Since when its writer is known to be gone: nothing new is written.
+    /// When this member learned that the writer is gone. No writes are accepted after that.
     over: Option<Time>,
 }
 
 #[derive(Debug)]
 pub(super) enum What {
     Copy(Copy),
-    /// There is one, and others hold it.
+    /// The ledger exists, but other members hold it.
     Witness,
-    /// Up to this version nobody needs it any more.
+    /// The ledger was deleted, up to this version.
     Done(u64),
 }
 
@@ -38,11 +38,11 @@ pub(super) struct Copy {
     pub(super) body: Vec<u8>,
 }
 
-/// So many ledgers are passed on at a time.
+/// The maximum number of ledgers that are being forwarded at a time.
 const REFILLS: usize = 16;
 
 impl Ledgers {
-    /// What another member, or this one itself, asks.
+    /// Handles a request from another member, or from this one.
     pub(super) fn respond(&mut self, request: Request, cx: &Scene<'_>) -> Response {
         match request {
             Request::Keep(keep) => outcome(self.store(keep, true, cx)),
@@ -107,7 +107,7 @@ impl Ledgers {
         if self.leaves {
             return Err(Refusal::Leaving);
         }
-        // What it holds ended with the life before, also where the message was on its way.
+        // The copy is meant for an earlier instance of this member, whose copies ended with it.
         if !keep.holders.contains(&cx.myself()) {
             return Err(Refusal::OtherLife);
         }
@@ -157,7 +157,7 @@ impl Ledgers {
         Ok(())
     }
 
-    /// Whether there is room for one more. What is held already may grow.
+    /// Checks that there is room for a new copy. Existing copies may grow regardless.
     fn check_place(&self, id: &LedgerId, body: &[u8]) -> Result<(), Refusal> {
         let is_full = self.held.len() >= limits::LEDGERS_HELD
             || self.held_bytes + body.len() > limits::LEDGERS_HELD_BYTES;
@@ -174,8 +174,8 @@ impl Ledgers {
         Ok(())
     }
 
-    /// What this member has: of one member, or of all whose writers are gone. The flag is set if
-    /// there is more than fits into one answer.
+    /// The entries for the ledgers of the member `of`, or for all orphaned ledgers. The flag is set
+    /// if there are more than fit into one response.
     fn found(&self, of: Option<Name>, after: Option<LedgerId>) -> (Vec<Entry>, bool) {
         let mut entries = Vec::new();
         let mut room = FOUND_BYTES;
@@ -203,7 +203,7 @@ impl Ledgers {
         (entries, false)
     }
 
-    /// Lives of a member are over, up to this one: nothing is written to their ledgers any more.
+    /// Closes the ledgers of all instances of `name` up to `gone`, which have ended.
     pub(super) fn close_life(&mut self, name: &Name, gone: Instance, now: Time) {
         let held = self.held.iter_mut();
         let of_life = held.filter(|(id, _)| id.member == *name && id.instance <= gone);
@@ -213,7 +213,7 @@ impl Ledgers {
         self.lapse_reservations(name, gone, now);
     }
 
-    /// Somebody is done with a ledger.
+    /// Deletes a ledger, unless this member has a version newer than `version`.
     pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &Scene<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
             && let Some(own) = self.own.remove(id)
@@ -240,8 +240,8 @@ impl Ledgers {
         self.sweep_later(cx.now);
     }
 
-    /// Passes on what too few others hold whose writer is gone: the first of those that hold it
-    /// does, and whoever leaves.
+    /// Forwards the orphaned ledgers that have too few copies. The nearest remaining holder does
+    /// this, and so does any holder that is leaving.
     pub(super) fn refill(&mut self, cx: &Scene<'_>) {
         let me = cx.myself();
         let mut others: BTreeMap<Name, Vec<Holder>> = BTreeMap::new();
@@ -272,7 +272,7 @@ impl Ledgers {
                 wanted.push((keep, next.clone()));
             }
         }
-        // This member may be gone itself, and not know it yet: others may have read what it holds.
+        // This member may have been removed without knowing it, and its copies may be stale.
         if wanted.is_empty() || !self.confirm(self.last_end, cx) {
             return;
         }
@@ -299,7 +299,7 @@ impl Ledgers {
                 return self.refill(cx);
             }
             Ok(Response::Refused(Refusal::Closed)) => {
-                // Somebody was done with it, and this member did not hear of that.
+                // The ledger was deleted, and this member missed that.
                 self.drop_ledger(id, u64::MAX, cx);
                 return self.refill(cx);
             }
@@ -312,18 +312,18 @@ impl Ledgers {
         self.refill(cx);
     }
 
-    /// This member is about to leave: what it holds goes to others first.
+    /// Starts handing this member's copies to others, before it leaves.
     pub(crate) fn begin_leaving(&mut self, cx: &Scene<'_>) {
         self.leaves = true;
         self.refill(cx);
     }
 
-    /// Whether something is on its way to others before this member leaves.
+    /// Whether a leaving member should still wait for its handovers or reservations.
     pub(crate) fn hands_on(&self, now: Time) -> bool {
         (self.leaves && !self.refills.is_empty()) || self.is_reserving(now)
     }
 
-    /// How many copies it holds.
+    /// The number of copies that this member holds.
     #[cfg(feature = "sim")]
     pub(crate) fn held(&self) -> usize {
         let copies = self.held.values();
@@ -337,7 +337,7 @@ impl Ledgers {
         }
     }
 
-    /// Forgets what was left behind long ago.
+    /// Expires the ledgers that were orphaned long ago.
     pub(super) fn sweep(&mut self, cx: &Scene<'_>) {
         let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {

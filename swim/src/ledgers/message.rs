@@ -1,5 +1,5 @@
-//! What members say to each other about ledgers, in the bodies of calls. The order of variants and
-//! fields is the wire format: append, never reorder.
+//! The ledger messages between members, which are the bodies of internal calls. The order of
+//! variants and fields is the wire format: append, never reorder.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,26 +8,26 @@ use crate::bounded::{self, at_most};
 use crate::limits;
 use crate::members::{Instance, Name};
 
-/// What a member wants of another one.
+/// A request to another member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Request {
-    /// "Hold this for me."
+    /// Store this copy.
     Keep(Keep),
-    /// "Remember that there is this ledger": so that it is not taken for one that never was, once
-    /// all that hold it are gone.
+    /// Record that this ledger exists. If all its holders fail, it can then be reported as lost
+    /// instead of never written.
     Witness { id: LedgerId },
-    /// "What do you hold?" Of this member, whose lives up to `gone` are over: their ledgers are
-    /// closed with that. Or of all whose writers are gone. From the one after `after` on.
+    /// List the known ledgers, starting after `after`. With `of`, list those of that member, and
+    /// close those of its instances up to the given one. Otherwise, list all orphaned ledgers.
     Find {
         of: Option<(Name, Option<Instance>)>,
         after: Option<LedgerId>,
-        /// Lives that ended a moment ago: word of it may still be on its way.
+        /// Instances that ended recently. The receiver may not have their verdicts yet.
         #[serde(deserialize_with = "at_most::<{ ENDED }, _, _>")]
         ended: Vec<Holder>,
     },
-    /// "Give me this."
+    /// Return the body of this ledger.
     Fetch { id: LedgerId },
-    /// "Nobody needs it any more, up to this version."
+    /// Delete this ledger, up to this version.
     Done { id: LedgerId, version: u64 },
     /// Withhold this ledger from takers until `grace_ms` after its writer has ended.
     Reserve { id: LedgerId, grace_ms: u32 },
@@ -52,7 +52,7 @@ pub(super) enum Request {
 }
 
 impl Request {
-    /// Whether only members with [`SINCE`](super::resume::SINCE) understand it.
+    /// Whether the request requires protocol version [`SINCE`](super::resume::SINCE).
     pub(super) fn is_about_restarts(&self) -> bool {
         match self {
             Request::Keep(_)
@@ -68,38 +68,38 @@ impl Request {
     }
 }
 
-/// A ledger on its way to who is to hold it.
+/// A copy of a ledger, as it is sent to a holder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Keep {
     pub(super) id: LedgerId,
     pub(super) version: u64,
-    /// So many others are to hold it.
+    /// The requested number of copies.
     pub(super) copies: u8,
-    /// All that may have it.
+    /// All members that may have a copy.
     #[serde(deserialize_with = "at_most::<{ HOLDERS }, _, _>")]
     pub(super) holders: Vec<Holder>,
-    /// Whether its writer is gone: then it comes from another one that holds it.
+    /// Whether the writer is gone. The copy then comes from another holder, or from a reader.
     pub(super) is_over: bool,
     #[serde(with = "bounded::bytes")]
     pub(super) body: Vec<u8>,
 }
 
-/// Holders that one copy names: those that were removed are among them for a while.
+/// The maximum number of holders that a copy names. Removed holders stay listed for a while.
 pub(super) const HOLDERS: usize = 4 * limits::LEDGER_COPIES;
 
-/// Lives that are told to have ended a moment ago.
+/// The maximum number of recently ended instances in a request.
 pub(super) const ENDED: usize = 256;
 
-/// The answer.
+/// The answer to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Response {
-    /// It is so.
+    /// The request succeeded.
     Done,
-    /// It is not, and why.
+    /// The request was refused.
     Refused(Refusal),
-    /// What it has, in order; `more` when that was not all.
+    /// The entries for a `Find`, sorted by ID. `more` is set if they did not all fit.
     Found { entries: Vec<Entry>, more: bool },
-    /// What was asked for.
+    /// The body for a `Fetch`.
     Body {
         version: u64,
         #[serde(with = "bounded::bytes")]
@@ -139,20 +139,20 @@ pub(super) enum Vote {
     Deleted,
 }
 
-/// Why a member does not hold a ledger.
+/// Why a member refuses a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Refusal {
-    /// Its writer is gone, or somebody is done with it.
+    /// The writer is gone, or the ledger was deleted.
     Closed,
-    /// It has no room.
+    /// The member has no room.
     Full,
-    /// Too many of the name were left behind.
+    /// The member holds too many orphaned ledgers with this name.
     TooMany,
-    /// It is leaving.
+    /// The member is leaving.
     Leaving,
-    /// It has no such ledger.
+    /// The member has no such ledger, or does not understand the request.
     None,
-    /// It lives another life than the one that was to hold it.
+    /// The copy is meant for another instance of the member.
     OtherLife,
 }
 
@@ -162,35 +162,35 @@ pub(super) struct Entry {
     pub(super) id: LedgerId,
     pub(super) part: Part,
     pub(super) version: u64,
-    /// So many others are to hold it.
+    /// The requested number of copies.
     pub(super) copies: u8,
     pub(super) bytes: u32,
     #[serde(deserialize_with = "at_most::<{ HOLDERS }, _, _>")]
     pub(super) holders: Vec<Holder>,
 }
 
-/// What part it has in it.
+/// A member's role for a ledger.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Part {
-    /// It writes it.
+    /// It is the writer.
     Writer,
-    /// Its app wrote it, and ended.
+    /// It was the writer, for an app that has ended.
     Heir,
     /// It holds a copy.
     Holder,
-    /// It knows that there is one.
+    /// It knows that the ledger exists.
     Witness,
-    /// It knows that nobody needs it.
+    /// It knows that the ledger was deleted.
     Done,
     /// It withholds the ledger, because its app may return.
     Reserved,
 }
 
-/// Room for so many bytes of entries in one answer.
+/// The maximum size of the entries in one response.
 pub(super) const FOUND_BYTES: usize = 48 * 1024;
 
 impl Entry {
-    /// An upper bound of its encoding.
+    /// An upper bound on the encoded size.
     pub(super) fn weight(&self) -> usize {
         let holders = self.holders.iter().map(|holder| holder.name.as_str().len());
         let names = self.id.member.as_str().len() + self.id.name.as_str().len();
@@ -202,7 +202,7 @@ pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
     postcard::to_allocvec(message).expect("messages serialize into memory")
 }
 
-/// `None` for what no member of this release says.
+/// Returns `None` unless `bytes` is exactly one valid message of this release.
 pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
     let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
     rest.is_empty().then_some(message)

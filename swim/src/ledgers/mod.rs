@@ -1,9 +1,10 @@
-//! What a process had in hand, to be read after its death (design: Ledgers).
+//! Ledgers: a process's work in progress, replicated so that it can be read after the process dies
+//! (design: Ledgers).
 //!
-//! [`Ledgers`] has three parts. The writer has other members hold each ledger of this one before it
-//! says that it is written. The keeper holds ledgers of others, and passes them on when others that
-//! hold them are gone. The search finds what a life left behind. They speak by calls between the
-//! members. Nothing here does any IO: what is to be done comes out as [`LedgerOutput`]s.
+//! [`Ledgers`] has three parts. The writer replicates this member's ledgers before it acknowledges
+//! a write. The holder stores copies for other members, and forwards them when other holders fail.
+//! The search finds the ledgers of an instance. They communicate through calls between members, and
+//! do no IO themselves: they return [`LedgerOutput`]s.
 //!
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
 //! `reservations` the holder's.
@@ -43,7 +44,7 @@ use search::Search;
 pub(crate) use tests::samples;
 use writer::Own;
 
-/// Which ledger of which life.
+/// Identifies a ledger and the instance that wrote it.
 ///
 /// ```
 /// use muster_swim::{Attachment, Instance, LedgerId, Name};
@@ -55,18 +56,18 @@ use writer::Own;
 ///     attachment: Attachment(0),
 ///     name: name.clone(),
 /// };
-/// assert!(of(2) > of(1), "later lives come later");
+/// assert!(of(2) > of(1), "IDs sort by instance");
 /// # Ok::<(), muster_swim::NameError>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LedgerId {
-    /// Who wrote it.
+    /// The member that wrote it.
     pub member: Name,
-    /// In which life.
+    /// That member's instance.
     pub instance: Instance,
-    /// For which attachment of the app of the same name; 0: there was none.
+    /// The attachment of the app with the same name, or 0 if no such app was attached.
     pub attachment: Attachment,
-    /// Its name.
+    /// The ledger's name.
     pub name: Name,
 }
 
@@ -79,190 +80,199 @@ impl LedgerId {
     }
 }
 
-/// What a program writes; [`Node::write_ledger`](crate::Node::write_ledger) has an example.
+/// A write to a ledger; [`Node::write_ledger`](crate::Node::write_ledger) has an example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewLedger {
-    /// Its name. That of an app that runs beside this member: it belongs to that attachment.
+    /// The ledger's name. If a local app has the same name, the ledger belongs to its attachment.
     pub name: Name,
     /// At most [`limits::LEDGER_BYTES`].
     pub body: Vec<u8>,
-    /// So many other members are to hold it; all others where there are fewer.
+    /// How many other members must hold a copy. In a smaller cluster, all others do.
     pub copies: usize,
-    /// Only in this life of the member.
+    /// Write only if the member is still this instance.
     pub instance: Option<Instance>,
-    /// Only for this attachment of the app; 0: only while there is none.
+    /// Write only if the app still has this attachment. 0 means only while no app is attached.
     pub attachment: Option<Attachment>,
 }
 
-/// Which ledger is looked for; [`Node::read_ledger`](crate::Node::read_ledger) has an example.
+/// Selects a ledger; [`Node::read_ledger`](crate::Node::read_ledger) has an example.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerPick {
-    /// Who wrote it.
+    /// The member that wrote it.
     pub member: Name,
-    /// Its name.
+    /// The ledger's name.
     pub name: Name,
-    /// In which life; `None`: the last one that was left behind, or what is written now.
+    /// The instance. `None` selects the latest orphaned ledger, or else the one being written.
     pub instance: Option<Instance>,
-    /// For which attachment of the app, 0: for none; `None`: the last one.
+    /// The app's attachment, or 0 for a ledger without an app. `None` selects the latest.
     pub attachment: Option<Attachment>,
 }
 
-/// The number of a question about ledgers, never used twice by one node.
+/// Identifies a ledger request. A node never reuses a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LedgerTicket(pub u64);
 
-/// A ledger that was left behind.
+/// An orphaned ledger.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LedgerInfo {
-    /// Which.
+    /// The ledger's identity.
     pub id: LedgerId,
-    /// Counts the writes of its member.
+    /// A number that increases with each write by its member.
     pub version: u64,
-    /// How long it is.
+    /// The size of its body.
     pub bytes: usize,
-    /// How many members hold it; 0: it is lost.
+    /// How many members hold it. 0 means that it is lost.
     pub copies: usize,
 }
 
-/// What came of a question about ledgers.
+/// The result of a successful ledger request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LedgerAnswer {
-    /// It is written.
+    /// The write is complete.
     Written {
-        /// As which.
+        /// The ledger that was written.
         id: LedgerId,
-        /// As which version.
+        /// The version of this write.
         version: u64,
         /// How many other members hold it.
         copies: usize,
     },
-    /// These were left behind.
+    /// The list of orphaned ledgers.
     Found {
-        /// In order.
+        /// The ledgers, sorted by ID.
         ledgers: Vec<LedgerInfo>,
-        /// Members that did not answer: they may know of more.
+        /// Members that did not answer, and may know of more ledgers.
         silent: Vec<Name>,
     },
-    /// This was written last.
+    /// The last write of a ledger.
     Read {
-        /// By whom.
+        /// The ledger that was read.
         id: LedgerId,
-        /// As which version.
+        /// The version of that write.
         version: u64,
-        /// As it was written.
+        /// Its body.
         body: Vec<u8>,
     },
-    /// Nobody holds it any more.
+    /// The ledger was deleted.
     Dropped,
 }
 
-/// Why a ledger was not written, or not found.
+/// Why a ledger request failed.
 ///
 /// ```
 /// use muster_swim::LedgerError;
 ///
 /// let error = LedgerError::TooLong(70_000);
-/// assert_eq!(error.to_string(), "a ledger has at most 65536 bytes, this one has 70000");
+/// assert_eq!(error.to_string(), "the ledger has 70000 bytes, but the limit is 65536 bytes");
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LedgerError {
     /// The body is too long.
-    #[error("a ledger has at most {max} bytes, this one has {0}", max = limits::LEDGER_BYTES)]
+    #[error("the ledger has {0} bytes, but the limit is {max} bytes", max = limits::LEDGER_BYTES)]
     TooLong(usize),
-    /// Too many copies, or none, are wanted.
-    #[error("a ledger has 1 to {max} copies, not {0}", max = limits::LEDGER_COPIES)]
+    /// The requested number of copies is out of range.
+    #[error("the number of copies must be from 1 to {max}, not {0}", max = limits::LEDGER_COPIES)]
     Copies(usize),
-    /// Too many names.
+    /// This member already writes the maximum number of ledgers, which have these names.
     #[error(
-        "this member writes {} ledgers already, {}: be done with one, or write all into one",
+        "this member already writes {} ledgers ({}): delete one with `muster ledger done`, or \
+         combine them",
         limits::LEDGERS, named(.0)
     )]
     TooManyNames(Vec<Name>),
-    /// Nobody takes over what was left behind.
+    /// Too many orphaned ledgers with this name have not been deleted.
     #[error(
-        "{max} ledgers of the name {0:?} were left behind here: be done with them first, with \
-         `muster ledger done`",
+        "this member already has {max} orphaned ledgers named {0:?}: take over their work, then \
+         delete them with `muster ledger done`",
         max = limits::LEDGERS_LEFT
     )]
     TooManyLeft(Name),
-    /// Too many writes wait.
-    #[error("{max} writes wait for other members already: try again in a moment", max = limits::LEDGER_WRITES)]
-    Busy,
-    /// The life or the attachment that it was for has ended.
-    #[error("what this ledger belonged to has ended: others may have taken over what is in it")]
-    Closed,
-    /// This member was removed, and is not back yet.
+    /// Too many writes are pending.
     #[error(
-        "this member is none of the cluster now: it was removed, and is taken back after a while; \
-         `muster doctor` tells more"
+        "{max} writes are already waiting for other members: try again in a moment",
+        max = limits::LEDGER_WRITES
+    )]
+    Busy,
+    /// The instance or attachment that the ledger belonged to has ended.
+    #[error(
+        "the ledger is closed because its instance or attachment has ended: stop the work that it \
+         lists, which others may have taken over"
+    )]
+    Closed,
+    /// This member was removed, and has not been readmitted yet.
+    #[error(
+        "this member was removed from the cluster and has not been readmitted yet: try again \
+         later, or run `muster doctor`"
     )]
     NoMember,
-    /// No majority of the voters is heard, so others may have taken over.
+    /// No majority of the voters is reachable, so others may have taken over.
     #[error(
-        "no majority of the voters is heard here: others may have taken over or know more, so no \
-         ledger is written or read; `muster status` tells more"
+        "this member cannot reach a majority of the voters, so it cannot read or write ledgers, \
+         and others may have taken over its work: see `muster status`"
     )]
     NoQuorum,
-    /// Too few others hold it.
+    /// Too few other members have stored the write.
     #[error(
-        "only {held} of {wanted} other members hold it{}. It may be read later all the same: write \
-         it again",
+        "only {held} of {wanted} other members hold the ledger{}. A later read may or may not \
+         return this write: write it again",
         reasons(why)
     )]
     TooFew {
-        /// So many do.
+        /// How many have.
         held: usize,
-        /// So many are to.
+        /// How many are required.
         wanted: usize,
-        /// Who does not, and why.
+        /// The members that have not, each with the reason.
         why: Vec<(Name, &'static str)>,
     },
-    /// There is none.
-    #[error("{member} has no ledger {name:?}: it wrote none, or somebody is done with it")]
+    /// The ledger does not exist.
+    #[error("{member} has no ledger {name:?}: it was never written, or was deleted")]
     None {
-        /// Whose.
+        /// The member.
         member: Name,
-        /// Which.
+        /// The ledger's name.
         name: Name,
     },
-    /// Nobody knows the member.
-    #[error("no member {0:?} is known here, and it left no ledger")]
+    /// The member is unknown, and left no ledger.
+    #[error("unknown member {0:?}, and no ledger of it was found: see `muster ledger list`")]
     NoSuchMember(Name),
-    /// The life must be named, so that the one that was read is dropped.
+    /// Several ledgers match a deletion. It must name the instance, so that it deletes the one that
+    /// was read.
     #[error(
-        "{member} left {count} ledgers {name:?} behind: name the life and the attachment of the one \
-         that is taken over; `muster ledger list` shows them"
+        "{member} has {count} orphaned ledgers named {name:?}: specify the instance and attachment \
+         of the one to delete, as shown by `muster ledger list`"
     )]
     Several {
-        /// Whose.
+        /// The member.
         member: Name,
-        /// Which.
+        /// The name of the ledgers.
         name: Name,
-        /// How many.
+        /// How many match.
         count: usize,
     },
-    /// Its writer is there.
+    /// The ledger to delete is still being written, and the request named no instance.
     #[error(
-        "{member} is there and writes {name:?}: to drop it all the same, name its life, {instance}"
+        "{member} is still writing the ledger {name:?}: to delete it anyway, specify its instance, \
+         {instance}"
     )]
     StillWritten {
-        /// Who.
+        /// The writer.
         member: Name,
-        /// What.
+        /// The ledger's name.
         name: Name,
-        /// In which life.
+        /// The writer's instance.
         instance: Instance,
     },
-    /// There was one, and all that held it are gone.
+    /// The ledger existed, but all its holders are gone.
     #[error("the ledger {name:?} of {member} is lost: all members that held it are gone")]
     Lost {
-        /// Whose.
+        /// The member.
         member: Name,
-        /// Which.
+        /// The ledger's name.
         name: Name,
     },
-    /// One that may hold it does not answer.
-    #[error("{0} may hold it and does not answer: try again in a moment")]
+    /// A member that may hold the ledger does not answer.
+    #[error("{0} may hold the ledger, but does not answer: try again in a moment")]
     Silent(Name),
     /// This member is leaving.
     #[error("this member is leaving")]
@@ -279,76 +289,76 @@ fn reasons(why: &[(Name, &'static str)]) -> String {
     why.collect()
 }
 
-/// What the member is to carry out.
+/// An operation for the node to execute.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LedgerOutput {
-    /// Call this life of a member, and say what became of it.
+    /// Call this instance of a member, and report the outcome.
     Call {
         errand: u64,
         to: Holder,
         body: Vec<u8>,
     },
-    /// Ask the coordinator for the last view, and say when that is known here.
+    /// Ask the coordinator for the latest view, and report when this member has it.
     Confirm,
 }
 
-/// A life of a member that may hold ledgers.
+/// An instance of a member, as a possible holder of ledgers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Holder {
     pub(crate) name: Name,
     pub(crate) instance: Instance,
 }
 
-/// What a member is called for.
+/// The purpose of a call to another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Errand {
-    /// To hold this version of a ledger of this member.
+    /// Store this version of one of this member's ledgers.
     Write { id: LedgerId, version: u64 },
-    /// To remember that there is one.
+    /// Record that a ledger exists.
     Witness,
-    /// To hold one of another member, in place of somebody who is gone.
+    /// Store a copy of an orphaned ledger, to replace a holder that is gone.
     Refill { id: LedgerId },
-    /// To answer a search, at this step.
+    /// Answer a search at the given step.
     Search(LedgerTicket, u32),
-    /// To answer this request of the outbox.
+    /// Answer this request from the outbox.
     Outbox(u64),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
-    /// Who failed is tried again.
+    /// Failed calls are retried.
     Again,
-    /// A write has waited for long.
+    /// A write times out.
     Write(LedgerTicket),
-    /// A search goes on, or has lasted for long.
+    /// A search continues or times out.
     Search(LedgerTicket),
-    /// What was left behind long ago is forgotten.
+    /// Old orphaned ledgers expire.
     Sweep,
 }
 
-/// A failed call is made again after so long.
+/// The delay before a failed call is retried.
 const AGAIN: Duration = Duration::from_millis(100);
 
-/// How long a write and a search may take.
+/// The timeout of a write or a search.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// How long who waits for a write or a search does so while no majority of the voters is heard.
+/// How long a write or a search waits while there is no quorum, or this member is not in the view.
 const UNHEARD: Duration = Duration::from_secs(5);
 
-/// How often it is looked what is to be forgotten.
+/// The interval between checks for expired ledgers.
 const SWEEP: Duration = Duration::from_secs(600);
 
-/// So long after the coordinator was asked a member may say that something is written.
+/// How long a member may acknowledge writes after asking the coordinator to confirm its membership.
 const CONFIRMED: Duration = Duration::from_secs(2);
 
-/// So long after its end was heard a life says of nothing any more that it is written: longer than
-/// [`CONFIRMED`], also by a slower clock.
+/// How long after its verdict an instance can no longer be acknowledging writes. This exceeds
+/// [`CONFIRMED`] even if that instance's clock is slower.
 const SILENCED: Duration = Duration::from_secs(3);
 
-/// A member that did not take a ledger is not asked again for so long.
+/// How long a member that refused a copy is not asked again.
 const AVOIDED: Duration = Duration::from_secs(5);
 
-/// Why a member is not asked to hold anything.
+/// Why, and until when, a member is not asked to hold copies.
 #[derive(Clone, Debug)]
 struct Avoided {
     why: &'static str,
@@ -356,20 +366,20 @@ struct Avoided {
 }
 
 impl Avoided {
-    /// Whether it makes no sense to wait for that member.
+    /// Whether the reason is lasting, so that waiting for the member is pointless.
     fn is_final(&self) -> bool {
         [EARLIER, NO_ROOM].contains(&self.why)
     }
 }
 
-const EARLIER: &str = "is of an earlier release, which has no ledgers";
+const EARLIER: &str = "runs an earlier release without ledgers";
 const NO_ROOM: &str = "has no room for it";
 const SILENT: &str = "does not answer";
 
-/// The ledgers of a member, and those that it holds for others.
+/// A member's own ledgers, and the copies that it holds for others.
 #[derive(Debug, Default)]
 pub(crate) struct Ledgers {
-    /// The last number of a question, an errand or a version.
+    /// The counter for tickets, call IDs and versions.
     last: u64,
     own: BTreeMap<LedgerId, Own>,
     held: BTreeMap<LedgerId, Held>,
@@ -377,26 +387,26 @@ pub(crate) struct Ledgers {
     reservations: BTreeMap<LedgerId, Reservation>,
     /// Apps that were attached to an earlier instance of this member.
     resumed: BTreeMap<Attachment, Resumed>,
-    /// Ledgers of earlier instances that are still to be deleted, by their successors.
+    /// Ledgers of earlier instances that are still to be deleted, keyed by their successors.
     replaced: BTreeMap<LedgerId, Replaced>,
     stopping: Option<Stopping>,
     outbox: BTreeMap<u64, Outgoing>,
-    /// Ledgers that are on their way to one more member.
+    /// The ledgers that are being forwarded to another member.
     refills: BTreeSet<LedgerId>,
     searches: BTreeMap<LedgerTicket, Search>,
     errands: BTreeMap<u64, (Errand, Holder)>,
     avoided: BTreeMap<Name, Avoided>,
-    /// When the coordinator was asked that answered last.
+    /// When the last successful membership confirmation was requested.
     confirmed: Option<Time>,
-    /// Since when it is being asked.
+    /// When the pending confirmation was requested.
     confirming: Option<Time>,
-    /// Under which number.
+    /// The ticket of the pending confirmation.
     question: Option<Ticket>,
-    /// Lives that ended a moment ago, and when that was heard.
+    /// Instances that ended recently, and when this member learned of it.
     ended: BTreeMap<Name, (Instance, Time)>,
-    /// When it was last heard that a life ended.
+    /// When this member last learned that an instance ended.
     last_end: Time,
-    /// It takes nothing more, and hands on what it holds.
+    /// This member is leaving: it accepts no more copies, and hands over those that it holds.
     leaves: bool,
     timers: Timers<Timer>,
     outputs: VecDeque<LedgerOutput>,
@@ -404,7 +414,7 @@ pub(crate) struct Ledgers {
 }
 
 impl Ledgers {
-    /// What is to be carried out, in this order.
+    /// Takes the outputs, which must be executed in order.
     pub(crate) fn take_outputs(&mut self) -> VecDeque<LedgerOutput> {
         std::mem::take(&mut self.outputs)
     }
@@ -415,7 +425,7 @@ impl Ledgers {
         self.answers.pop_front()
     }
 
-    /// When [`Ledgers::handle_timeout`] is to be called.
+    /// When to call [`Ledgers::handle_timeout`].
     pub(crate) fn poll_timeout(&self) -> Option<Time> {
         self.timers.first().map(|(at, _)| at)
     }
@@ -431,7 +441,7 @@ impl Ledgers {
         }
     }
 
-    /// Whether there is nothing that a change of the members could matter to.
+    /// Whether there is no state that a membership change could affect.
     pub(crate) fn is_idle(&self) -> bool {
         self.own.is_empty()
             && self.held.is_empty()
@@ -440,7 +450,7 @@ impl Ledgers {
             && !self.has_claims()
     }
 
-    /// Another member wants something; gives the answer.
+    /// Handles another member's request, and returns the encoded response.
     pub(crate) fn handle_request(&mut self, body: &[u8], cx: &Scene<'_>) -> Vec<u8> {
         let is_known = |request: &Request| speaks(request.is_about_restarts(), cx);
         let response = match message::decode(body).filter(is_known) {
@@ -450,7 +460,7 @@ impl Ledgers {
         message::encode(&response)
     }
 
-    /// A member that was called has answered, or will not.
+    /// Handles the outcome of a [`LedgerOutput::Call`].
     pub(crate) fn handle_outcome(&mut self, errand: u64, outcome: &CallOutcome, cx: &Scene<'_>) {
         let Some((errand, to)) = self.errands.remove(&errand) else {
             return;
@@ -471,7 +481,7 @@ impl Ledgers {
         self.advance_restarts(cx);
     }
 
-    /// Who is a member has changed. `gone`: a life that is over.
+    /// Handles a membership change. `gone` is an instance that has ended.
     pub(crate) fn handle_members(&mut self, gone: Option<(&Name, Instance)>, cx: &Scene<'_>) {
         if let Some((name, instance)) = gone {
             self.ended
@@ -484,8 +494,8 @@ impl Ledgers {
         self.go_on(cx);
     }
 
-    /// This process has begun another life: that of the one before is over, and others may have
-    /// written since what it holds for them.
+    /// This process continues as a new instance. Its own ledgers are closed, and the copies that it
+    /// holds are discarded, because their writers may have written newer versions.
     pub(crate) fn handle_new_life(&mut self, cx: &Scene<'_>) {
         for (_, own) in std::mem::take(&mut self.own) {
             self.refuse_writes(own.waiting, &LedgerError::Closed);
@@ -498,7 +508,7 @@ impl Ledgers {
         self.restart_claims(cx);
     }
 
-    /// Looks again at all that waits for members.
+    /// Advances every operation that waits for other members.
     fn go_on(&mut self, cx: &Scene<'_>) {
         if self.is_awaited() {
             self.is_member_still(cx);
@@ -515,7 +525,7 @@ impl Ledgers {
         }
     }
 
-    /// Whether somebody waits for a write, a search or a claim.
+    /// Whether a client is waiting for a write, a search or a claim.
     fn is_awaited(&self) -> bool {
         let mut own = self.own.values();
         !self.searches.is_empty() || self.has_claims() || own.any(|own| !own.waiting.is_empty())
@@ -540,14 +550,14 @@ impl Ledgers {
         self.answers.push_back((ticket, result));
     }
 
-    /// Looks again at all that waits for members, at that time at the latest.
+    /// Schedules a retry of all waiting operations for `at`, unless one is due earlier.
     fn wake_at(&mut self, at: Time) {
         if (self.timers.due(&Timer::Again)).is_none_or(|due| due > at) {
             self.timers.set(Timer::Again, at);
         }
     }
 
-    /// Whether a member is not to be asked to hold anything, and why.
+    /// The reason why a member must not be asked to hold copies now, if there is one.
     fn avoids(&self, name: &Name, now: Time) -> Option<&'static str> {
         let avoided = self.avoided.get(name);
         let avoided = avoided.filter(|avoided| now < avoided.until);
@@ -567,7 +577,7 @@ fn speaks(is_about_restarts: bool, cx: &Scene<'_>) -> bool {
     !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 
-/// Why a member did not answer, in words that follow its name.
+/// Why a call failed, as a phrase that follows the member's name in an error message.
 fn why(outcome: &CallOutcome) -> &'static str {
     use crate::calls::NotDone;
     match outcome {
@@ -583,6 +593,6 @@ fn why(outcome: &CallOutcome) -> &'static str {
             | NotDone::Unreached,
         )
         | CallOutcome::Unknown(_) => SILENT,
-        CallOutcome::Answered { .. } | CallOutcome::Told => "says what this release cannot read",
+        CallOutcome::Answered { .. } | CallOutcome::Told => "sent an invalid response",
     }
 }

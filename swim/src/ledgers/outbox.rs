@@ -13,7 +13,7 @@ pub(super) struct Outgoing {
     pub(super) request: Request,
     /// The attachment whose claim waits for the answer.
     pub(super) claim: Option<Attachment>,
-    /// When it is sent next; `None` while it is in flight.
+    /// When to send it next, or `None` while it is in flight.
     due: Option<Time>,
 }
 
@@ -62,7 +62,7 @@ impl Ledgers {
         };
         let response = match result {
             Ok(response) => response,
-            // Its release has no ledgers.
+            // The receiver's release does not support ledgers.
             Err(CallOutcome::NotDone(NotDone::Earlier)) => Response::Found {
                 entries: Vec::new(),
                 more: false,

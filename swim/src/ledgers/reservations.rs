@@ -16,7 +16,7 @@ use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 
-/// What decides here between an app that returns and a taker. It can precede the copy.
+/// The state that decides between a returning app and a taker. It can exist before the copy does.
 #[derive(Debug, Default)]
 pub(super) struct Reservation {
     /// The ledger is withheld while this instance runs, and for this long afterwards.
@@ -79,7 +79,7 @@ impl Ledgers {
                 Some(What::Copy(_) | What::Witness) => Vote::Abstains,
                 Some(What::Done(_)) | None => Vote::Unknown,
             };
-            // Also without a copy: one may be on its way from another holder.
+            // Reserve even without a copy, because one may be on its way from another holder.
             if vote != Vote::Offered && self.has_room_for(id) {
                 self.reservation(id.clone(), cx.now).owner = Some((by.clone(), Duration::ZERO));
             }
@@ -88,7 +88,7 @@ impl Ledgers {
         Response::Votes { votes, copy }
     }
 
-    /// Replaces the claimed ledger by the claimant's in one step, so that no taker finds both.
+    /// Replaces the claimed ledger with the claimant's in one step, so that no taker finds both.
     pub(super) fn replace(
         &mut self,
         from: &[LedgerId],

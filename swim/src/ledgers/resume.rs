@@ -25,7 +25,7 @@ pub(super) const SINCE: usize = 5;
 /// How long a stopping agent waits for holders to confirm. Locks survive only a short restart.
 const STOP_DELAY: Duration = Duration::from_millis(300);
 
-/// Claims in progress. Those of apps that have ended pile up while there is no quorum.
+/// The maximum number of claims in progress. Claims of ended apps pile up while there is no quorum.
 const CLAIMS: usize = 64;
 
 /// What an app must present to keep its ledger after its agent has restarted; see
@@ -81,7 +81,8 @@ impl Resumed {
 }
 
 impl Ledgers {
-    /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance.
+    /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance
+    /// ends.
     pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &Scene<'_>) {
         if !grace.is_zero() && cx.config.protocol >= SINCE && self.stopping.is_none() {
             self.stopping = Some(Stopping {

@@ -1,4 +1,5 @@
-//! What the ledgers of a member see of it: who is a member, and who comes next to whom.
+//! The context that the node lends to [`Ledgers`](super::Ledgers): the members of the view, and
+//! their order as holders.
 
 use std::ops::Deref;
 
@@ -10,7 +11,7 @@ use crate::members::{Instance, Name};
 
 pub(crate) struct Scene<'a> {
     pub(crate) around: Surroundings<'a>,
-    /// `None` while this member is in no cluster.
+    /// `None` while this member belongs to no cluster.
     pub(crate) roster: Option<&'a Roster>,
 }
 
@@ -23,7 +24,7 @@ impl<'a> Deref for Scene<'a> {
 }
 
 impl Scene<'_> {
-    /// This life of this member.
+    /// This member's current instance.
     pub(super) fn myself(&self) -> Holder {
         Holder {
             name: self.me.name.clone(),
@@ -31,7 +32,7 @@ impl Scene<'_> {
         }
     }
 
-    /// The life of a name that is a member.
+    /// The instance of `name` that is in the view.
     pub(super) fn life(&self, name: &Name) -> Option<Instance> {
         let standing = self.roster?.standing(name.as_str());
         standing.map(|standing| standing.instance)
@@ -41,7 +42,7 @@ impl Scene<'_> {
         self.life(&holder.name) == Some(holder.instance)
     }
 
-    /// Whether the life that wrote a ledger is a member no more.
+    /// Whether a verdict has removed the instance that wrote a ledger.
     pub(super) fn is_over(&self, id: &LedgerId) -> bool {
         let roster = self.roster;
         roster.is_some_and(|roster| roster.is_condemned(id.member.as_str(), id.instance))
@@ -53,7 +54,7 @@ impl Scene<'_> {
         roster.is_some_and(|roster| roster.is_condemned(name, holder.instance))
     }
 
-    /// The last life of a name that is over.
+    /// The highest instance number of `name` that is known to have ended.
     pub(super) fn last_gone(&self, name: &Name) -> Option<Instance> {
         let roster = self.roster?;
         let before = |standing: &Standing| Instance(standing.instance.0.saturating_sub(1));
@@ -63,14 +64,14 @@ impl Scene<'_> {
         roster.standing(name.as_str()).map(before).or(removed)
     }
 
-    /// How many members there are beside this one.
+    /// The number of other members in the view.
     pub(super) fn others_count(&self) -> usize {
         let standings = self.roster.map_or(0, |roster| roster.standings().len());
         standings - usize::from(self.life(&self.me.name).is_some())
     }
 
-    /// All other members, nearest to `of` first; a newer life of that one is one of them. Every
-    /// member finds the same order, so who looks for a ledger begins where it is.
+    /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.
+    /// Every member computes the same order, so a search starts where the copies are.
     pub(super) fn others(&self, of: &Name) -> Vec<Holder> {
         let standings = self.roster.map_or(&[][..], |roster| roster.standings());
         let others = standings
@@ -90,7 +91,7 @@ impl Scene<'_> {
     }
 }
 
-/// How far a member is from another one: as good as random, and the same for all.
+/// A pseudo-random distance between two members, which is the same on every member.
 pub(super) fn distance(of: &Name, to: &Name) -> u64 {
     let seed = xxh3_64_with_seed(of.as_str().as_bytes(), 0);
     xxh3_64_with_seed(to.as_str().as_bytes(), seed)

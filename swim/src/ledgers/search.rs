@@ -1,9 +1,9 @@
-//! Finding what a life left behind.
+//! Searches: listing, reading and deleting the ledgers of other instances.
 //!
-//! A member that is there is asked itself. Else those nearest to it are, and those that a copy
-//! names; all others only before it is said that there is none. What is read is closed with that:
-//! nothing newer can be written. Those that hold an older version than others get the newest first,
-//! so that all who read it read the same.
+//! A search for the ledger of a live instance asks that instance. Otherwise it asks the members
+//! nearest to the writer, and the holders that a copy names. It asks all other members only before
+//! it reports that there is no ledger. Reading an orphaned ledger closes it to further writes.
+//! Holders with an older version first receive the newest, so that all readers get the same result.
 
 mod choosing;
 
@@ -21,13 +21,13 @@ use crate::time::Time;
 pub(super) use choosing::MISSING;
 use choosing::{Wanted, has_writer};
 
-/// Lives that ended a moment ago, and when that was heard.
+/// Instances that ended recently, and when this member learned of it.
 type Ended = BTreeMap<Name, (Instance, Time)>;
 
-/// So many members are asked first.
+/// The number of members that are asked first.
 pub(super) const NEAREST: usize = 8;
 
-/// How long all are waited for who are asked what was left behind.
+/// How long a listing waits for all members to answer.
 const LIST: std::time::Duration = std::time::Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -36,30 +36,31 @@ pub(super) struct Search {
     since: Time,
     until: Time,
     asked: BTreeMap<Holder, Asked>,
-    /// What each one told.
+    /// The entries received, by ledger and by sender.
     found: BTreeMap<LedgerId, BTreeMap<Holder, Entry>>,
     reach: Reach,
-    /// When those that are asked now were first.
+    /// When the current round of requests began.
     began: Time,
-    /// Not before that it is said that there is none: the writer may still say that it wrote.
+    /// The search pauses until then, because the writer may still acknowledge a write, or because
+    /// the ledger is reserved.
     rests_until: Option<Time>,
     wanted: Wanted,
     step: Step,
-    /// Counts the steps: what comes to an earlier one is late.
+    /// Counts the steps, so that a late response to an earlier one is ignored.
     turn: u32,
 }
 
-/// Who is asked.
+/// Which members are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reach {
-    /// Who wrote it.
+    /// Only the writer.
     Writer,
-    /// Those that are near to that one.
+    /// The members nearest to the writer.
     Near,
     All,
 }
 
-/// What for.
+/// The goal of a search.
 #[derive(Clone, Debug)]
 enum Task {
     List,
@@ -70,22 +71,22 @@ enum Task {
 #[derive(Debug, PartialEq, Eq)]
 enum Asked {
     Waiting,
-    /// It did not answer.
+    /// The request must be sent (again) at this time.
     Again(Time),
     Heard,
 }
 
-/// How far it is.
+/// The current step of a search.
 #[derive(Debug)]
 enum Step {
     Asking,
-    /// This is wanted of one that has it.
+    /// Fetching the body from a member that has it.
     Fetching {
         id: LedgerId,
         from: Holder,
         is_asked: bool,
     },
-    /// These are to have the newest version first, or are told that nobody needs it.
+    /// Sending these members the newest version, or the deletion, before answering.
     Telling {
         open: BTreeMap<Holder, Asked>,
         request: Request,
@@ -93,24 +94,24 @@ enum Step {
     },
 }
 
-/// What follows.
+/// The result of advancing a search.
 enum Next {
     Wait,
     Over(Result<LedgerAnswer, LedgerError>),
 }
 
 impl Ledgers {
-    /// Finds all that was left behind.
+    /// Lists all orphaned ledgers.
     pub(crate) fn list(&mut self, cx: &Scene<'_>) -> LedgerTicket {
         self.search(Task::List, cx)
     }
 
-    /// Finds what a member wrote last.
+    /// Reads a member's last write.
     pub(crate) fn read(&mut self, pick: LedgerPick, cx: &Scene<'_>) -> LedgerTicket {
         self.search(Task::Read(pick), cx)
     }
 
-    /// Has nobody hold it any more.
+    /// Deletes a ledger from all its holders.
     pub(crate) fn be_done(&mut self, pick: LedgerPick, cx: &Scene<'_>) -> LedgerTicket {
         self.search(Task::Drop(pick), cx)
     }
@@ -119,7 +120,7 @@ impl Ledgers {
         let ticket = LedgerTicket(self.next());
         let reach = match &task {
             Task::List => Reach::All,
-            // Former lives may have left some.
+            // Earlier instances may have left ledgers too.
             Task::Read(pick) | Task::Drop(pick) if pick.instance.is_none() => Reach::Near,
             Task::Read(_) | Task::Drop(_) => Reach::Writer,
         };
@@ -141,7 +142,7 @@ impl Ledgers {
         ticket
     }
 
-    /// Goes on with a search as far as it gets.
+    /// Advances a search as far as possible.
     pub(super) fn search_on(&mut self, ticket: LedgerTicket, cx: &Scene<'_>) {
         let Some(mut search) = self.searches.remove(&ticket) else {
             return;
@@ -172,7 +173,7 @@ impl Ledgers {
         }
     }
 
-    /// Those that could not begin for long: nobody knows who is a member now.
+    /// Fails the searches that have waited too long for the coordinator to confirm the view.
     pub(super) fn give_up_searches(&mut self, cx: &Scene<'_>) {
         let is_late = |search: &Search| cx.now.since(search.since) >= UNHEARD;
         let waiting = self.searches.iter();
@@ -189,7 +190,7 @@ impl Ledgers {
         loop {
             match &mut search.step {
                 Step::Asking => {
-                    // Only who knows all verdicts until now knows whose word counts.
+                    // Only a member that knows all verdicts so far knows whose answers count.
                     if !self.confirm(search.since, cx) {
                         return Next::Wait;
                     }
@@ -257,7 +258,7 @@ impl Ledgers {
         }
     }
 
-    /// Asks those that were not yet; whether all have answered that are to.
+    /// Sends the requests that are due, and returns whether all members have answered.
     fn ask_all(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &Scene<'_>) -> bool {
         let me = cx.myself();
         search
@@ -295,7 +296,7 @@ impl Ledgers {
         };
         let response = match result {
             Ok(response) => Some(response),
-            // It cannot hold any.
+            // The member's release does not support ledgers.
             Err(CallOutcome::NotDone(NotDone::Earlier)) => Some(Response::Found {
                 entries: Vec::new(),
                 more: false,
@@ -344,7 +345,7 @@ impl Search {
         }
     }
 
-    /// When something is due by time alone.
+    /// The time of the next retry, or the end of the pause.
     fn wakes_at(&self) -> Option<Time> {
         let again = |state: &Asked| match state {
             Asked::Again(at) => Some(*at),
@@ -357,7 +358,7 @@ impl Search {
         open.filter_map(again).chain(self.rests_until).min()
     }
 
-    /// Whom to ask.
+    /// The members to ask.
     fn circle(&self, cx: &Scene<'_>) -> BTreeSet<Holder> {
         let me = cx.myself();
         let Some(pick) = self.pick() else {
@@ -423,10 +424,11 @@ impl Search {
         self.asked.insert(by.clone(), state);
     }
 
-    /// Enough have answered: what follows; `None`: more are to be asked, or the next step is clear.
+    /// Decides how to continue once enough members have answered. `None` means that the search has
+    /// moved to another step, or must ask more members.
     fn decide(&mut self, ended: &Ended, cx: &Scene<'_>) -> Option<Next> {
         let Some(pick) = self.pick().cloned() else {
-            // Those that were asked before somebody ended took what that one wrote for its own.
+            // An instance ended during the listing, so earlier answers may omit its ledgers.
             let mut heard = ended.values().map(|(_, heard)| *heard);
             if heard.any(|heard| heard > self.began) {
                 self.begin_anew();
@@ -437,7 +439,7 @@ impl Search {
         if self.waits_for_reservation(&pick, cx) {
             return Some(Next::Wait);
         }
-        // More may be named now.
+        // The answers may have named more holders.
         let mut circle = self.circle(cx).into_iter();
         if !circle.all(|one| self.asked.contains_key(&one)) {
             return None;
@@ -446,7 +448,7 @@ impl Search {
         let Some((id, by)) = candidates.first().copied() else {
             let of_it = |id: &LedgerId| id.member == pick.member && id.name == pick.name;
             if pick.instance.is_none() && self.found.keys().any(of_it) {
-                // Somebody is done with it.
+                // The ledger was deleted.
                 return Some(Next::Over(Err(pick.no_such())));
             }
             return self.widen(&pick, false, ended, cx);
@@ -464,7 +466,7 @@ impl Search {
         if is_drop && (newest.is_some() || self.reach == Reach::All) {
             let holders = by.values().flat_map(|entry| &entry.holders);
             let mut open: BTreeSet<Holder> = holders.chain(by.keys()).cloned().collect();
-            // Those that only know of it are to forget it as well.
+            // Witnesses must forget the ledger too.
             open.extend(self.asked.keys().cloned());
             let others = cx.others(&pick.member);
             open.extend(others.into_iter().take(NEAREST));
@@ -487,7 +489,7 @@ impl Search {
         None
     }
 
-    /// Nobody who was asked has it: all others are, and then it is said so.
+    /// No member that was asked has the ledger. Widens the search, or fails it once all were asked.
     fn widen(
         &mut self,
         pick: &LedgerPick,
@@ -527,7 +529,7 @@ impl Search {
         self.go_to(Step::Asking);
     }
 
-    /// Who has the newest version has given it.
+    /// Handles the response from the member with the newest version.
     fn on_fetched(&mut self, by: &Holder, response: Response) {
         let Step::Fetching { id, from, .. } = &self.step else {
             return;
@@ -562,7 +564,7 @@ impl Search {
         });
     }
 
-    /// Its time is over.
+    /// The result of a search that has timed out.
     fn give_up(&self, cx: &Scene<'_>) -> Result<LedgerAnswer, LedgerError> {
         let open = match &self.step {
             Step::Telling { open, .. } => open,

@@ -1,4 +1,4 @@
-//! What members say about ledgers: its bytes, and what of it is refused.
+//! Samples of the ledger messages, and tests of their decoding.
 
 use super::message::{
     Entry, HOLDERS, Keep, Part, Refusal, Request, Response, Vote, decode, encode,
@@ -37,7 +37,7 @@ fn keep(holders: usize) -> Keep {
     }
 }
 
-/// Every request once. A new one does not compile before it stands in this chain.
+/// Enumerates every request. A new variant does not compile until it is added to this chain.
 fn request_after(request: &Request) -> Option<Request> {
     match request {
         Request::Keep(_) => Some(Request::Witness { id: id() }),
@@ -108,7 +108,7 @@ fn word(shown: &str) -> String {
     shown[..end.unwrap_or(shown.len())].to_ascii_lowercase()
 }
 
-/// The bytes of every message, for the golden files: file, what it is, bytes.
+/// Every message for the golden files: its file name, a description, and its encoding.
 pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
     let mut samples = Vec::new();
     let mut next = Some(Request::Keep(keep(2)));

@@ -1,8 +1,8 @@
-//! The ledgers of this member: each is written once enough others hold it.
+//! The writer's side: this member's own ledgers. A write is complete once enough other members hold
+//! it.
 //!
-//! All members that may have any version of a ledger take part in each write, until it was agreed
-//! that they are gone. So any copy that is found later is as new as the last write that was said to
-//! be done.
+//! Every member that may have any version of a ledger takes part in each write, until a verdict
+//! removes that member. So any copy that is found later includes the last acknowledged write.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::limits;
 use crate::members::{Attachment, Instance, Name};
 use crate::time::Time;
 
-/// Members beside the holders that are to know that there is a ledger.
+/// How many members other than the holders record that a ledger exists.
 const WITNESSES: usize = 6;
 
 /// A ledger of this member.
@@ -26,30 +26,30 @@ const WITNESSES: usize = 6;
 pub(super) struct Own {
     pub(super) version: u64,
     pub(super) body: Vec<u8>,
-    /// So many others are to hold it.
+    /// The requested number of copies.
     copies: usize,
-    /// All that may have some version of it.
+    /// All members that may have some version of it.
     pub(super) holders: BTreeMap<Name, Place>,
     has_witnesses: bool,
     pub(super) waiting: Vec<Write>,
-    /// Since when its app is gone.
+    /// When its app ended.
     pub(super) left: Option<Time>,
 }
 
-/// What one of them has.
+/// The replication state of one holder.
 #[derive(Debug)]
 pub(super) struct Place {
     pub(super) instance: Instance,
-    /// The last version that it has for sure; 0: none.
+    /// The latest version that it has acknowledged, or 0.
     kept: u64,
-    /// Whether it may have one, for it was asked and did not answer.
+    /// Whether it may have a version, because a request had an unknown outcome.
     may_have: bool,
     is_asked: bool,
-    /// When it is asked again.
+    /// The earliest time for the next request.
     again: Time,
 }
 
-/// Somebody waits until this version is written.
+/// A pending write.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     ticket: LedgerTicket,
@@ -117,7 +117,8 @@ impl Own {
 }
 
 impl Ledgers {
-    /// Writes a ledger of this member: `attachment` is that of the app of its name; 0: none runs.
+    /// Writes one of this member's ledgers. `attachment` belongs to the running app with the same
+    /// name, or is 0 if there is none.
     pub(crate) fn write(
         &mut self,
         new: NewLedger,
@@ -146,7 +147,7 @@ impl Ledgers {
         }
     }
 
-    /// Sends a new version to the holders. A write that was delayed has its `ticket` already.
+    /// Sends a new version to the holders. A delayed write already has its `ticket`.
     pub(super) fn begin_write(
         &mut self,
         id: &LedgerId,
@@ -201,8 +202,8 @@ impl Ledgers {
         Ok(())
     }
 
-    /// Whether the coordinator was asked for the last view since then, and this member knows that
-    /// one. Else it is asked.
+    /// Whether this member has the latest view, as confirmed by a request to the coordinator made
+    /// at or after `since`. If not, requests a confirmation.
     pub(super) fn confirm(&mut self, since: Time, cx: &Scene<'_>) -> bool {
         let is_known = self.confirmed.is_some_and(|asked| asked >= since);
         if !is_known && self.confirming.is_none() {
@@ -212,25 +213,26 @@ impl Ledgers {
         is_known
     }
 
-    /// Whether this life was a member a moment ago: only then does it say that it wrote something.
+    /// Whether this instance's membership was confirmed recently. Only then may it acknowledge
+    /// writes.
     pub(super) fn is_member_still(&mut self, cx: &Scene<'_>) -> bool {
         let nanos = u64::try_from(CONFIRMED.as_nanos()).unwrap_or(u64::MAX);
         let since = cx.now.as_nanos().saturating_sub(nanos);
         self.confirm(Time::from_nanos(since), cx)
     }
 
-    /// The coordinator is asked under this number.
+    /// Records the ticket of the pending confirmation.
     pub(crate) fn await_answer(&mut self, ticket: Ticket) {
         self.question = Some(ticket);
     }
 
-    /// Whether an answer is to that.
+    /// Whether `ticket` is that of the pending confirmation. If so, clears it.
     pub(crate) fn takes_answer(&mut self, ticket: Ticket) -> bool {
         self.question.take_if(|asked| *asked == ticket).is_some()
     }
 
-    /// The coordinator has answered, and this member knows all that was agreed before it was asked;
-    /// or it did not.
+    /// Handles the result of a confirmation. If `is_known`, this member has everything that was
+    /// agreed before the request.
     pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &Scene<'_>) {
         let asked = self.confirming.take();
         if is_known {
@@ -239,7 +241,8 @@ impl Ledgers {
         if is_known {
             return self.go_on(cx);
         }
-        // This member may have been started a moment ago, or its coordinator have ended.
+        // Keep retrying for a while: this member may have just started, or the coordinator may have
+        // failed.
         let is_late = |write: &mut Write| cx.now.since(write.since) >= UNHEARD;
         let own = self.own.values_mut();
         let late = own.flat_map(|own| own.waiting.extract_if(.., is_late));
@@ -253,7 +256,7 @@ impl Ledgers {
         }
     }
 
-    /// The app with this attachment is gone: its ledger is left behind.
+    /// Orphans the ledger of an app that has ended.
     pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &Scene<'_>) {
         let own = self.own.iter_mut();
         let of_app = own.filter(|(id, _)| id.attachment == attachment);
@@ -264,8 +267,8 @@ impl Ledgers {
         self.sweep_later(cx.now);
     }
 
-    /// Does what is missing until enough members hold a ledger, and tells who waits for it. Who is
-    /// no member yet does not know whom to ask.
+    /// Sends a ledger to the holders that lack its latest version, and acknowledges completed
+    /// writes. A node that is not in the view yet cannot choose holders.
     pub(super) fn pursue(&mut self, id: &LedgerId, cx: &Scene<'_>) {
         if !cx.stands(&cx.myself()) {
             return self.wait_to_be_taken_in(id, cx);
@@ -301,7 +304,8 @@ impl Ledgers {
         self.own.insert(id.clone(), own);
     }
 
-    /// That takes an instant where this member was just started, and longer where it was removed.
+    /// Delays writes until this member is admitted, which is quick after a start and slower after a
+    /// removal.
     fn wait_to_be_taken_in(&mut self, id: &LedgerId, cx: &Scene<'_>) {
         let Some(own) = self.own.get_mut(id) else {
             return;
@@ -315,7 +319,7 @@ impl Ledgers {
         }
     }
 
-    /// Finds members to hold it while there are too few.
+    /// Adds holders until there are enough, and notifies the witnesses once.
     fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &Scene<'_>) {
         if own.has_witnesses && own.holders.len() >= own.copies {
             return;
@@ -344,7 +348,8 @@ impl Ledgers {
         }
     }
 
-    /// Tells who waits for a version that all holders have, and enough of them.
+    /// Acknowledges the writes that all holders have stored, provided that there are enough
+    /// holders.
     fn tell_written(&mut self, id: &LedgerId, own: &mut Own, cx: &Scene<'_>) {
         if own.waiting.is_empty() {
             return;
@@ -378,7 +383,7 @@ impl Ledgers {
         }
     }
 
-    /// Where nobody else can be asked, nobody need wait.
+    /// Fails the pending writes immediately if no other member can take the missing copies.
     fn refuse_hopeless(&mut self, own: &mut Own, cx: &Scene<'_>) {
         let others = cx.others_count();
         let wanted = own.copies.min(others);
@@ -408,7 +413,7 @@ impl Ledgers {
         }
     }
 
-    /// A member that was to hold a version has answered, or not.
+    /// Handles the outcome of sending a version to a holder.
     pub(super) fn on_written(
         &mut self,
         id: &LedgerId,
@@ -446,14 +451,14 @@ impl Ledgers {
             }
             Ok(Response::Refused(Refusal::Full)) => Some(NO_ROOM),
             Ok(Response::Refused(Refusal::Leaving)) => Some("is leaving"),
-            // The verdict on the life that was asked is on its way here.
+            // The holder has restarted, and the verdict on its old instance will arrive soon.
             Ok(Response::Refused(Refusal::OtherLife)) => Some(SILENT),
             Ok(
                 Response::Refused(Refusal::None)
                 | Response::Found { .. }
                 | Response::Body { .. }
                 | Response::Votes { .. },
-            ) => Some("says what this release cannot read"),
+            ) => Some("sent an invalid response"),
             Err(outcome @ CallOutcome::NotDone(_)) => Some(why(outcome)),
             Err(_) => {
                 place.may_have = true;
@@ -471,7 +476,7 @@ impl Ledgers {
         self.pursue(id, cx);
     }
 
-    /// It has waited long enough.
+    /// Fails a write that has timed out.
     pub(super) fn give_up_write(&mut self, ticket: LedgerTicket) {
         for own in self.own.values_mut() {
             let Some(at) = own.waiting.iter().position(|write| write.ticket == ticket) else {

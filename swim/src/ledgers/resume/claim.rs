@@ -70,7 +70,7 @@ impl Claim {
         cast.flat_map(|votes| self.from.iter().zip(votes.iter().copied()))
     }
 
-    /// The identities of which some member knows.
+    /// The identities that at least one member knows.
     fn known(&self) -> BTreeSet<&LedgerId> {
         let known = self.all_votes().filter(|(_, vote)| *vote != Vote::Unknown);
         known.map(|(id, _)| id).collect()

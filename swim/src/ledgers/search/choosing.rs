@@ -1,4 +1,4 @@
-//! Which of the ledgers that were found is meant.
+//! Selects the requested ledger from those that a search has found.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,8 +9,8 @@ use crate::ledgers::scene::Scene;
 use crate::ledgers::{AGAIN, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick};
 use crate::members::Name;
 
-/// So many of those that are asked may be silent when what is found is told: all others know of
-/// each ledger, too.
+/// How many of the asked members may be silent when a search returns its result. The rest are
+/// enough to know of every ledger.
 pub(in crate::ledgers) const MISSING: usize = 2;
 
 /// How long a search may take if its ledger is reserved: longer than the default grace period, and
@@ -20,20 +20,20 @@ const RESERVED: Duration = Duration::from_secs(15);
 /// How a reservation has affected a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Wanted {
-    /// It has met none.
+    /// The search has met no reservation.
     Unhindered,
-    /// It waited for the claim of an app that was attached already.
+    /// It waited for the claim of an app that was already attached.
     Any,
-    /// It began while the app was away, so it is a taker's. If the app returns, the taker must not
-    /// get the ledger that the app goes on writing.
+    /// It began while the app was away, so it is a taker's search. If the app returns, the taker
+    /// must not get the ledger that the app continues to write.
     Orphan,
 }
 
-/// What each member told of a ledger.
+/// Each member's entry for one ledger.
 type Told = BTreeMap<Holder, Entry>;
 
 impl Search {
-    /// If the ledger is reserved, arranges to ask again in a moment.
+    /// If the ledger is reserved, schedules another round of requests and returns true.
     pub(super) fn waits_for_reservation(&mut self, pick: &LedgerPick, cx: &Scene<'_>) -> bool {
         let has = |by: &Told, part| by.values().any(|entry| entry.part == part);
         let reserved = self.found.iter().rev();
@@ -52,8 +52,8 @@ impl Search {
         true
     }
 
-    /// Whether what is found can be told before all have answered: each ledger is known to several
-    /// of those that are asked first, and those that hold this one have answered.
+    /// Whether the search can finish before all members have answered. That is safe if the ledger's
+    /// holders have answered, because several of the nearest members know of each ledger.
     pub(super) fn knows_enough(&self, cx: &Scene<'_>) -> bool {
         let is_silent = |holder: &Holder| {
             let state = self.asked.get(holder);
@@ -63,7 +63,7 @@ impl Search {
         if self.pick().is_none() || silent.count() > MISSING {
             return false;
         }
-        // What apps left behind only their member knows.
+        // Only the member itself knows which of its apps have ended.
         let is_writer = |holder: &&Holder| self.pick().is_some_and(|of| of.member == holder.name);
         if self.asked.keys().filter(is_writer).any(is_silent) {
             return false;
@@ -75,7 +75,7 @@ impl Search {
         candidates.first().is_some_and(|(_, by)| has_body(by)) && !named.any(is_silent)
     }
 
-    /// Those that are meant, the newest first: what was left behind, or else what is written now.
+    /// The matching ledgers, newest first: the orphaned ones, or else those being written.
     pub(super) fn candidates(&self, cx: &Scene<'_>) -> Vec<(&LedgerId, &Told)> {
         let Some(pick) = self.pick() else {
             return Vec::new();
@@ -126,7 +126,7 @@ impl LedgerPick {
             && self.attachment.is_none_or(|one| id.attachment == one)
     }
 
-    /// Whether there is no doubt which one is to be dropped.
+    /// Checks that a deletion identifies exactly one ledger.
     pub(super) fn is_exact(
         &self,
         candidates: &[(&LedgerId, &Told)],
@@ -163,12 +163,12 @@ impl Part {
     }
 }
 
-/// Whether its writer is gone, or its app.
+/// Whether the ledger's writer or app has ended.
 fn is_left(id: &LedgerId, by: &Told, cx: &Scene<'_>) -> bool {
     !cx.stands(&id.writer()) || by.values().any(|entry| entry.part == Part::Heir)
 }
 
-/// Whether the member that wrote it answered for it: then that one knows best.
+/// Whether the writer itself answered. Its entry is authoritative.
 pub(super) fn has_writer(by: &Told) -> bool {
     by.values().any(|entry| entry.part.writes())
 }
