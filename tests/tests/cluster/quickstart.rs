@@ -30,6 +30,7 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
 
     // 3. Disconnect a host
     let (command, events) = page.next_sample();
+    until_all_vote(&hosts);
     let watch = hosts.open("db1", &command);
     until_watched(&hosts);
     hosts.network.set_cable(3, false);
@@ -83,6 +84,15 @@ fn until_told_of_db3(hosts: &Hosts, words: &str) {
         is_told.then_some(()).ok_or(said)
     });
     told.unwrap_or_else(|said| panic!("the doctor does not say that db3 {words}:\n{said}"));
+}
+
+/// Waits until the cluster has three voters and a coordinator, so that no event of its formation
+/// is still to come.
+fn until_all_vote(hosts: &Hosts) {
+    let check = "curl --silent --unix-socket /run/muster/muster.sock http://muster/metrics \
+                 | grep 'muster_fault_tolerance 1' && muster members --consistent";
+    let formed = wait::until(SOON, || hosts.run("db1", check).map(drop));
+    formed.expect("all three hosts vote");
 }
 
 /// Waits until somebody follows the events of `db1`.

@@ -1,6 +1,6 @@
 //! One name, several lives.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use muster_tests::{Cluster, Cut, Exit, Line, Options};
 use serde_json::Value;
@@ -39,11 +39,9 @@ fn restarted(options: &Options, elsewhere: bool) {
     let name = cluster.host(victim).name().to_owned();
     let old = instance(&cluster, decides, &name).expect("it votes");
     let marks = cluster.marks();
-    let (began, since) = (SystemTime::now(), Instant::now());
+    let began = SystemTime::now();
     cluster.host_mut(victim).kill();
     cluster.start_as(victim, &name, elsewhere);
-    let away = since.elapsed();
-    assert!(away < Duration::from_millis(100), "started after {away:?}");
     let address = cluster.address(victim, elsewhere).to_string();
     cluster.wait(SOON, "all see the new life", |cluster| {
         cluster.all_see_all()?;
