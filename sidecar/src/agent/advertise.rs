@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use smol::LocalExecutor;
 
-use super::sockets::plain;
+use super::sockets::canonical;
 use crate::settings::Advertise;
 
 /// The delay before the first retry. It doubles with each attempt.
-const FIRST_REST: Duration = Duration::from_secs(1);
+const FIRST_RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// The longest delay between attempts.
-const LONGEST_REST: Duration = Duration::from_secs(30);
+const MAX_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// Why the agent has no address to advertise.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -56,11 +56,13 @@ pub(super) async fn choose(
         return Ok(SocketAddr::new(ip, port.unwrap_or(bound.port())));
     }
     if !bound.ip().is_unspecified() {
-        return Ok(plain(bound));
+        return Ok(canonical(bound));
     }
     if seeds.is_empty() {
         let error = AdvertiseError::NoSeed(bound);
-        return own(bound).map(|ip| taken(ip, bound, &error)).ok_or(error);
+        return own(bound)
+            .map(|ip| fall_back_to(ip, bound, &error))
+            .ok_or(error);
     }
     let routes = find_routes(bound, seeds, &resolve, &route).await;
     let mut loopback = None;
@@ -82,11 +84,11 @@ pub(super) async fn choose(
     }
     let error = AdvertiseError::NoRoute { bind: bound, tried };
     let own = own(bound).filter(|_| waited());
-    own.map(|ip| taken(ip, bound, &error)).ok_or(error)
+    own.map(|ip| fall_back_to(ip, bound, &error)).ok_or(error)
 }
 
 /// Falls back to a host address, with a warning: other members may be unable to reach it.
-fn taken(ip: IpAddr, bound: SocketAddr, why: &AdvertiseError) -> SocketAddr {
+fn fall_back_to(ip: IpAddr, bound: SocketAddr, why: &AdvertiseError) -> SocketAddr {
     let addr = SocketAddr::new(ip, bound.port());
     tracing::warn!(%addr, %why, "address-of-host-taken");
     addr
@@ -101,10 +103,10 @@ async fn find_routes<'a>(
 ) -> Vec<io::Result<IpAddr>> {
     let executor = LocalExecutor::new();
     let look_up = |seed: &'a String| executor.spawn(find_route(bound, seed, resolve, route));
-    let under_way: Vec<_> = seeds.iter().map(look_up).collect();
+    let lookups: Vec<_> = seeds.iter().map(look_up).collect();
     let all = async {
         let mut found = Vec::new();
-        for task in under_way {
+        for task in lookups {
             found.push(task.await);
         }
         found
@@ -114,8 +116,11 @@ async fn find_routes<'a>(
 
 /// Picks the host address that other members can most likely reach: the first that is neither
 /// loopback nor link-local, preferring IPv4.
-pub(super) fn best_of(bound: SocketAddr, own: impl Iterator<Item = IpAddr>) -> Option<IpAddr> {
-    let is_reached = |ip: &IpAddr| match ip {
+pub(super) fn best_host_address(
+    bound: SocketAddr,
+    own: impl Iterator<Item = IpAddr>,
+) -> Option<IpAddr> {
+    let is_routable = |ip: &IpAddr| match ip {
         IpAddr::V4(ip) => !ip.is_loopback() && !ip.is_link_local() && !ip.is_unspecified(),
         IpAddr::V6(ip) => {
             let is_local = ip.is_loopback() || ip.is_unicast_link_local() || ip.is_unspecified();
@@ -123,28 +128,28 @@ pub(super) fn best_of(bound: SocketAddr, own: impl Iterator<Item = IpAddr>) -> O
         }
     };
     // `min_by_key` returns the first of equal elements.
-    own.filter(is_reached).min_by_key(IpAddr::is_ipv6)
+    own.filter(is_routable).min_by_key(IpAddr::is_ipv6)
 }
 
 /// Retries with exponential backoff until there is an address, because the network may still be
 /// coming up. Logs the error whenever it changes.
 pub(super) async fn retry(
     choose: impl AsyncFn() -> Result<SocketAddr, AdvertiseError>,
-    rest: impl AsyncFn(Duration),
+    sleep: impl AsyncFn(Duration),
 ) -> Result<SocketAddr, AdvertiseError> {
-    let mut told = None;
-    let mut pause = FIRST_REST;
+    let mut logged = None;
+    let mut pause = FIRST_RETRY_DELAY;
     loop {
         let error = match choose().await {
             Err(error @ AdvertiseError::NoRoute { .. }) => error,
             result @ (Ok(_) | Err(AdvertiseError::NoSeed(_))) => return result,
         };
-        if told.as_ref() != Some(&error) {
+        if logged.as_ref() != Some(&error) {
             tracing::warn!(%error, "waiting-for-seed");
-            told = Some(error);
+            logged = Some(error);
         }
-        rest(pause).await;
-        pause = LONGEST_REST.min(pause * 2);
+        sleep(pause).await;
+        pause = MAX_RETRY_DELAY.min(pause * 2);
     }
 }
 
@@ -157,7 +162,7 @@ async fn find_route(
     let mut outcome = Err(io::Error::other(
         "none of its addresses can be reached from the bind address",
     ));
-    for to in resolve(seed).await?.into_iter().map(plain) {
+    for to in resolve(seed).await?.into_iter().map(canonical) {
         // An IPv4 socket cannot reach IPv6 addresses.
         if to.is_ipv6() && bound.is_ipv4() || to.ip().is_unspecified() {
             continue;
@@ -240,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn the_choice() {
+    fn address_is_chosen_in_order_of_preference() {
         for (advertise, bound, seeds, expected) in [
             (
                 Some("192.0.2.7"),
@@ -282,14 +287,14 @@ mod tests {
     }
 
     #[test]
-    fn names_are_looked_up_side_by_side() {
+    fn seeds_are_resolved_concurrently() {
         let seeds = ["late:7946", "late:7946", "other:7946"];
         let found = chosen(None, "0.0.0.0:7000", &seeds);
         assert_eq!(found.as_deref(), Ok("10.0.0.5:7000"));
     }
 
     #[test]
-    fn when_no_seed_shows_an_address_the_host_does() {
+    fn host_address_is_the_fallback_without_a_route_to_a_seed() {
         for (seeds, expected) in [
             (&["gone:7946"][..], "10.0.0.6:7000"),
             (&["gone:7946", "db:7946"], "10.0.0.5:7000"),
@@ -316,13 +321,13 @@ mod tests {
             ("0.0.0.0:1", &all[..4], None),
         ] {
             let own = own.iter().map(|ip| ip.parse().expect("an IP"));
-            let found = best_of(addr(bound), own).map(|ip| ip.to_string());
+            let found = best_host_address(addr(bound), own).map(|ip| ip.to_string());
             assert_eq!(found.as_deref(), expected, "{bound}");
         }
     }
 
     #[test]
-    fn without_a_choice_the_error_says_what_to_give() {
+    fn error_names_the_flags_to_set() {
         assert_eq!(
             chosen(None, "0.0.0.0:7000", &[]).expect_err("no seed"),
             "cannot determine the address to advertise when bound to 0.0.0.0:7000: set it with \
@@ -337,13 +342,13 @@ mod tests {
     }
 
     #[test]
-    fn seeds_that_show_no_address_are_asked_again_and_told_once() {
+    fn retries_back_off_and_log_each_error_once() {
         let bound = addr("0.0.0.0:7000");
         let unresolved = |seed: &str| AdvertiseError::NoRoute {
             bind: bound,
             tried: vec![format!("{seed}: no such name")],
         };
-        let (asked, rests) = (Cell::new(0), RefCell::new(Vec::new()));
+        let (asked, delays) = (Cell::new(0), RefCell::new(Vec::new()));
         let choose = async || {
             asked.set(asked.get() + 1);
             match asked.get() {
@@ -352,12 +357,12 @@ mod tests {
                 _ => Ok(addr("10.0.0.5:7000")),
             }
         };
-        let rest = async |pause: Duration| rests.borrow_mut().push(pause.as_secs());
+        let sleep = async |pause: Duration| delays.borrow_mut().push(pause.as_secs());
         let lines = written(LevelFilter::INFO, LogFormat::Text, || {
-            let chosen = smol::block_on(retry(choose, rest));
+            let chosen = smol::block_on(retry(choose, sleep));
             assert_eq!(chosen, Ok(addr("10.0.0.5:7000")));
         });
-        assert_eq!(*rests.borrow(), [1, 2, 4, 8, 16, 30, 30]);
+        assert_eq!(*delays.borrow(), [1, 2, 4, 8, 16, 30, 30]);
         assert_eq!(lines.len(), 2, "{lines:?}");
         for (line, seed) in lines.iter().zip(["db1:7946", "db2:7946"]) {
             let line = without_time(line);
@@ -367,10 +372,10 @@ mod tests {
     }
 
     #[test]
-    fn without_seeds_nothing_is_waited_for() {
+    fn there_is_no_retry_without_seeds() {
         let error = AdvertiseError::NoSeed(addr("0.0.0.0:7000"));
         let choose = async || Err(error.clone());
-        let rest = async |_| panic!("there is nothing to wait for");
-        assert_eq!(smol::block_on(retry(choose, rest)), Err(error.clone()));
+        let sleep = async |_| panic!("there is nothing to wait for");
+        assert_eq!(smol::block_on(retry(choose, sleep)), Err(error.clone()));
     }
 }

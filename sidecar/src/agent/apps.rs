@@ -107,7 +107,7 @@ impl Handle {
     pub(crate) fn watch_ledger(&self, app: &str, known: &LedgerHistory, waker: &Waker) {
         if known.member.is_some() {
             let watcher = (known.clone(), waker.clone());
-            self.desk().apps.watching.insert(app.to_owned(), watcher);
+            self.clients().apps.watching.insert(app.to_owned(), watcher);
         }
     }
 }
@@ -115,9 +115,9 @@ impl Handle {
 /// An attached app. If the last clone is dropped before the app's end is reported, the app is
 /// reported as lost.
 #[derive(Clone)]
-pub struct Attached(Arc<Hold>);
+pub struct Attached(Arc<DropGuard>);
 
-struct Hold {
+struct DropGuard {
     app: String,
     attachment: Attachment,
     lost: Sender<Lost>,
@@ -145,8 +145,8 @@ pub(crate) enum Lost {
 
 impl Attached {
     fn outcome(app: String, attachment: Attachment, handle: &Handle) -> Outcome {
-        let lost = handle.losing();
-        Outcome::Attached(Attached(Arc::new(Hold {
+        let lost = handle.lost_sender();
+        Outcome::Attached(Attached(Arc::new(DropGuard {
             app,
             attachment,
             lost,
@@ -178,7 +178,7 @@ impl fmt::Debug for Attached {
     }
 }
 
-impl Drop for Hold {
+impl Drop for DropGuard {
     fn drop(&mut self) {
         let (app, attachment) = (std::mem::take(&mut self.app), self.attachment);
         // This fails only when the agent is stopping, and its leave message then covers the app.
@@ -214,18 +214,18 @@ impl AppCommand {
 
 /// Publishes a health with its note, or without if the notes of other apps leave no room.
 fn with_note<T>(note: &str, publish: impl Fn(&str) -> Result<T, AppError>) -> Result<T, AppError> {
-    match publish(&fitted(note)) {
+    match publish(&fit_note(note)) {
         Err(AppError::TooLarge) => publish(""),
         result => result,
     }
 }
 
 /// Marks a truncated note.
-const REST: char = '…';
+const ELLIPSIS: char = '…';
 
 /// Reduces a note to one line within the core's size limit. A failing app often passes on an
 /// arbitrary error message, and its report must not be rejected for that.
-fn fitted(note: &str) -> Cow<'_, str> {
+fn fit_note(note: &str) -> Cow<'_, str> {
     if note.len() <= limits::APP_NOTE_BYTES && !note.chars().any(char::is_control) {
         return Cow::Borrowed(note);
     }
@@ -233,10 +233,10 @@ fn fitted(note: &str) -> Cow<'_, str> {
     let words: Vec<&str> = parts.filter(|word| !word.is_empty()).collect();
     let mut line = words.join(" ");
     if line.len() > limits::APP_NOTE_BYTES {
-        let most = limits::APP_NOTE_BYTES - REST.len_utf8();
-        let end = (0..=most).rev().find(|end| line.is_char_boundary(*end));
+        let limit = limits::APP_NOTE_BYTES - ELLIPSIS.len_utf8();
+        let end = (0..=limit).rev().find(|end| line.is_char_boundary(*end));
         line.truncate(end.unwrap_or_default());
-        line.push(REST);
+        line.push(ELLIPSIS);
     }
     Cow::Owned(line)
 }
@@ -277,7 +277,7 @@ mod tests {
             (&long, &cut),
             (&umlauts, &halved),
         ] {
-            assert_eq!(fitted(note), expected, "{note:?}");
+            assert_eq!(fit_note(note), expected, "{note:?}");
         }
     }
 }

@@ -10,7 +10,7 @@ use smol::channel::{Receiver, Sender, unbounded};
 
 use super::apps::{Lost, Resumers};
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
-use super::locks::Lockers;
+use super::locks::LockClients;
 
 /// A client's request to make or serve calls.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,25 +40,25 @@ pub enum CallCommand {
 /// A call in progress. Dropping the last clone abandons it.
 #[derive(Clone, Debug)]
 pub struct Calling {
-    hold: Arc<Hold>,
+    guard: Arc<DropGuard>,
     news: Receiver<CallNews>,
 }
 
 /// A consumer of one topic's calls. Dropping the last clone unregisters it.
 #[derive(Clone, Debug)]
 pub struct Attending {
-    hold: Arc<Hold>,
+    guard: Arc<DropGuard>,
     offers: Receiver<Offer>,
 }
 
 /// Notifies the loop when it is dropped.
 #[derive(Debug)]
-pub(super) struct Hold {
+pub(super) struct DropGuard {
     pub(super) what: Lost,
     pub(super) lost: Sender<Lost>,
 }
 
-impl Drop for Hold {
+impl Drop for DropGuard {
     fn drop(&mut self) {
         // This fails only when the agent is stopping.
         let _ = self.lost.try_send(self.what.clone());
@@ -81,7 +81,7 @@ impl Attending {
 
 impl PartialEq for Calling {
     fn eq(&self, other: &Calling) -> bool {
-        self.hold.what == other.hold.what
+        self.guard.what == other.guard.what
     }
 }
 
@@ -89,7 +89,7 @@ impl Eq for Calling {}
 
 impl PartialEq for Attending {
     fn eq(&self, other: &Attending) -> bool {
-        self.hold.what == other.hold.what
+        self.guard.what == other.guard.what
     }
 }
 
@@ -97,16 +97,16 @@ impl Eq for Attending {}
 
 /// The local clients that are waiting for output from the node.
 #[derive(Default)]
-pub(crate) struct Desk {
+pub(crate) struct Clients {
     calls: BTreeMap<CallId, Sender<CallNews>>,
     consumers: BTreeMap<ConsumerId, Sender<Offer>>,
     begins: BTreeMap<OfferId, Answer>,
     pub(super) ledgers: BTreeMap<LedgerTicket, Answer>,
-    pub(super) locks: Lockers,
+    pub(super) locks: LockClients,
     pub(super) apps: Resumers,
 }
 
-impl Desk {
+impl Clients {
     /// Applies the command to the node. Replies immediately, except to a successful `Begin`, which
     /// is answered once the node knows whether the call may begin.
     pub(crate) fn apply(
@@ -116,7 +116,7 @@ impl Desk {
         handle: &Handle,
         now: Time,
     ) {
-        let lost = handle.losing();
+        let lost = handle.lost_sender();
         let result = match command {
             CallCommand::Call(call) => handle
                 .change(|node| node.call(call, now))
@@ -124,8 +124,8 @@ impl Desk {
                     let (sender, news) = unbounded();
                     self.calls.insert(id, sender);
                     let what = Lost::Call(id);
-                    let hold = Arc::new(Hold { what, lost });
-                    Outcome::Calling(Calling { hold, news })
+                    let guard = Arc::new(DropGuard { what, lost });
+                    Outcome::Calling(Calling { guard, news })
                 })
                 .map_err(CommandError::Call),
             CallCommand::Attend { topic, room } => {
@@ -133,8 +133,8 @@ impl Desk {
                 let (sender, offers) = unbounded();
                 self.consumers.insert(id, sender);
                 let what = Lost::Consumer(id);
-                let hold = Arc::new(Hold { what, lost });
-                Ok(Outcome::Attending(Attending { hold, offers }))
+                let guard = Arc::new(DropGuard { what, lost });
+                Ok(Outcome::Attending(Attending { guard, offers }))
             }
             CallCommand::Begin(offer) => match handle.change(|node| node.begin_call(offer, now)) {
                 Ok(()) => {
@@ -156,16 +156,16 @@ impl Desk {
     }
 
     /// Delivers the node's pending output to the waiting clients.
-    pub(crate) fn tell_all(&mut self, handle: &Handle) {
+    pub(crate) fn deliver_all(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(muster_swim::Node::poll_call) {
-            self.tell(news);
+            self.deliver(news);
         }
-        self.tell_ledgers(handle);
-        self.tell_locks(handle);
+        self.deliver_ledger_results(handle);
+        self.deliver_lock_updates(handle);
         handle.read(|node| self.apps.wake_changed(node));
     }
 
-    fn tell(&mut self, news: CallNews) {
+    fn deliver(&mut self, news: CallNews) {
         match news {
             CallNews::Told { call, .. } | CallNews::Over { call } => {
                 let is_over = matches!(news, CallNews::Over { .. });
@@ -201,7 +201,7 @@ impl Desk {
                 self.consumers.remove(id);
             }
             Lost::Lock(id) => self.locks.forget(*id),
-            Lost::Watcher => self.locks.dismiss(handle, now),
+            Lost::Watcher => self.locks.remove_watcher(handle, now),
         }
     }
 }

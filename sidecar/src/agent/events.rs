@@ -202,7 +202,7 @@ impl Gap {
     }
 }
 
-const OF_LOCKS: [&str; 2] = ["lock-held", "lock-free"];
+const LOCK_EVENT_TYPES: [&str; 2] = ["lock-held", "lock-free"];
 
 impl Types {
     /// All types except lock events, which a client must request by name.
@@ -223,13 +223,13 @@ impl Types {
     /// Whether the filter names a lock event.
     pub(crate) fn names_locks(&self) -> bool {
         let mut named = self.0.iter().flatten();
-        named.any(|named| OF_LOCKS.contains(named))
+        named.any(|named| LOCK_EVENT_TYPES.contains(named))
     }
 
     fn wants(&self, kind: &str) -> bool {
         match &self.0 {
             Some(types) => kind == RESET || types.contains(&kind),
-            None => !OF_LOCKS.contains(&kind),
+            None => !LOCK_EVENT_TYPES.contains(&kind),
         }
     }
 }

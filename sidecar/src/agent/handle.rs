@@ -17,19 +17,19 @@ use smol::channel::{Receiver, Sender, bounded, unbounded};
 use smol::future::or;
 
 use super::apps::{AppCommand, Attached, Lost};
-use super::calls::{Attending, CallCommand, Calling, Desk};
+use super::calls::{Attending, CallCommand, Calling, Clients};
 use super::keys::KeyCommand;
 use super::ledgers::LedgerCommand;
 use super::locks::{LockCommand, Locking, Watching};
-use super::memory::StoreFigures;
+use super::storage::StoreMetrics;
 use crate::agent::EventLog;
 use crate::clock::Clock;
 
 /// The capacity of the command queue. Senders wait while it is full.
-const COMMANDS: usize = 64;
+const COMMAND_QUEUE: usize = 64;
 
 /// How far the loop may be behind its deadline before it counts as stuck.
-const STUCK: Duration = Duration::from_secs(10);
+const STUCK_AFTER: Duration = Duration::from_secs(10);
 
 /// A handle to the running node. It is cheap to clone, and cannot be sent to another thread.
 #[derive(Clone)]
@@ -44,14 +44,14 @@ struct Shared {
     requests: Sender<Request>,
     /// Unbounded, so that a destructor can always send.
     lost: (Sender<Lost>, Receiver<Lost>),
-    desk: RefCell<Desk>,
+    clients: RefCell<Clients>,
     jobs: RefCell<VecDeque<Job>>,
     waiting: RefCell<Waiting>,
     /// The app that must attach before this member joins.
     waits_for: RefCell<Option<String>>,
     /// Unset without a data directory.
-    store: OnceCell<StoreFigures>,
-    places: RefCell<Places>,
+    store: OnceCell<StoreMetrics>,
+    paths: RefCell<Paths>,
     /// Where reload requests go, once the loop runs.
     reloads: RefCell<Option<Sender<ReloadAnswer>>>,
 }
@@ -70,7 +70,7 @@ pub(crate) enum ReloadError {
 
 /// The agent's files. The paths are absolute, because a client has its own working directory.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Places {
+pub(crate) struct Paths {
     pub(crate) config: Option<PathBuf>,
     pub(crate) data_dir: Option<PathBuf>,
     pub(crate) key_file: Option<PathBuf>,
@@ -82,12 +82,12 @@ struct Waiting {
     wakers: BTreeMap<u64, Waker>,
     next: u64,
     /// The state when they were last woken.
-    seen: Option<Standing>,
+    seen: Option<WatchedState>,
 }
 
 /// The state that waiting requests depend on. They are woken only when it changes. The last element
 /// is the digest of the member table.
-type Standing = (View, Epoch, Option<Name>, Quorum, Lifecycle, u64);
+type WatchedState = (View, Epoch, Option<Name>, Quorum, Lifecycle, u64);
 
 /// A request for the agent's event loop.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -236,19 +236,19 @@ impl Handle {
         log: Rc<RefCell<EventLog>>,
         clock: Clock,
     ) -> (Handle, Receiver<Request>) {
-        let (requests, receiver) = bounded(COMMANDS);
+        let (requests, receiver) = bounded(COMMAND_QUEUE);
         let shared = Shared {
             node: RefCell::new(node),
             log,
             clock,
             requests,
             lost: unbounded(),
-            desk: RefCell::default(),
+            clients: RefCell::default(),
             jobs: RefCell::default(),
             waiting: RefCell::default(),
             waits_for: RefCell::default(),
             store: OnceCell::new(),
-            places: RefCell::default(),
+            paths: RefCell::default(),
             reloads: RefCell::default(),
         };
         (Handle(Rc::new(shared)), receiver)
@@ -290,7 +290,7 @@ impl Handle {
 
     /// The reload requests from now on, for the loop to carry out.
     pub(crate) fn accept_reloads(&self) -> Receiver<ReloadAnswer> {
-        let (sender, receiver) = bounded(COMMANDS);
+        let (sender, receiver) = bounded(COMMAND_QUEUE);
         self.0.reloads.replace(Some(sender));
         receiver
     }
@@ -300,16 +300,16 @@ impl Handle {
         self.0.waits_for.borrow().clone()
     }
 
-    pub(crate) fn places(&self) -> Places {
-        self.0.places.borrow().clone()
+    pub(crate) fn paths(&self) -> Paths {
+        self.0.paths.borrow().clone()
     }
 
-    pub(crate) fn show_places(&self, places: Places) {
-        *self.0.places.borrow_mut() = places;
+    pub(crate) fn set_paths(&self, paths: Paths) {
+        *self.0.paths.borrow_mut() = paths;
     }
 
-    pub(super) fn show_key_file(&self, path: Option<PathBuf>) {
-        self.0.places.borrow_mut().key_file = path;
+    pub(super) fn set_key_file(&self, path: Option<PathBuf>) {
+        self.0.paths.borrow_mut().key_file = path;
     }
 
     pub(crate) fn wait_for(&self, app: Option<String>) {
@@ -324,14 +324,14 @@ impl Handle {
     }
 
     /// The storage metrics; `None` without a data directory.
-    pub(crate) fn store(&self) -> Option<&StoreFigures> {
+    pub(crate) fn store(&self) -> Option<&StoreMetrics> {
         self.0.store.get()
     }
 
     /// Called when the loop starts.
-    pub(super) fn show_store(&self, figures: StoreFigures) {
+    pub(super) fn set_store_metrics(&self, metrics: StoreMetrics) {
         // An agent has only one store.
-        let _ = self.0.store.set(figures);
+        let _ = self.0.store.set(metrics);
     }
 
     /// The notifications of drops. The code that drains the node must apply them.
@@ -340,8 +340,8 @@ impl Handle {
     }
 
     /// The clients that are waiting for calls, ledgers and locks.
-    pub(crate) fn desk(&self) -> RefMut<'_, Desk> {
-        self.0.desk.borrow_mut()
+    pub(crate) fn clients(&self) -> RefMut<'_, Clients> {
+        self.0.clients.borrow_mut()
     }
 
     /// Fails as a command would, unless the loop is accepting commands.
@@ -370,7 +370,7 @@ impl Handle {
                     let _ = answer.try_send(job(handle, now));
                 }
             }));
-        let _ = self.losing().try_send(Lost::Job);
+        let _ = self.lost_sender().try_send(Lost::Job);
         let stopped = async {
             self.0.requests.closed().await;
             None
@@ -386,7 +386,7 @@ impl Handle {
         }
     }
 
-    pub(super) fn losing(&self) -> Sender<Lost> {
+    pub(super) fn lost_sender(&self) -> Sender<Lost> {
         self.0.lost.0.clone()
     }
 
@@ -406,11 +406,11 @@ impl Handle {
     }
 
     /// Wakes the waiting tasks if the agreed state or a member changed. Call it after each drain.
-    pub(crate) fn look_around(&self) {
+    pub(crate) fn wake_if_changed(&self) {
         if self.0.waiting.borrow().wakers.is_empty() {
             return;
         }
-        let standing = self.read(|node| {
+        let state = self.read(|node| {
             let agreement = node.agreement(self.0.clock.now());
             (
                 agreement.view,
@@ -421,8 +421,8 @@ impl Handle {
                 node.digest(),
             )
         });
-        if self.0.waiting.borrow().seen.as_ref() != Some(&standing) {
-            self.0.waiting.borrow_mut().seen = Some(standing);
+        if self.0.waiting.borrow().seen.as_ref() != Some(&state) {
+            self.0.waiting.borrow_mut().seen = Some(state);
             self.wake();
         }
     }
@@ -458,7 +458,7 @@ impl Handle {
 }
 
 fn is_far_behind(deadline: Option<Time>, now: Time) -> bool {
-    deadline.is_some_and(|deadline| deadline + STUCK <= now)
+    deadline.is_some_and(|deadline| deadline + STUCK_AFTER <= now)
 }
 
 /// Converts the coordinator's answer to the result of a command.

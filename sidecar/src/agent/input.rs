@@ -16,8 +16,8 @@ use super::apps::Lost;
 use super::handle::{ReloadAnswer, Request};
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
-use super::report::AcceptWatch;
-use super::sockets::{self, Connection, Listener, plain};
+use super::report::AcceptErrorLog;
+use super::sockets::{self, Connection, Listener, canonical};
 use super::streams::StreamInput;
 use crate::clock::Clock;
 use crate::settings::Settings;
@@ -26,7 +26,7 @@ use crate::settings::Settings;
 pub(super) const INPUTS: usize = 64;
 
 /// The pause after `accept` fails, usually for lack of file descriptors.
-const ACCEPT_REST: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// An input to the event loop.
 #[derive(Debug)]
@@ -48,22 +48,22 @@ pub(super) enum Input {
     /// A seed's addresses; empty if the lookup failed.
     Resolved(String, Vec<SocketAddr>),
     /// Whether the key file was written.
-    KeysKept(KeyTicket, bool),
+    KeysWritten(KeyTicket, bool),
     /// Reloaded settings, with the result of reading their key file.
-    Loaded(Box<Settings>, Result<keys::Taken, KeyFileError>),
+    Loaded(Box<Settings>, Result<keys::LoadedKeys, KeyFileError>),
     /// A client requests a reload.
     Reload(ReloadAnswer),
     /// It is time to check the key file for changes.
     PollKeys,
     /// The key file was checked, and has these keys if it changed.
-    KeysPolled(Option<keys::Taken>),
+    KeysPolled(Option<keys::LoadedKeys>),
     /// A write to storage is durable, or failed with this error.
     Saved(SaveTicket, Result<(), String>),
 }
 
 /// Accepts streams until the loop stops.
 pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clock) {
-    let mut watch = AcceptWatch::default();
+    let mut errors = AcceptErrorLog::default();
     loop {
         match sockets::accept(&listener).await {
             Ok((stream, from)) => {
@@ -72,8 +72,8 @@ pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clo
                 }
             }
             Err(error) => {
-                watch.failed("members", &error, clock.now());
-                Timer::after(ACCEPT_REST).await;
+                errors.failed("members", &error, clock.now());
+                Timer::after(ACCEPT_RETRY_DELAY).await;
             }
         }
     }
@@ -83,7 +83,7 @@ pub(super) async fn accept(listener: Listener, inputs: Sender<Input>, clock: Clo
 pub(super) struct Resolver {
     executor: Rc<LocalExecutor<'static>>,
     inputs: Sender<Input>,
-    under_way: BTreeSet<String>,
+    in_progress: BTreeSet<String>,
 }
 
 impl Resolver {
@@ -91,13 +91,13 @@ impl Resolver {
         Resolver {
             executor,
             inputs,
-            under_way: BTreeSet::new(),
+            in_progress: BTreeSet::new(),
         }
     }
 
     /// Starts a lookup, unless one is in progress: DNS can be slower than the retry interval.
     pub(super) fn start(&mut self, seed: String) {
-        if !self.under_way.insert(seed.clone()) {
+        if !self.in_progress.insert(seed.clone()) {
             return;
         }
         let inputs = self.inputs.clone();
@@ -106,7 +106,11 @@ impl Resolver {
             if let Err(error) = &found {
                 tracing::debug!(seed, %error, "resolve-failed");
             }
-            let addresses = found.unwrap_or_default().into_iter().map(plain).collect();
+            let addresses = found
+                .unwrap_or_default()
+                .into_iter()
+                .map(canonical)
+                .collect();
             // This fails only when the agent is stopping.
             let _ = inputs.send(Input::Resolved(seed, addresses)).await;
         };
@@ -115,7 +119,7 @@ impl Resolver {
 
     /// Marks the lookup of `seed` as finished.
     pub(super) fn finish(&mut self, seed: &str) {
-        self.under_way.remove(seed);
+        self.in_progress.remove(seed);
     }
 }
 

@@ -7,7 +7,7 @@
 //! N`, which counts the changes.
 
 mod file;
-mod keeper;
+mod key_manager;
 #[cfg(test)]
 mod tests;
 
@@ -19,7 +19,7 @@ use muster_swim::{Key, KeyChange, KeyError, KeyId, Keyring, Time};
 use zeroize::Zeroizing;
 
 pub(crate) use self::file::read;
-pub(super) use self::keeper::{Errand, Keep, Keeper, Taken};
+pub(super) use self::key_manager::{KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
 use crate::clock::Clock;
 
 /// An operation on the cluster's keys.
@@ -45,8 +45,8 @@ pub enum KeyCommand {
 }
 
 impl KeyCommand {
-    /// Converts the command for the core. `usual` is the default grace period.
-    pub(crate) fn with_grace(self, usual: Duration) -> KeyChange {
+    /// Converts the command for the core. `default_grace` is the default grace period.
+    pub(crate) fn with_grace(self, default_grace: Duration) -> KeyChange {
         match self {
             KeyCommand::Look => KeyChange::Look,
             KeyCommand::Add(key) => KeyChange::Add(key),
@@ -54,7 +54,7 @@ impl KeyCommand {
             KeyCommand::Use(id) => KeyChange::Use(id),
             KeyCommand::Remove { id, grace, force } => KeyChange::Remove {
                 id,
-                grace: grace.unwrap_or(usual),
+                grace: grace.unwrap_or(default_grace),
                 force,
             },
         }
@@ -167,9 +167,9 @@ impl KeyFileError {
 }
 
 /// Generates a random key.
-pub(crate) fn draw() -> io::Result<Key> {
+pub(crate) fn generate() -> io::Result<Key> {
     let mut bytes = Zeroizing::new([0; 32]);
-    super::draw(&mut *bytes)?;
+    super::fill_random(&mut *bytes)?;
     Ok(Key::new(*bytes))
 }
 
@@ -234,20 +234,20 @@ pub(crate) fn parse(path: &Path, text: &str, clock: &Clock) -> Result<Parsed, Ke
 fn generation_in(line: &str) -> Option<&str> {
     let rest = line.strip_prefix('#')?.trim_start();
     let (word, rest) = rest.split_at_checked(GENERATION.len())?;
-    let is_apart = !rest.starts_with(|next: char| next.is_alphanumeric());
-    let is_it = word.eq_ignore_ascii_case(GENERATION) && is_apart;
-    is_it.then(|| rest.trim_matches([' ', '\t', ':', '=']))
+    let is_whole_word = !rest.starts_with(|next: char| next.is_alphanumeric());
+    let matches = word.eq_ignore_ascii_case(GENERATION) && is_whole_word;
+    matches.then(|| rest.trim_matches([' ', '\t', ':', '=']))
 }
 
 fn until(word: &str, clock: &Clock) -> Option<Time> {
     let seconds = word.strip_prefix("until=")?.parse().ok()?;
     // Rejects times that `SystemTime` cannot represent.
     let wall = UNIX_EPOCH.checked_add(Duration::from_secs(seconds))?;
-    Some(on_clock(wall, clock))
+    Some(to_node_time(wall, clock))
 }
 
 /// Converts a wall-clock time to the node's clock. A time in the past becomes now.
-fn on_clock(wall: SystemTime, clock: &Clock) -> Time {
+fn to_node_time(wall: SystemTime, clock: &Clock) -> Time {
     let left = wall.duration_since(SystemTime::now()).unwrap_or_default();
     clock.now() + left
 }

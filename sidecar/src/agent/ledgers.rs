@@ -2,7 +2,7 @@
 
 use muster_swim::{LedgerPick, NewLedger, Node, Time};
 
-use super::calls::Desk;
+use super::calls::Clients;
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 
 /// A client's operation on ledgers.
@@ -18,9 +18,9 @@ pub enum LedgerCommand {
     Drop(LedgerPick),
 }
 
-impl Desk {
+impl Clients {
     /// Starts the operation. The reply follows later, unless it is rejected immediately.
-    pub(crate) fn look_up(
+    pub(crate) fn apply_ledger(
         &mut self,
         command: LedgerCommand,
         answer: Answer,
@@ -42,7 +42,7 @@ impl Desk {
     }
 
     /// Delivers the results that the node has ready.
-    pub(super) fn tell_ledgers(&mut self, handle: &Handle) {
+    pub(super) fn deliver_ledger_results(&mut self, handle: &Handle) {
         while let Some((ticket, result)) = handle.change(Node::poll_ledger) {
             if let Some(answer) = self.ledgers.remove(&ticket) {
                 let result = result.map(Outcome::Ledger).map_err(CommandError::Ledger);

@@ -9,7 +9,7 @@ use muster_swim::{
 use smol::channel::{Receiver, Sender, unbounded};
 
 use super::apps::Lost;
-use super::calls::{Desk, Hold};
+use super::calls::{Clients, DropGuard};
 use super::handle::{Answer, CommandError, Handle, Outcome, reply};
 use super::report;
 use crate::shapes;
@@ -52,14 +52,14 @@ pub(crate) enum Resumption {
 /// A requested or held lock. Dropping the last clone releases it or cancels the request.
 #[derive(Clone, Debug)]
 pub struct Locking {
-    hold: Arc<Hold>,
+    guard: Arc<DropGuard>,
     id: LockId,
     news: Receiver<LockNews>,
 }
 
 /// A subscription to lock events. Dropping the last clone ends it.
 #[derive(Clone, Debug)]
-pub struct Watching(Arc<Hold>);
+pub struct Watching(Arc<DropGuard>);
 
 impl Locking {
     /// Updates on the state of the request.
@@ -75,7 +75,7 @@ impl Locking {
 
 impl PartialEq for Locking {
     fn eq(&self, other: &Locking) -> bool {
-        self.hold.what == other.hold.what
+        self.guard.what == other.guard.what
     }
 }
 
@@ -91,19 +91,19 @@ impl Eq for Watching {}
 
 /// The clients that request, query or watch locks.
 #[derive(Default)]
-pub(super) struct Lockers {
+pub(super) struct LockClients {
     wanted: BTreeMap<LockId, Sender<LockNews>>,
     asked: BTreeMap<LockTicket, Answer>,
     watchers: usize,
 }
 
-impl Lockers {
+impl LockClients {
     fn follow(&mut self, id: LockId, handle: &Handle) -> Locking {
         let (sender, news) = unbounded();
         self.wanted.insert(id, sender);
-        let (what, lost) = (Lost::Lock(id), handle.losing());
-        let hold = Arc::new(Hold { what, lost });
-        Locking { hold, id, news }
+        let (what, lost) = (Lost::Lock(id), handle.lost_sender());
+        let guard = Arc::new(DropGuard { what, lost });
+        Locking { guard, id, news }
     }
 
     pub(super) fn forget(&mut self, id: LockId) {
@@ -111,7 +111,7 @@ impl Lockers {
     }
 
     /// Removes a watcher. The node stops watching when the last one is gone.
-    pub(super) fn dismiss(&mut self, handle: &Handle, now: Time) {
+    pub(super) fn remove_watcher(&mut self, handle: &Handle, now: Time) {
         self.watchers -= 1;
         if self.watchers == 0 {
             handle.change(|node| node.watch_locks(false, now));
@@ -140,7 +140,7 @@ impl Handle {
         let id = match resumption {
             Resumption::Later => {
                 let mut nonce = [0; 8];
-                match super::draw(&mut nonce) {
+                match super::fill_random(&mut nonce) {
                     Ok(()) => {
                         let nonce = u64::from_le_bytes(nonce);
                         self.change(|node| node.lock_resumably(lock, nonce, now))
@@ -154,11 +154,11 @@ impl Handle {
             }
         };
         let id = id.map_err(CommandError::Lock)?;
-        Ok(self.desk().locks.follow(id, self))
+        Ok(self.clients().locks.follow(id, self))
     }
 }
 
-impl Desk {
+impl Clients {
     /// Applies the command to the node. `Want` and `Watch` are answered immediately, the rest
     /// later.
     pub(crate) fn lock(
@@ -168,7 +168,7 @@ impl Desk {
         handle: &Handle,
         now: Time,
     ) {
-        let lost = handle.losing();
+        let lost = handle.lost_sender();
         let asked = match command {
             LockCommand::Want(lock) => {
                 let id = handle.change(|node| node.lock(lock, now));
@@ -181,7 +181,7 @@ impl Desk {
                     handle.change(|node| node.watch_locks(true, now));
                 }
                 let what = Lost::Watcher;
-                let watching = Watching(Arc::new(Hold { what, lost }));
+                let watching = Watching(Arc::new(DropGuard { what, lost }));
                 return reply(&answer, Ok(Outcome::Watching(watching)));
             }
             LockCommand::List(name) => Ok(handle.change(|node| node.list_locks(name, now))),
@@ -201,7 +201,7 @@ impl Desk {
     }
 
     /// Delivers the node's pending lock updates and results.
-    pub(super) fn tell_locks(&mut self, handle: &Handle) {
+    pub(super) fn deliver_lock_updates(&mut self, handle: &Handle) {
         while let Some(news) = handle.change(Node::poll_lock) {
             let lock = match &news {
                 LockNews::Waits { lock, .. }

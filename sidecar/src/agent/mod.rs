@@ -1,28 +1,28 @@
 //! The agent: runs the sans-IO core on real sockets.
 //!
-//! A datagram arrives in `sockets`. The loop in `running` wakes in `select`, and `apply` passes it
-//! to `Node::handle_datagram`. Then `drain` sends, logs and publishes the node's output. `streams`,
-//! `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
+//! A datagram arrives in `sockets`. The loop in `event_loop` wakes in `select`, and `apply` passes
+//! it to `Node::handle_datagram`. Then `drain` sends, logs and publishes the node's output.
+//! `streams`, `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
 
 mod advertise;
 mod apps;
 mod calls;
-mod chatter;
+mod event_loop;
 pub(crate) mod events;
 mod handle;
-pub(crate) mod hold;
 mod input;
 mod keys;
 mod ledgers;
 mod locks;
-mod memory;
-mod news;
+mod log_limit;
 pub(crate) mod notify;
 pub(crate) mod process;
+mod publisher;
+mod reactor;
 pub(crate) mod report;
-mod rest;
-mod running;
+pub(crate) mod required_app;
 mod sockets;
+mod storage;
 mod streams;
 
 use std::io;
@@ -45,34 +45,34 @@ pub use events::EventLog;
 #[cfg(test)]
 pub(crate) use handle::outcome;
 pub use handle::{Command, CommandError, Handle, Outcome, Request};
-pub(crate) use handle::{Places, ReloadError};
+pub(crate) use handle::{Paths, ReloadError};
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
 pub use keys::{KeyCommand, KeyFileError};
-pub(crate) use keys::{draw as draw_key, parse as parse_keys, read as read_keys};
+pub(crate) use keys::{generate as generate_key, parse as parse_keys, read as read_keys};
 pub use ledgers::LedgerCommand;
 pub(crate) use locks::Resumption;
 pub use locks::{LockCommand, Locking, Watching};
-pub use memory::MemoryError;
-pub(crate) use memory::StoreFigures;
-pub(crate) use report::AcceptWatch;
+pub(crate) use report::AcceptErrorLog;
 pub use sockets::SocketsError;
 pub(crate) use sockets::own_addresses;
+pub use storage::MemoryError;
+pub(crate) use storage::StoreMetrics;
 
 use crate::clock::Clock;
 use crate::log::LogError;
 use crate::settings::Settings;
-pub(crate) use hold::Held;
-use keys::Keeper;
-pub(crate) use memory::Store;
+pub(crate) use event_loop::EventLoop;
+use keys::KeyFileManager;
 pub(crate) use process::Signal;
-pub(crate) use rest::Rest;
-pub(crate) use running::Running;
+pub(crate) use reactor::Reactor;
+pub(crate) use required_app::AppWait;
 pub(crate) use sockets::Sockets;
+pub(crate) use storage::Store;
 
 /// How long startup waits for seed names to resolve when it chooses the address to advertise. They
 /// are resolved again for joining.
-const NAME_PATIENCE: Duration = Duration::from_secs(1);
+const SEED_LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why the agent failed to start, or exited without leaving the cluster.
 #[derive(Debug, thiserror::Error)]
@@ -178,14 +178,18 @@ impl End {
 
 /// Loads the key file on another thread, because its disk may hang. Returns the keyring, and the
 /// state for later operations on the file.
-pub(crate) async fn read_keys_of(
+pub(crate) async fn load_keys(
     settings: &Settings,
     clock: &Clock,
-) -> Result<(Keeper, Option<Keyring>), KeyFileError> {
-    let (path, clock, mut keeper) = (settings.key_file.clone(), clock.clone(), Keeper::default());
+) -> Result<(KeyFileManager, Option<Keyring>), KeyFileError> {
+    let (path, clock, mut key_manager) = (
+        settings.key_file.clone(),
+        clock.clone(),
+        KeyFileManager::default(),
+    );
     smol::unblock(move || {
-        let taken = keeper.load(path.as_deref(), &clock)?;
-        Ok((keeper, taken.ring))
+        let taken = key_manager.load(path.as_deref(), &clock)?;
+        Ok((key_manager, taken.ring))
     })
     .await
 }
@@ -196,21 +200,21 @@ pub(crate) async fn identify(
 ) -> Result<Identity, AdvertiseError> {
     let resolve = async |seed: &str| {
         let late = async {
-            Timer::after(NAME_PATIENCE).await;
+            Timer::after(SEED_LOOKUP_TIMEOUT).await;
             Err(io::Error::from(io::ErrorKind::TimedOut))
         };
         smol::future::or(smol::net::resolve(seed), late).await
     };
     let began = Instant::now();
-    let own = |bound| advertise::best_of(bound, sockets::own_addresses().into_iter());
-    let waited = || began.elapsed() >= NAME_PATIENCE;
+    let own = |bound| advertise::best_host_address(bound, sockets::own_addresses().into_iter());
+    let waited = || began.elapsed() >= SEED_LOOKUP_TIMEOUT;
     let (advertise, seeds) = (settings.advertise, &settings.seeds);
     let route = sockets::route_to;
     let choose = || advertise::choose(advertise, bound, seeds, resolve, route, own, waited);
-    let rest = async |time| {
+    let sleep = async |time| {
         Timer::after(time).await;
     };
-    let addr = advertise::retry(choose, rest).await?;
+    let addr = advertise::retry(choose, sleep).await?;
     let since_epoch = SystemTime::now()
         .duration_since(SystemTime::UNIX_EPOCH)
         .unwrap_or_default();
@@ -224,24 +228,24 @@ pub(crate) async fn identify(
 }
 
 /// Generates the seed of the core's random number generator.
-pub(crate) fn draw_seed() -> io::Result<Seed> {
+pub(crate) fn generate_seed() -> io::Result<Seed> {
     let mut seed = Seed([0; 32]);
-    draw(&mut seed.0)?;
+    fill_random(&mut seed.0)?;
     Ok(seed)
 }
 
 /// Generates the key that identifies a voter's storage.
-fn draw_voter_key() -> io::Result<VoterKey> {
+fn generate_voter_key() -> io::Result<VoterKey> {
     let mut seed = Zeroizing::new([0; 32]);
-    draw(&mut *seed)?;
+    fill_random(&mut *seed)?;
     Ok(VoterKey::from_seed(&seed))
 }
 
-fn draw(bytes: &mut [u8]) -> io::Result<()> {
-    let (mut drawn, flags) = (0, rustix::rand::GetRandomFlags::empty());
-    while drawn < bytes.len() {
-        match rustix::rand::getrandom(&mut bytes[drawn..], flags) {
-            Ok(count) => drawn += count,
+fn fill_random(bytes: &mut [u8]) -> io::Result<()> {
+    let (mut filled, flags) = (0, rustix::rand::GetRandomFlags::empty());
+    while filled < bytes.len() {
+        match rustix::rand::getrandom(&mut bytes[filled..], flags) {
+            Ok(count) => filled += count,
             // Before Linux 3.17, or denied by seccomp. The crate then reads /dev/urandom. It is not
             // the first choice, because in a static binary it always needs /dev.
             Err(Errno::NOSYS | Errno::PERM) => return Ok(getrandom::fill(bytes)?),
@@ -251,23 +255,23 @@ fn draw(bytes: &mut [u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// Loads this member's persistent state, and opens its store if it has one. `places` are the
+/// Loads this member's persistent state, and opens its store if it has one. `default_dirs` are the
 /// default directories, used if `data_dir` is not set.
-pub(crate) fn remember(
+pub(crate) fn open_storage(
     settings: &Settings,
-    places: Option<[PathBuf; 2]>,
+    default_dirs: Option<[PathBuf; 2]>,
 ) -> Result<(Memory, Option<Store>), MemoryError> {
     if settings.non_voting {
         return Ok((Memory::never_votes(), None));
     }
     let (cluster, name) = (&settings.cluster, &settings.name);
-    let opened = match (&settings.data_dir, places) {
+    let opened = match (&settings.data_dir, default_dirs) {
         (Some(dir), _) => Some(Store::open(dir, cluster, name)?),
-        (None, Some(places)) => Store::open_usual(&places, cluster, name)?,
+        (None, Some(default_dirs)) => Store::open_default(&default_dirs, cluster, name)?,
         (None, None) => None,
     };
     let Some((store, memory)) = opened else {
-        let key = draw_voter_key().map_err(MemoryError::Random)?;
+        let key = generate_voter_key().map_err(MemoryError::Random)?;
         return Ok((Memory::volatile(key), None));
     };
     let dir = store.dir().display();
@@ -276,13 +280,13 @@ pub(crate) fn remember(
 }
 
 /// The paths that the API reports for these settings.
-pub(crate) fn places(settings: &Settings, data_dir: Option<&Path>) -> Places {
+pub(crate) fn paths(settings: &Settings, data_dir: Option<&Path>) -> Paths {
     // A path that cannot be made absolute is reported as it was given.
-    let told = |path: &Path| path::absolute(path).unwrap_or_else(|_| path.into());
-    Places {
-        config: settings.config().map(told),
-        data_dir: data_dir.map(told),
-        key_file: settings.key_file.as_deref().map(told),
+    let absolute = |path: &Path| path::absolute(path).unwrap_or_else(|_| path.into());
+    Paths {
+        config: settings.config().map(absolute),
+        data_dir: data_dir.map(absolute),
+        key_file: settings.key_file.as_deref().map(absolute),
     }
 }
 

@@ -8,12 +8,12 @@ use super::handle::Handle;
 
 /// The API is available, so dependent services may start.
 pub(crate) fn ready() {
-    tell(NotifyState::Ready);
+    notify(NotifyState::Ready);
 }
 
 /// The agent is leaving the cluster, which takes a moment.
 pub(crate) fn stopping() {
-    tell(NotifyState::Stopping);
+    notify(NotifyState::Stopping);
 }
 
 /// Pings the watchdog twice per timeout, unless the loop is stuck. Dropping the task stops the
@@ -24,7 +24,7 @@ pub(crate) fn watchdog(executor: &LocalExecutor<'static>, handle: &Handle) -> Op
     Some(executor.spawn(async move {
         loop {
             if !handle.is_stuck() {
-                tell(NotifyState::Watchdog);
+                notify(NotifyState::Watchdog);
             }
             Timer::after(interval).await;
         }
@@ -32,7 +32,7 @@ pub(crate) fn watchdog(executor: &LocalExecutor<'static>, handle: &Handle) -> Op
 }
 
 /// Errors are only logged, because the service manager may be gone.
-fn tell(state: NotifyState<'_>) {
+fn notify(state: NotifyState<'_>) {
     if let Err(error) = sd_notify::notify(&[state]) {
         tracing::debug!(%error, "supervisor-not-told");
     }

@@ -29,7 +29,7 @@ pub(crate) enum Signal {
 }
 
 impl Signal {
-    const OF_SYSTEM: [(OsSignal, Signal); 3] = [
+    const OS_SIGNALS: [(OsSignal, Signal); 3] = [
         (OsSignal::Term, Signal::Terminate),
         (OsSignal::Int, Signal::Interrupt),
         (OsSignal::Hup, Signal::Reload),
@@ -56,11 +56,11 @@ impl Signal {
 
 /// Installs the signal handlers.
 pub(crate) fn signals(executor: &LocalExecutor<'static>) -> io::Result<Receiver<Signal>> {
-    let mut arriving = Signals::new(Signal::OF_SYSTEM.map(|(signal, _)| signal))?;
+    let mut arriving = Signals::new(Signal::OS_SIGNALS.map(|(signal, _)| signal))?;
     let (sender, receiver) = bounded(SIGNALS);
     let forward = async move {
         while let Some(Ok(signal)) = arriving.next().await {
-            let mut known = Signal::OF_SYSTEM.into_iter();
+            let mut known = Signal::OS_SIGNALS.into_iter();
             let Some((_, signal)) = known.find(|(known, _)| *known == signal) else {
                 continue;
             };
@@ -75,7 +75,7 @@ pub(crate) fn signals(executor: &LocalExecutor<'static>) -> io::Result<Receiver<
 
 /// Makes the kernel kill this process when its parent exits. Fails if the parent has already
 /// exited.
-pub(crate) fn end_with(parent: Parent) -> io::Result<()> {
+pub(crate) fn exit_with_parent(parent: Parent) -> io::Result<()> {
     let id = || getppid().map(|pid| pid.as_raw_nonzero().get().unsigned_abs());
     let expected = parent.pid.or_else(id);
     set_parent_process_death_signal(Some(DeathSignal::KILL))?;

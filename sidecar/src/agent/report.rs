@@ -95,10 +95,10 @@ pub(crate) fn memory_failed(error: &str) {
 
 /// Logs when a seed's error changes, and when the seed works again.
 #[derive(Debug, Default)]
-pub(crate) struct SeedWatch(BTreeMap<String, SeedError>);
+pub(crate) struct SeedLog(BTreeMap<String, SeedError>);
 
-impl SeedWatch {
-    pub(crate) fn look<'a>(
+impl SeedLog {
+    pub(crate) fn observe<'a>(
         &mut self,
         seeds: impl Iterator<Item = (&'a str, Option<&'a SeedError>)>,
     ) {
@@ -126,7 +126,7 @@ const SLOW: Duration = Duration::from_secs(3);
 
 /// Logs `reason` unless the returned sender is dropped within [`SLOW`]. Uses a separate thread,
 /// because the caller may be blocked.
-pub(crate) fn tell_if_slow(reason: &'static str) -> mpsc::Sender<()> {
+pub(crate) fn warn_if_slow(reason: &'static str) -> mpsc::Sender<()> {
     let (done, ended) = mpsc::channel();
     thread::spawn(move || {
         if ended.recv_timeout(SLOW) == Err(mpsc::RecvTimeoutError::Timeout) {
@@ -144,16 +144,16 @@ const VOTERS_MISSING: &str = "start them again; if they are gone permanently, as
 
 /// Logs what this member is waiting for whenever that changes, and when the wait ends.
 #[derive(Debug, Default)]
-pub(crate) struct WaitWatch {
+pub(crate) struct WaitLog {
     awaited: Option<(Awaited, Time)>,
-    told: Option<Awaited>,
+    logged: Option<Awaited>,
 }
 
-impl WaitWatch {
-    pub(crate) fn look(&mut self, awaited: Option<Awaited>, now: Time) {
+impl WaitLog {
+    pub(crate) fn observe(&mut self, awaited: Option<Awaited>, now: Time) {
         let Some(awaited) = awaited else {
             self.awaited = None;
-            if self.told.take().is_some() {
+            if self.logged.take().is_some() {
                 tracing::info!("waits-no-more");
             }
             return;
@@ -162,34 +162,37 @@ impl WaitWatch {
             Some((known, since)) if *known == awaited => *since,
             _ => now,
         };
-        if now.since(since) >= WAIT && self.told.as_ref() != Some(&awaited) {
+        if now.since(since) >= WAIT && self.logged.as_ref() != Some(&awaited) {
             let advice = matches!(awaited, Awaited::Voters(_)).then_some(VOTERS_MISSING);
             tracing::warn!(reason = %awaited, advice, "waits");
-            self.told = Some(awaited.clone());
+            self.logged = Some(awaited.clone());
         }
         self.awaited = Some((awaited, since));
     }
 }
 
 /// The minimum interval between `accept-failed` warnings.
-const FULL: Duration = Duration::from_secs(60);
+const ACCEPT_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Rate-limits warnings that `accept` failed, usually for lack of descriptors. The limit is by
 /// time, because retries are constant and some of them succeed.
 #[derive(Debug, Default)]
-pub(crate) struct AcceptWatch {
-    told: Option<Time>,
+pub(crate) struct AcceptErrorLog {
+    logged: Option<Time>,
     failures: u64,
 }
 
-impl AcceptWatch {
+impl AcceptErrorLog {
     /// `door` names the listener, and is the key in the log. It is `members` for the protocol port.
     pub(crate) fn failed(&mut self, door: &str, error: &io::Error, now: Time) {
         self.failures += 1;
-        if self.told.is_some_and(|told| now < told + FULL) {
+        if self
+            .logged
+            .is_some_and(|logged| now < logged + ACCEPT_LOG_INTERVAL)
+        {
             return;
         }
-        self.told = Some(now);
+        self.logged = Some(now);
         let times = std::mem::take(&mut self.failures);
         tracing::warn!(
             door,
@@ -203,31 +206,32 @@ impl AcceptWatch {
 }
 
 /// The minimum interval between `stranger-refused` warnings of one kind.
-const STRANGERS: Duration = Duration::from_secs(60);
+const REJECTION_LOG_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Logs rejected traffic from unauthenticated peers. Otherwise only the sender would notice.
 #[derive(Debug, Default)]
-pub(crate) struct StrangerWatch {
+pub(crate) struct RejectionLog {
     /// The counts at the last warning: messages with an unknown key, and unencrypted messages.
     seen: [u64; 2],
-    told: [Option<Time>; 2],
+    logged: [Option<Time>; 2],
 }
 
-impl StrangerWatch {
+impl RejectionLog {
     /// Checks the drop counters after a message from `from`.
-    pub(crate) fn look(&mut self, dropped: &Dropped, from: Option<SocketAddr>, now: Time) {
+    pub(crate) fn observe(&mut self, dropped: &Dropped, from: Option<SocketAddr>, now: Time) {
         let counted = [dropped.key, dropped.unsealed];
         let why = [
             "the message is encrypted with a key that this member does not have",
             "the message is not encrypted",
         ];
         for (kind, why) in why.into_iter().enumerate() {
-            let is_due = self.told[kind].is_none_or(|told| told + STRANGERS <= now);
+            let is_due =
+                self.logged[kind].is_none_or(|logged| logged + REJECTION_LOG_INTERVAL <= now);
             let new = counted[kind].saturating_sub(self.seen[kind]);
             if new == 0 || !is_due {
                 continue;
             }
-            (self.seen[kind], self.told[kind]) = (counted[kind], Some(now));
+            (self.seen[kind], self.logged[kind]) = (counted[kind], Some(now));
             tracing::warn!(
                 from = from.map(tracing::field::display),
                 why,
@@ -243,31 +247,32 @@ impl StrangerWatch {
 
 /// Logs each kind of send error once, and detects address families without a route.
 #[derive(Debug, Default)]
-pub(crate) struct SendWatch {
-    told: BTreeSet<io::ErrorKind>,
+pub(crate) struct SendErrorLog {
+    logged: BTreeSet<io::ErrorKind>,
     /// Whether any datagram was ever sent over IPv4, and over IPv6.
-    ways: [bool; 2],
+    has_sent: [bool; 2],
     /// Unroutable addresses that the core has not been notified of yet.
-    unsent: Vec<SocketAddr>,
+    unroutable: Vec<SocketAddr>,
 }
 
-impl SendWatch {
+impl SendErrorLog {
     /// Records the result of a send. To the core, a failed send is ordinary packet loss, unless no
     /// datagram of that address family has ever been sent.
-    pub(crate) fn look(&mut self, to: SocketAddr, sent: &io::Result<()>) {
-        let way = &mut self.ways[usize::from(to.is_ipv6())];
+    pub(crate) fn observe(&mut self, to: SocketAddr, sent: &io::Result<()>) {
+        let has_sent = &mut self.has_sent[usize::from(to.is_ipv6())];
         let Err(error) = sent else {
-            *way = true;
+            *has_sent = true;
             return;
         };
         let error_number = Errno::from_io_error(error);
-        let lacks = matches!(error_number, Some(Errno::NETUNREACH | Errno::AFNOSUPPORT)) && !*way;
-        if lacks {
-            self.unsent.push(to);
+        let has_no_route =
+            matches!(error_number, Some(Errno::NETUNREACH | Errno::AFNOSUPPORT)) && !*has_sent;
+        if has_no_route {
+            self.unroutable.push(to);
         }
-        if !self.told.insert(error.kind()) {
+        if !self.logged.insert(error.kind()) {
             tracing::trace!(%to, %error, "send-failed");
-        } else if lacks {
+        } else if has_no_route {
             let kind = if to.is_ipv6() { "IPv6" } else { "IPv4" };
             let advice = format!(
                 "this host has no route to {kind} addresses, which other members advertise: add a \
@@ -280,8 +285,8 @@ impl SendWatch {
     }
 
     /// Takes the next unroutable address.
-    pub(crate) fn without_way(&mut self) -> Option<SocketAddr> {
-        self.unsent.pop()
+    pub(crate) fn take_unroutable(&mut self) -> Option<SocketAddr> {
+        self.unroutable.pop()
     }
 }
 
@@ -294,9 +299,9 @@ mod tests {
     use crate::settings::LogFormat;
 
     #[test]
-    fn datagrams_that_cannot_be_sent_are_told_once_for_each_kind_of_error() {
+    fn each_kind_of_send_error_is_logged_once() {
         let to = |port| SocketAddr::from(([10, 0, 0, 5], port));
-        let mut watch = SendWatch::default();
+        let mut log = SendErrorLog::default();
         let lines = written(LevelFilter::TRACE, LogFormat::Text, || {
             for (port, kind) in [
                 (1, io::ErrorKind::NetworkUnreachable),
@@ -304,7 +309,7 @@ mod tests {
                 (3, io::ErrorKind::PermissionDenied),
                 (4, io::ErrorKind::NetworkUnreachable),
             ] {
-                watch.look(to(port), &Err(kind.into()));
+                log.observe(to(port), &Err(kind.into()));
             }
         });
         let lines: Vec<&str> = lines.iter().map(|line| without_time(line)).collect();
@@ -320,31 +325,31 @@ mod tests {
     }
 
     #[test]
-    fn a_host_without_a_way_to_a_kind_of_address_is_told_what_it_lacks() {
-        let mut watch = SendWatch::default();
+    fn a_missing_route_is_logged_with_its_address_family() {
+        let mut log = SendErrorLog::default();
         let near = SocketAddr::from(([10, 0, 0, 5], 1));
         let far: SocketAddr = "[2001:db8::5]:1".parse().expect("an address");
         let unreachable = || Err(Errno::NETUNREACH.into());
         let lines = written(LevelFilter::WARN, LogFormat::Text, || {
-            watch.look(near, &Ok(()));
-            watch.look(far, &unreachable());
+            log.observe(near, &Ok(()));
+            log.observe(far, &unreachable());
             // IPv4 has worked before, so the problem is that one address.
-            watch.look(near, &unreachable());
+            log.observe(near, &unreachable());
         });
         assert!(
             lines.concat().contains("no route to IPv6 addresses"),
             "{lines:?}"
         );
         assert_eq!(
-            (watch.without_way(), watch.without_way()),
+            (log.take_unroutable(), log.take_unroutable()),
             (Some(far), None)
         );
     }
 
     #[test]
-    fn for_whom_it_waits_is_told_once_and_not_at_once() {
+    fn a_wait_is_logged_once_after_a_delay() {
         let name = |text| muster_swim::Name::new(text).expect("a name");
-        let mut watch = WaitWatch::default();
+        let mut log = WaitLog::default();
         let lines = written(LevelFilter::TRACE, LogFormat::Text, || {
             for second in 0..20 {
                 let now = Time::ZERO + Duration::from_secs(second);
@@ -353,7 +358,7 @@ mod tests {
                     3..12 => Some(Awaited::Voters(vec![name("m3")])),
                     _ => None,
                 };
-                watch.look(awaited, now);
+                log.observe(awaited, now);
             }
         });
         let lines: Vec<&str> = lines.iter().map(|line| without_time(line)).collect();
@@ -369,13 +374,13 @@ mod tests {
     }
 
     #[test]
-    fn that_nothing_can_be_accepted_is_told_once_a_minute() {
-        let mut watch = AcceptWatch::default();
+    fn accept_errors_are_logged_once_a_minute() {
+        let mut log = AcceptErrorLog::default();
         let lines = written(LevelFilter::TRACE, LogFormat::Text, || {
             let error = io::Error::other("full");
             for tenth in 0..=600 {
                 let now = Time::ZERO + Duration::from_millis(100 * tenth);
-                watch.failed("socket", &error, now);
+                log.failed("socket", &error, now);
             }
         });
         let lines: Vec<&str> = lines
@@ -405,13 +410,13 @@ mod tests {
         });
         let fields = document.as_object_mut().expect("an object");
         fields.extend(details.as_object().expect("an object").clone());
-        let told: Event = serde_json::from_value(document).expect("an event");
-        let lines = written(LevelFilter::INFO, LogFormat::Text, || event(&told));
+        let logged: Event = serde_json::from_value(document).expect("an event");
+        let lines = written(LevelFilter::INFO, LogFormat::Text, || event(&logged));
         without_time(&lines.concat()).to_owned()
     }
 
     #[test]
-    fn a_verdict_is_a_line_with_its_view_and_its_grounds() {
+    fn a_verdict_is_logged_with_its_view_and_evidence() {
         let grounds = serde_json::json!({"cause": "convicted", "grounds": {
             "reason": "unreached", "unreached": ["n1", "n2"], "reached": [],
             "no_testimony": ["n5"], "took_ms": 512
@@ -430,7 +435,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_wrong_stands_out() {
+    fn serious_events_are_logged_as_warnings() {
         let none = || serde_json::json!({});
         assert!(line("quorum-lost", none()).starts_with("WARN quorum-lost member=n3 view=17"));
         let regained = |recovered| {
@@ -450,7 +455,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_memory_is_told_with_what_follows_and_what_to_do() {
+    fn a_storage_failure_is_logged_with_consequence_and_advice() {
         let lines = written(LevelFilter::INFO, LogFormat::Text, || {
             memory_failed("/d: full")
         });
@@ -467,9 +472,9 @@ mod tests {
     }
 
     #[test]
-    fn strangers_are_told_once_a_minute_with_what_to_do() {
-        let mut watch = StrangerWatch::default();
-        let mut look = |key, unsealed, seconds| {
+    fn rejected_peers_are_logged_once_a_minute_with_advice() {
+        let mut log = RejectionLog::default();
+        let mut observe = |key, unsealed, seconds| {
             let dropped = Dropped {
                 key,
                 unsealed,
@@ -477,16 +482,16 @@ mod tests {
             };
             let from = SocketAddr::from(([10, 0, 0, 5], 7946));
             let now = Time::ZERO + Duration::from_secs(seconds);
-            watch.look(&dropped, Some(from), now);
+            log.observe(&dropped, Some(from), now);
         };
         let lines = written(LevelFilter::INFO, LogFormat::Text, || {
-            look(0, 0, 1);
-            look(1, 0, 2);
-            look(7, 0, 61);
-            look(8, 1, 62);
-            look(8, 1, 500);
+            observe(0, 0, 1);
+            observe(1, 0, 2);
+            observe(7, 0, 61);
+            observe(8, 1, 62);
+            observe(8, 1, 500);
         });
-        let said: Vec<String> = lines
+        let messages: Vec<String> = lines
             .iter()
             .map(|line| {
                 without_time(line)
@@ -498,7 +503,7 @@ mod tests {
             .collect();
         let unknown = "why=\"the message is encrypted with a key that this member does not have\"";
         assert_eq!(
-            said,
+            messages,
             [
                 format!("WARN stranger-refused from=10.0.0.5:7946 {unknown} times=1"),
                 format!("WARN stranger-refused from=10.0.0.5:7946 {unknown} times=7"),
@@ -511,18 +516,18 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_is_told_once_when_it_fails_and_once_when_it_works_again() {
-        let mut watch = SeedWatch::default();
-        let mut look = |error: Option<SeedError>| {
-            watch.look([("db1:7946", error.as_ref())].into_iter());
+    fn a_seed_is_logged_when_it_fails_and_when_it_recovers() {
+        let mut log = SeedLog::default();
+        let mut observe = |error: Option<SeedError>| {
+            log.observe([("db1:7946", error.as_ref())].into_iter());
         };
         let lines = written(LevelFilter::INFO, LogFormat::Text, || {
-            look(None);
-            look(Some(SeedError::Unresolved));
-            look(Some(SeedError::Unresolved));
-            look(Some(SeedError::Unanswered));
-            look(None);
-            look(None);
+            observe(None);
+            observe(Some(SeedError::Unresolved));
+            observe(Some(SeedError::Unresolved));
+            observe(Some(SeedError::Unanswered));
+            observe(None);
+            observe(None);
         });
         let lines: Vec<&str> = lines.iter().map(|line| without_time(line)).collect();
         assert_eq!(

@@ -22,7 +22,7 @@ use nix::sys::socket::{
 use smol::Async;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 
-use super::rest::{Post, Rest};
+use super::reactor::{Reactor, Registration};
 
 /// The requested UDP receive buffer. It absorbs a pause of the agent, or a burst of replies from
 /// the whole cluster.
@@ -71,7 +71,7 @@ pub(crate) struct Sockets {
 /// The UDP socket. Callers see plain IPv4 addresses, even on a dual-stack socket.
 #[derive(Debug)]
 pub(crate) struct Datagrams {
-    post: Rc<Post>,
+    registration: Rc<Registration>,
     is_dual: bool,
 }
 
@@ -81,7 +81,7 @@ pub(crate) struct Batch {
     headers: MultiHeaders<SockaddrStorage>,
     buffers: Box<[[u8; RECEIVED_BYTES]; BATCH]>,
     /// The length and the sender of each datagram.
-    marks: Vec<(usize, SocketAddr)>,
+    datagrams: Vec<(usize, SocketAddr)>,
 }
 
 impl Batch {
@@ -89,18 +89,18 @@ impl Batch {
         Batch {
             headers: MultiHeaders::preallocate(BATCH, None),
             buffers: Box::new([[0; RECEIVED_BYTES]; BATCH]),
-            marks: Vec::with_capacity(BATCH),
+            datagrams: Vec::with_capacity(BATCH),
         }
     }
 
     /// The number of datagrams.
     pub(crate) fn len(&self) -> usize {
-        self.marks.len()
+        self.datagrams.len()
     }
 
     /// A datagram and its sender.
     pub(crate) fn get(&self, at: usize) -> Option<(&[u8], SocketAddr)> {
-        let (bytes, from) = *self.marks.get(at)?;
+        let (bytes, from) = *self.datagrams.get(at)?;
         Some((self.buffers.get(at)?.get(..bytes)?, from))
     }
 }
@@ -139,7 +139,7 @@ pub enum SocketsError {
 
 impl Sockets {
     /// Whether the sockets can send to IPv4 addresses, and to IPv6 addresses.
-    pub(crate) fn kinds(&self) -> (bool, bool) {
+    pub(crate) fn address_families(&self) -> (bool, bool) {
         match self.addr.ip() {
             IpAddr::V4(_) => (true, false),
             IpAddr::V6(addr) => (addr.is_unspecified(), true),
@@ -147,28 +147,28 @@ impl Sockets {
     }
 
     /// Binds both sockets to `addr`. Port 0 selects a port that is free for both.
-    pub(crate) fn open(addr: SocketAddr, rest: &Rest) -> Result<Sockets, SocketsError> {
+    pub(crate) fn open(addr: SocketAddr, reactor: &Reactor) -> Result<Sockets, SocketsError> {
         let mut tries = if addr.port() == 0 { PORT_TRIES } else { 1 };
         loop {
             tries -= 1;
-            match Sockets::open_once(addr, rest) {
+            match Sockets::open_once(addr, reactor) {
                 Err(SocketsError::InUse { protocol: TCP, .. }) if tries > 0 => {}
                 result => return result,
             }
         }
     }
 
-    fn open_once(wanted: SocketAddr, rest: &Rest) -> Result<Sockets, SocketsError> {
+    fn open_once(wanted: SocketAddr, reactor: &Reactor) -> Result<Sockets, SocketsError> {
         let socket = ProcessLocal::open(|| open_udp(wanted));
-        let socket = socket.map_err(|error| fault(wanted, UDP, error))?;
+        let socket = socket.map_err(|error| bind_error(wanted, UDP, error))?;
         let addr = socket
             .local_addr()
-            .map_err(|error| fault(wanted, UDP, error))?;
+            .map_err(|error| bind_error(wanted, UDP, error))?;
         let listener = ProcessLocal::open(|| open_tcp(addr)).and_then(Async::new_nonblocking);
-        let listener = listener.map_err(|error| fault(addr, TCP, error))?;
-        let post = rest.watch(socket);
+        let listener = listener.map_err(|error| bind_error(addr, TCP, error))?;
+        let registration = reactor.watch(socket);
         let datagrams = Datagrams {
-            post: post.map_err(|error| fault(addr, UDP, error))?,
+            registration: registration.map_err(|error| bind_error(addr, UDP, error))?,
             is_dual: is_dual(addr.ip()),
         };
         Ok(Sockets {
@@ -183,14 +183,14 @@ impl Datagrams {
     /// Fills the batch with pending datagrams, or fails with `WouldBlock` if there are none. A
     /// partial batch means that the socket is drained.
     pub(crate) fn receive(&self, batch: &mut Batch) -> io::Result<()> {
-        batch.marks.clear();
+        batch.datagrams.clear();
         let received = self.receive_into(batch);
-        let is_all = match &received {
+        let is_drained = match &received {
             Ok(()) => batch.len() < BATCH,
             Err(error) => error.kind() == io::ErrorKind::WouldBlock,
         };
-        if is_all {
-            self.post.is_read();
+        if is_drained {
+            self.registration.mark_drained();
         }
         received
     }
@@ -200,13 +200,16 @@ impl Datagrams {
             .buffers
             .each_mut()
             .map(|buffer| [IoSliceMut::new(buffer)]);
-        let (socket, flags) = (self.post.socket().as_raw_fd(), MsgFlags::MSG_DONTWAIT);
+        let (socket, flags) = (
+            self.registration.socket().as_raw_fd(),
+            MsgFlags::MSG_DONTWAIT,
+        );
         let received = recvmmsg(socket, &mut batch.headers, &mut slices, flags, None)?;
         for datagram in received {
             let from = datagram.address.as_ref().and_then(socket_addr);
             // The kernel always gives the sender, so the fallback is only a placeholder.
-            let from = from.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), plain);
-            batch.marks.push((datagram.bytes, from));
+            let from = from.map_or((Ipv4Addr::UNSPECIFIED, 0).into(), canonical);
+            batch.datagrams.push((datagram.bytes, from));
         }
         Ok(())
     }
@@ -214,11 +217,11 @@ impl Datagrams {
     /// Sends a datagram. Never blocks.
     pub(crate) fn send(&self, datagram: &[u8], to: SocketAddr) -> io::Result<()> {
         let to = if self.is_dual { mapped(to) } else { to };
-        let send = || self.post.socket().send_to(datagram, to).map(drop);
+        let send = || self.registration.socket().send_to(datagram, to).map(drop);
         match send() {
             // The error may belong to an earlier datagram, in which case the kernel returns it only
             // once. An error that belongs to this datagram recurs on the retry.
-            Err(error) if is_of_another(&error) => send(),
+            Err(error) if is_deferred_error(&error) => send(),
             result => result,
         }
     }
@@ -230,9 +233,9 @@ impl Datagrams {
         let mut datagram = [IoSliceMut::new(&mut head)];
         let mut control = nix::cmsg_space!([u8; CONTROL_BYTES]);
         let flags = MsgFlags::MSG_ERRQUEUE | MsgFlags::MSG_DONTWAIT;
-        let socket = self.post.socket().as_raw_fd();
-        let word = recvmsg::<SockaddrStorage>(socket, &mut datagram, Some(&mut control), flags)?;
-        let refused = word.cmsgs()?.any(|message| {
+        let socket = self.registration.socket().as_raw_fd();
+        let entry = recvmsg::<SockaddrStorage>(socket, &mut datagram, Some(&mut control), flags)?;
+        let refused = entry.cmsgs()?.any(|message| {
             matches!(
                 message,
                 ControlMessageOwned::Ipv4RecvErr(error, _)
@@ -240,24 +243,24 @@ impl Datagrams {
                     if is_refusal(&error)
             )
         });
-        let to = word.address.as_ref().and_then(socket_addr);
-        Ok(to.filter(|_| refused).map(plain))
+        let to = entry.address.as_ref().and_then(socket_addr);
+        Ok(to.filter(|_| refused).map(canonical))
     }
 
     /// Whether the error queue may have entries. Returns true once for each epoll event.
-    pub(crate) fn take_trouble(&self) -> bool {
-        self.post.take_trouble()
+    pub(crate) fn take_error_flag(&self) -> bool {
+        self.registration.take_error_flag()
     }
 
     /// Ready if there may be a datagram or an entry in the error queue. Otherwise the task is woken
     /// when there is, or at the deadline.
     pub(crate) fn poll_readable(&self, context: &Context<'_>) -> Poll<()> {
-        self.post.poll(context)
+        self.registration.poll(context)
     }
 
     /// Sets the time at which the polling task is woken.
     pub(crate) fn set_deadline(&self, deadline: Option<Instant>) {
-        self.post.set_deadline(deadline);
+        self.registration.set_deadline(deadline);
     }
 }
 
@@ -267,8 +270,8 @@ const CONTROL_BYTES: usize = 128;
 
 /// Whether this may be the ICMP error of an earlier datagram (see `icmp_err_convert` in Linux), or
 /// a failed neighbour lookup.
-fn is_of_another(error: &io::Error) -> bool {
-    let told = [
+fn is_deferred_error(error: &io::Error) -> bool {
+    let icmp_errors = [
         libc::ECONNREFUSED,
         libc::EHOSTUNREACH,
         libc::ENETUNREACH,
@@ -282,7 +285,7 @@ fn is_of_another(error: &io::Error) -> bool {
     ];
     error
         .raw_os_error()
-        .is_some_and(|code| told.contains(&code))
+        .is_some_and(|code| icmp_errors.contains(&code))
 }
 
 fn is_refusal(error: &libc::sock_extended_err) -> bool {
@@ -319,7 +322,7 @@ fn open_udp(addr: SocketAddr) -> io::Result<UdpSocket> {
     }
     socket.set_nonblocking(true)?;
     socket.bind(&addr.into())?;
-    Ok(closed_first(socket).into())
+    Ok(move_to_high_fd(socket).into())
 }
 
 fn open_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
@@ -333,7 +336,7 @@ fn open_tcp(addr: SocketAddr) -> io::Result<TcpListener> {
     let _ = setsockopt(&socket, sockopt::TcpMaxSeg, &SEGMENT_BYTES);
     socket.bind(&addr.into())?;
     socket.listen(BACKLOG)?;
-    Ok(closed_first(socket).into())
+    Ok(move_to_high_fd(socket).into())
 }
 
 /// Waits for the next connection, and returns it with the peer's address.
@@ -346,7 +349,7 @@ pub(crate) async fn accept(listener: &Listener) -> io::Result<(Connection, Socke
     };
     let accepting = listener.read_with(|listener| ProcessLocal::open(|| take(listener)));
     let stream = Async::new(accepting.await?)?;
-    Ok((stream, plain(from)))
+    Ok((stream, canonical(from)))
 }
 
 /// Connects to another member.
@@ -364,7 +367,7 @@ pub(crate) async fn connect(to: SocketAddr) -> io::Result<Connection> {
 }
 
 /// Moves the socket to a descriptor from [`FIRST_CLOSED`] up, if the limit allows.
-fn closed_first(socket: Socket) -> Socket {
+fn move_to_high_fd(socket: Socket) -> Socket {
     let moved = rustix::io::fcntl_dupfd_cloexec(&socket, FIRST_CLOSED);
     moved.map_or(socket, Socket::from)
 }
@@ -381,7 +384,7 @@ fn is_dual(ip: IpAddr) -> bool {
     ip == IpAddr::V6(Ipv6Addr::UNSPECIFIED)
 }
 
-fn fault(addr: SocketAddr, protocol: &'static str, error: io::Error) -> SocketsError {
+fn bind_error(addr: SocketAddr, protocol: &'static str, error: io::Error) -> SocketsError {
     if error.kind() == io::ErrorKind::AddrInUse {
         return SocketsError::InUse { addr, protocol };
     }
@@ -396,7 +399,7 @@ fn fault(addr: SocketAddr, protocol: &'static str, error: io::Error) -> SocketsE
 }
 
 /// Converts an IPv4-mapped IPv6 address to IPv4.
-pub(crate) fn plain(addr: SocketAddr) -> SocketAddr {
+pub(crate) fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr.ip().to_canonical() {
         IpAddr::V4(ip) => SocketAddr::from((ip, addr.port())),
         IpAddr::V6(_) => addr,
@@ -422,7 +425,7 @@ pub(crate) fn own_addresses() -> Vec<IpAddr> {
 }
 
 /// Whether a socket that is bound to `bound` can send to IPv4 addresses, and to IPv6 addresses.
-pub(crate) fn ways(bound: IpAddr) -> (bool, bool) {
+pub(crate) fn routable_families(bound: IpAddr) -> (bool, bool) {
     let own = own_addresses();
     let is_local = |addr: &IpAddr| match addr {
         IpAddr::V4(addr) => addr.is_loopback(),

@@ -150,8 +150,8 @@ impl Streams {
             let end = match connect(to).await {
                 Ok((stream, own)) => {
                     is_connected.set(true);
-                    shared.tell(id, StreamInput::Connected(own, to)).await;
-                    return carry(id, stream, outgoing, waiting, shared).await;
+                    shared.report(id, StreamInput::Connected(own, to)).await;
+                    return transfer(id, stream, outgoing, waiting, shared).await;
                 }
                 Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
                     StreamEnd::Refused
@@ -161,7 +161,7 @@ impl Streams {
                     StreamEnd::Failed
                 }
             };
-            shared.tell(id, StreamInput::Closed(end)).await;
+            shared.report(id, StreamInput::Closed(end)).await;
         });
     }
 
@@ -169,7 +169,7 @@ impl Streams {
     pub(super) fn adopt(&mut self, id: StreamId, stream: Connection, from: SocketAddr) {
         let shared = self.shared.clone();
         self.start(id, Some(from), async move |outgoing, waiting, _| {
-            carry(id, stream, outgoing, waiting, shared).await;
+            transfer(id, stream, outgoing, waiting, shared).await;
         });
     }
 
@@ -178,12 +178,16 @@ impl Streams {
         let Some(open) = self.open.get(&id) else {
             return;
         };
-        let of_this = open.waiting.bytes.get() + bytes.len();
-        if of_this > STREAM_BYTES || self.waiting.get() + bytes.len() > ALL_BYTES {
-            tracing::debug!(stream = id.0, waiting = of_this, "stream-cut-off");
+        let queued = open.waiting.bytes.get() + bytes.len();
+        if queued > STREAM_BYTES || self.waiting.get() + bytes.len() > ALL_BYTES {
+            tracing::debug!(stream = id.0, waiting = queued, "stream-cut-off");
             self.open.remove(&id);
             let shared = self.shared.clone();
-            let end = async move { shared.tell(id, StreamInput::Closed(StreamEnd::Reset)).await };
+            let end = async move {
+                shared
+                    .report(id, StreamInput::Closed(StreamEnd::Reset))
+                    .await
+            };
             return self.executor.spawn(end).detach();
         }
         open.waiting.add(bytes.len());
@@ -259,7 +263,7 @@ impl Streams {
 }
 
 impl Shared {
-    async fn tell(&self, id: StreamId, input: StreamInput) {
+    async fn report(&self, id: StreamId, input: StreamInput) {
         // This fails only when the agent is stopping.
         let _ = self.inputs.send(Input::Stream(id, input)).await;
     }
@@ -278,7 +282,7 @@ async fn connect(to: SocketAddr) -> io::Result<(Connection, SocketAddr)> {
 }
 
 /// Transfers data in both directions until either side closes the stream.
-async fn carry(
+async fn transfer(
     id: StreamId,
     stream: Connection,
     outgoing: Receiver<Vec<u8>>,
@@ -287,10 +291,10 @@ async fn carry(
 ) {
     // Frames are small and latency-sensitive.
     let _ = stream.get_ref().set_nodelay(true);
-    let _ = end_when_silent(&SockRef::from(stream.get_ref()));
+    let _ = set_timeouts(&SockRef::from(stream.get_ref()));
     let reading = async {
         let end = read_all(id, &stream, &shared).await;
-        shared.tell(id, StreamInput::Closed(end)).await;
+        shared.report(id, StreamInput::Closed(end)).await;
         // Keep sending the queued data until the loop closes the channel.
         std::future::pending().await
     };
@@ -302,13 +306,17 @@ async fn carry(
             let _ = stream.get_ref().shutdown(Shutdown::Write);
             discard(&stream, &shared).await;
         }
-        Err(_) => shared.tell(id, StreamInput::Closed(StreamEnd::Reset)).await,
+        Err(_) => {
+            shared
+                .report(id, StreamInput::Closed(StreamEnd::Reset))
+                .await
+        }
     }
 }
 
 /// Sets timeouts, so that a link eventually closes if its host vanished or rebooted without a
 /// reset.
-fn end_when_silent(socket: &SockRef<'_>) -> io::Result<()> {
+fn set_timeouts(socket: &SockRef<'_>) -> io::Result<()> {
     // By default the kernel sends nine probes 75 s apart. It retransmits unacknowledged data for
     // about 15 minutes, and sends no probes meanwhile (tcp(7)).
     let keepalive = TcpKeepalive::new()
@@ -326,11 +334,11 @@ async fn read_all(id: StreamId, stream: &Connection, shared: &Shared) -> StreamE
         let bytes = match read_some(stream, shared) {
             Ok(bytes) if bytes.is_empty() => return StreamEnd::Closed,
             Ok(bytes) => bytes,
-            Err(error) if is_passing(&error) => continue,
+            Err(error) if is_transient(&error) => continue,
             Err(_) => return StreamEnd::Reset,
         };
         shared
-            .tell(
+            .report(
                 id,
                 StreamInput::Data(Chunk {
                     bytes,
@@ -364,7 +372,7 @@ async fn write_all(
                     rest = &rest[count..];
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                Err(error) if is_passing(&error) => stream.writable().await?,
+                Err(error) if is_transient(&error) => stream.writable().await?,
                 Err(error) => return Err(error),
             }
         }
@@ -379,7 +387,7 @@ async fn discard(stream: &Connection, shared: &Shared) {
         match count {
             Ok(0) => return,
             Ok(_) => {}
-            Err(error) if is_passing(&error) => {}
+            Err(error) if is_transient(&error) => {}
             Err(_) => return,
         }
     }
@@ -389,7 +397,7 @@ fn socket(stream: &Connection) -> &TcpStream {
     stream.get_ref()
 }
 
-fn is_passing(error: &io::Error) -> bool {
+fn is_transient(error: &io::Error) -> bool {
     matches!(
         error.kind(),
         io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted

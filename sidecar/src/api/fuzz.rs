@@ -157,8 +157,8 @@ impl Member {
             let event = shapes::event(&event, self.handle.clock());
             self.handle.log().borrow_mut().publish(event);
         }
-        self.handle.desk().tell_all(&self.handle);
-        self.handle.look_around();
+        self.handle.clients().deliver_all(&self.handle);
+        self.handle.wake_if_changed();
     }
 
     /// Has the connection served until nothing more comes of it, then the other end is gone.
@@ -190,16 +190,16 @@ impl Member {
             asked.changed |= !reads.contains(&command);
             if let Command::Calls(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.handle.desk();
-                desk.apply(command, &answer, &self.handle, now);
+                let mut clients = self.handle.clients();
+                clients.apply(command, &answer, &self.handle, now);
             } else if let Command::Ledgers(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.handle.desk();
-                desk.look_up(command, answer, &self.handle, now);
+                let mut clients = self.handle.clients();
+                clients.apply_ledger(command, answer, &self.handle, now);
             } else if let Command::Locks(command) = command {
                 let now = self.handle.clock().now();
-                let mut desk = self.handle.desk();
-                desk.lock(command, answer, &self.handle, now);
+                let mut clients = self.handle.clients();
+                clients.lock(command, answer, &self.handle, now);
             } else {
                 let _ = answer.try_send(self.apply(command));
             }
@@ -207,7 +207,7 @@ impl Member {
         }
         while let Ok(lost) = self.handle.lost().try_recv() {
             let now = self.handle.clock().now();
-            self.handle.desk().forget(&lost, &self.handle, now);
+            self.handle.clients().forget(&lost, &self.handle, now);
             lost.apply(&self.handle, now);
             self.drain();
         }

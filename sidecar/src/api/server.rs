@@ -27,7 +27,7 @@ use super::slots::{Slot, Slots, Usage};
 use super::socket::Listener;
 use super::stream::Answer;
 use super::timer::SmolTimer;
-use crate::agent::AcceptWatch;
+use crate::agent::AcceptErrorLog;
 
 /// How much the server takes on. Each bound has a test.
 #[derive(Clone, Copy, Debug)]
@@ -199,7 +199,7 @@ impl Server {
     /// Accepts for ever.
     async fn accept<'a, D: Door>(&self, executor: &LocalExecutor<'a>, door: &D) {
         let slots = self.bounds.slots();
-        let mut watch = AcceptWatch::default();
+        let mut watch = AcceptErrorLog::default();
         loop {
             let slot = slots.reserve().await;
             let stream = match door.accept().await {

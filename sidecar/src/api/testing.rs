@@ -262,18 +262,18 @@ impl World {
             }
             if let Command::Calls(command) = request.command {
                 let now = self.handle.clock().now();
-                let mut desk = self.handle.desk();
-                desk.apply(command, &request.answer, &self.handle, now);
-                drop(desk);
+                let mut clients = self.handle.clients();
+                clients.apply(command, &request.answer, &self.handle, now);
+                drop(clients);
                 self.drain(0);
                 self.settle();
                 continue;
             }
             if let Command::Locks(command) = request.command {
                 let now = self.handle.clock().now();
-                let mut desk = self.handle.desk();
-                desk.lock(command, request.answer, &self.handle, now);
-                drop(desk);
+                let mut clients = self.handle.clients();
+                clients.lock(command, request.answer, &self.handle, now);
+                drop(clients);
                 self.drain(0);
                 self.settle();
                 continue;
@@ -291,7 +291,7 @@ impl World {
         let lost = self.handle.lost();
         while let Ok(lost) = lost.recv().await {
             let now = self.handle.clock().now();
-            self.handle.desk().forget(&lost, &self.handle, now);
+            self.handle.clients().forget(&lost, &self.handle, now);
             lost.apply(&self.handle, self.handle.clock().now());
             self.drain(0);
             self.settle();
@@ -415,8 +415,8 @@ impl World {
         match number.checked_sub(1) {
             None => {
                 self.handle.change(drain);
-                self.handle.desk().tell_all(&self.handle);
-                self.handle.look_around();
+                self.handle.clients().deliver_all(&self.handle);
+                self.handle.wake_if_changed();
             }
             Some(peer) => drain(&mut peers[peer]),
         }

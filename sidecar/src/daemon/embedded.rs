@@ -8,7 +8,7 @@ use smol::LocalExecutor;
 use smol::channel::{Receiver, Sender, bounded};
 
 use super::{DaemonError, run_member};
-use crate::agent::{AgentError, Rest, Signal, system};
+use crate::agent::{AgentError, Reactor, Signal, system};
 use crate::api;
 use crate::settings::Settings;
 
@@ -60,12 +60,12 @@ pub fn run_embedded(
     serving: impl FnOnce(PathBuf),
 ) -> Result<(), DaemonError> {
     let executor = Rc::new(LocalExecutor::new());
-    let rest = Rest::new().map_err(system("wait for datagrams"))?;
+    let reactor = Reactor::new().map_err(system("wait for datagrams"))?;
     let signals = orders.arriving.clone();
     let member = run_member(
         settings,
         Rc::clone(&executor),
-        &rest,
+        &reactor,
         signals,
         None,
         serving,
@@ -78,5 +78,5 @@ pub fn run_embedded(
             code: 137,
         }))
     };
-    rest.block_on(api::in_turns(&executor, smol::future::or(ended, member)))
+    reactor.block_on(api::in_turns(&executor, smol::future::or(ended, member)))
 }

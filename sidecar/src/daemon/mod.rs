@@ -16,8 +16,8 @@ use smol::channel::{Receiver, bounded};
 pub use embedded::{Orders, run_embedded};
 
 use crate::agent::{
-    self, AgentError, End, EventLog, Handle, Held, Rest, Running, Signal, Sockets, Store, hold,
-    notify, process, report, system,
+    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Reactor, Signal, Sockets, Store,
+    notify, process, report, required_app, system,
 };
 use crate::api::{self, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
@@ -56,31 +56,31 @@ impl DaemonError {
 /// Runs an agent until it has left or fails. This blocks, and must be called only once per process.
 pub fn run(settings: Settings) -> Result<(), DaemonError> {
     if let Some(parent) = settings.parent {
-        process::end_with(parent).map_err(system("set the parent-death signal"))?;
+        process::exit_with_parent(parent).map_err(system("set the parent-death signal"))?;
     }
     let log = Log::start(settings.log_level, settings.log_format).map_err(AgentError::from)?;
     process::raise_descriptor_limit();
     let executor = Rc::new(LocalExecutor::new());
-    let rest = Rest::new().map_err(system("wait for datagrams"))?;
+    let reactor = Reactor::new().map_err(system("wait for datagrams"))?;
     let member = async {
         let signals = process::signals(&executor).map_err(system("install signal handlers"))?;
         let (log, executor) = (Some(log.clone()), Rc::clone(&executor));
-        run_member(settings, executor, &rest, signals, log, drop).await
+        run_member(settings, executor, &reactor, signals, log, drop).await
     };
-    let result = rest.block_on(api::in_turns(&executor, member));
+    let result = reactor.block_on(api::in_turns(&executor, member));
     log.flush();
     result
 }
 
 /// Runs a member, and starts a new instance whenever its name becomes free again.
 ///
-/// The caller drives `executor` and `rest` on this thread. `serving` is called with the path of the
-/// local socket once it accepts connections. `log` is set if the agent owns the process, in which
-/// case it also notifies systemd.
+/// The caller drives `executor` and `reactor` on this thread. `serving` is called with the path of
+/// the local socket once it accepts connections. `log` is set if the agent owns the process, in
+/// which case it also notifies systemd.
 async fn run_member(
     mut settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
-    rest: &Rest,
+    reactor: &Reactor,
     signals: Receiver<Signal>,
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
@@ -96,7 +96,7 @@ async fn run_member(
         let member = run_instance(
             settings.clone(),
             executor,
-            rest,
+            reactor,
             signals,
             log,
             serving,
@@ -131,19 +131,20 @@ enum NameClaim {
 async fn run_instance(
     settings: Settings,
     executor: Rc<LocalExecutor<'static>>,
-    rest: &Rest,
+    reactor: &Reactor,
     signals: Receiver<Signal>,
     log: Option<Log>,
     serving: impl FnOnce(PathBuf),
     claim: NameClaim,
 ) -> Result<End, DaemonError> {
     let clock = Clock::start();
-    let sockets = Sockets::open(settings.bind, rest).map_err(AgentError::from)?;
-    let begun = async {
+    let sockets = Sockets::open(settings.bind, reactor).map_err(AgentError::from)?;
+    let step = async {
         let identity = agent::identify(&settings, sockets.addr).await?;
-        Ok((identity, agent::read_keys_of(&settings, &clock).await?))
+        Ok((identity, agent::load_keys(&settings, &clock).await?))
     };
-    let Some(((identity, (keeper, ring)), missed)) = unless_stopped(begun, &signals).await? else {
+    let Some(((identity, (key_manager, ring)), missed)) = unless_stopped(step, &signals).await?
+    else {
         tracing::info!("ended-before-start");
         return Ok(End::Left);
     };
@@ -158,23 +159,24 @@ async fn run_instance(
     // A standalone agent on a network gets a default data directory. On loopback or when embedded,
     // it has one only if that is configured.
     let has_default_data_dir = log.is_some() && !sockets.addr.ip().is_loopback();
-    let usual = has_default_data_dir.then(|| settings::usual_data_directories(&settings.name));
+    let default_dirs =
+        has_default_data_dir.then(|| settings::usual_data_directories(&settings.name));
     let (memory, store) = {
         let _slow =
-            report::tell_if_slow("the data directory is not responding; its disk may be hung");
-        agent::remember(&settings, usual.flatten()).map_err(AgentError::from)?
+            report::warn_if_slow("the data directory is not responding; its disk may be hung");
+        agent::open_storage(&settings, default_dirs.flatten()).map_err(AgentError::from)?
     };
     for doubt in settings.doubts() {
         tracing::warn!(doubt, "doubtful-settings");
     }
     let listener = api::bind(&socket, &settings.access)?;
     let http = open_http(&settings)?;
-    let seed = agent::draw_seed().map_err(system("generate random numbers"))?;
+    let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     let origin = identity.instance.0;
     let node = Node::new(settings.swim.clone(), identity, memory, seed, clock.now());
     let mut node = node.map_err(AgentError::from)?;
     node.set_keys(ring, settings.plaintext.unwrap_or_default(), clock.now());
-    let (ipv4, ipv6) = sockets.kinds();
+    let (ipv4, ipv6) = sockets.address_families();
     node.set_socket(ipv4, ipv6);
     if claim == NameClaim::Held {
         node.insist();
@@ -187,7 +189,7 @@ async fn run_instance(
 
     let events = EventLog::new(origin, settings.event_buffer);
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
-    handle.show_places(agent::places(&settings, store.as_ref().map(Store::dir)));
+    handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
     let (stop, stopped) = bounded::<()>(1);
     let until_stopped = async move {
         // Nothing is sent on this channel: closing it is the signal.
@@ -209,18 +211,26 @@ async fn run_instance(
     if let Some(app) = &settings.require {
         let addr = sockets.addr;
         drop(sockets);
-        match hold::until_attached(app, &handle, &requests, &signals).await {
-            Held::Attached(actions, reload) => (early, missed) = (actions, missed.or(reload)),
-            Held::Ended => {
+        match required_app::until_attached(app, &handle, &requests, &signals).await {
+            AppWait::Attached(actions, reload) => (early, missed) = (actions, missed.or(reload)),
+            AppWait::Ended => {
                 drop(stop);
                 api.await;
                 return Ok(End::Left);
             }
         }
-        sockets = Sockets::open(addr, rest).map_err(AgentError::from)?;
+        sockets = Sockets::open(addr, reactor).map_err(AgentError::from)?;
     }
-    let running = Running::new(
-        settings, handle, executor, sockets, store, requests, signals, log, keeper,
+    let running = EventLoop::new(
+        settings,
+        handle,
+        executor,
+        sockets,
+        store,
+        requests,
+        signals,
+        log,
+        key_manager,
     )?;
     let result = running.run(missed, early).await;
     drop(stop);
@@ -228,11 +238,11 @@ async fn run_instance(
     Ok(result?)
 }
 
-/// Runs the startup step `begun`, and returns its result with any reload signal received meanwhile.
+/// Runs the startup step `step`, and returns its result with any reload signal received meanwhile.
 /// Returns `None` if a signal stopped the agent first. It has not joined yet, so it sends no leave
 /// message.
 async fn unless_stopped<T>(
-    begun: impl Future<Output = Result<T, AgentError>>,
+    step: impl Future<Output = Result<T, AgentError>>,
     signals: &Receiver<Signal>,
 ) -> Result<Option<(T, Option<Signal>)>, AgentError> {
     let missed = Cell::new(None);
@@ -246,9 +256,9 @@ async fn unless_stopped<T>(
             }
         }
     };
-    let begun = async { begun.await.map(Some) };
-    let begun = smol::future::or(ended, begun).await?;
-    Ok(begun.map(|begun| (begun, missed.take())))
+    let step = async { step.await.map(Some) };
+    let step = smol::future::or(ended, step).await?;
+    Ok(step.map(|step| (step, missed.take())))
 }
 
 fn open_http(settings: &Settings) -> Result<Option<HttpListener>, HttpError> {

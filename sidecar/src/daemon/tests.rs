@@ -21,7 +21,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// Agents on one executor, with their sockets in a temporary directory.
 struct Agents {
     executor: Rc<LocalExecutor<'static>>,
-    rest: Rc<Rest>,
+    reactor: Rc<Reactor>,
     folder: TempDir,
 }
 
@@ -35,13 +35,13 @@ impl Agents {
     fn run(test: impl AsyncFnOnce(&Agents)) {
         let executor = Rc::new(LocalExecutor::new());
         let folder = TempDir::new().expect("a temporary directory");
-        let rest = Rc::new(Rest::new().expect("descriptors are available"));
+        let reactor = Rc::new(Reactor::new().expect("descriptors are available"));
         let agents = Agents {
             executor: Rc::clone(&executor),
-            rest: Rc::clone(&rest),
+            reactor: Rc::clone(&reactor),
             folder,
         };
-        rest.block_on(executor.run(test(&agents)));
+        reactor.block_on(executor.run(test(&agents)));
     }
 
     fn start(&self, socket: &str, arguments: &[&str]) -> Agent {
@@ -57,8 +57,9 @@ impl Agents {
         let flags = Flags::from_arg_matches(&matches).expect("valid flags");
         let settings = Settings::load_with(flags, |_| None).expect("valid settings");
         let (signals, receiver) = bounded(8);
-        let (executor, rest) = (Rc::clone(&self.executor), Rc::clone(&self.rest));
-        let task = async move { run_member(settings, executor, &rest, receiver, None, drop).await };
+        let (executor, reactor) = (Rc::clone(&self.executor), Rc::clone(&self.reactor));
+        let task =
+            async move { run_member(settings, executor, &reactor, receiver, None, drop).await };
         Agent {
             socket,
             signals,

@@ -48,7 +48,7 @@ fn a_frame_is_one_message_with_one_line_of_data() {
 }
 
 #[test]
-fn where_a_stream_may_go_on() {
+fn a_stream_resumes_only_from_a_cursor_in_the_buffer() {
     let log = log(10, 25);
     let resume = |origin, seq| log.resume(Cursor { origin, seq });
     assert_eq!(resume(ORIGIN, 25), Ok(25));
@@ -60,7 +60,7 @@ fn where_a_stream_may_go_on() {
 }
 
 #[test]
-fn a_chunk_ends_at_its_limit_and_the_next_goes_on() {
+fn a_chunk_stops_at_its_limit_and_the_next_continues() {
     let log = log(10, 10);
     let (all, seen) = text_after(&log, 0, &Types::all(), usize::MAX).expect("kept");
     assert_eq!(seen, 10);
@@ -76,7 +76,7 @@ fn a_chunk_ends_at_its_limit_and_the_next_goes_on() {
 }
 
 #[test]
-fn types_let_through_what_they_name_and_resets() {
+fn a_filter_matches_its_types_and_reset() {
     let types = Types::parse("member-left, member-suspect").expect("known");
     assert!(types.wants("member-left") && types.wants("member-suspect") && types.wants(RESET));
     assert!(!types.wants("member-updated"));
@@ -118,7 +118,7 @@ fn the_log_is_bounded_in_events_and_bytes() {
 }
 
 #[test]
-fn with_the_usual_settings_a_full_history_is_small() {
+fn a_full_history_is_small_with_default_settings() {
     let mut event = World::new(1).some_event();
     for number in 0..18 {
         let key = format!("app.kubernetes.io/label-{number}");

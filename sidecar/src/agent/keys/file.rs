@@ -19,7 +19,7 @@ use crate::clock::Clock;
 pub(super) const FILE_BYTES: usize = 16 * 1024;
 
 /// The prefix of the temporary files that replace a key file.
-const UNFINISHED: &str = ".muster-keys-";
+const TEMP_PREFIX: &str = ".muster-keys-";
 
 /// Reads and parses a key file. Blocks if its disk hangs.
 pub(crate) fn read(path: &Path, clock: &Clock) -> Result<Keyring, KeyFileError> {
@@ -40,7 +40,7 @@ pub(super) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
     check_kind(path, &meta)?;
     let mode = meta.mode() & 0o777;
     // Group read access is allowed, because that is how secrets are mounted into containers.
-    if mode & OF_OTHERS != 0 {
+    if mode & FORBIDDEN_BITS != 0 {
         return Err(KeyFileError::Open {
             path: path.into(),
             mode,
@@ -48,8 +48,8 @@ pub(super) fn contents(path: &Path) -> Result<Zeroizing<String>, KeyFileError> {
     }
     // Allocate once: a reallocation would leave key material in freed memory.
     let mut text = Zeroizing::new(String::with_capacity(FILE_BYTES + 2));
-    let most = FILE_BYTES as u64 + 1;
-    file.take(most)
+    let limit = FILE_BYTES as u64 + 1;
+    file.take(limit)
         .read_to_string(&mut text)
         .map_err(unreadable)?;
     if text.len() > FILE_BYTES {
@@ -67,7 +67,7 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// The forbidden mode bits: write access for the group, and any access for others.
-const OF_OTHERS: u32 = 0o027;
+const FORBIDDEN_BITS: u32 = 0o027;
 
 fn check_kind(path: &Path, meta: &Metadata) -> Result<(), KeyFileError> {
     if meta.is_file() {
@@ -93,7 +93,7 @@ fn kind(kind: FileType) -> &'static str {
 }
 
 /// The file's path with symbolic links resolved, and its directory.
-pub(crate) fn place(path: &Path) -> (PathBuf, PathBuf) {
+pub(crate) fn resolve(path: &Path) -> (PathBuf, PathBuf) {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.into());
     let folder = path
         .parent()
@@ -104,10 +104,10 @@ pub(crate) fn place(path: &Path) -> (PathBuf, PathBuf) {
 
 /// Replaces a key file atomically. Blocks.
 pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
-    let (path, folder) = place(path);
-    let mut file = unfinished(&folder)?;
+    let (path, folder) = resolve(path);
+    let mut file = create_temp_file(&folder)?;
     if let Ok(before) = fs::metadata(&path) {
-        belong_as(file.as_file(), &before)?;
+        copy_ownership(file.as_file(), &before)?;
     }
     file.write_all(text.as_bytes())?;
     file.as_file().sync_all()?;
@@ -119,10 +119,10 @@ pub(super) fn replace(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Creates a temporary file and locks it. An unlocked one is therefore known to be stale.
-fn unfinished(folder: &Path) -> io::Result<NamedTempFile> {
+fn create_temp_file(folder: &Path) -> io::Result<NamedTempFile> {
     loop {
         let file = tempfile::Builder::new()
-            .prefix(UNFINISHED)
+            .prefix(TEMP_PREFIX)
             .permissions(fs::Permissions::from_mode(0o600))
             .tempfile_in(folder)?;
         // Another agent's cleanup may have found the file before it was locked. On a file system
@@ -135,8 +135,8 @@ fn unfinished(folder: &Path) -> io::Result<NamedTempFile> {
 }
 
 /// Copies the old file's owner, group and mode, as far as this process is permitted to.
-fn belong_as(file: &File, before: &Metadata) -> io::Result<()> {
-    let mut mode = before.mode() & 0o777 & !OF_OTHERS;
+fn copy_ownership(file: &File, before: &Metadata) -> io::Result<()> {
+    let mut mode = before.mode() & 0o777 & !FORBIDDEN_BITS;
     if fchown(file, Some(before.uid()), Some(before.gid())).is_err()
         && fchown(file, None, Some(before.gid())).is_err()
         && file.metadata()?.gid() != before.gid()
@@ -151,15 +151,15 @@ fn belong_as(file: &File, before: &Metadata) -> io::Result<()> {
 }
 
 /// Removes the temporary files of processes that died while writing.
-pub(super) fn clear_up(path: &Path) {
-    let (_, folder) = place(path);
+pub(super) fn remove_stale_files(path: &Path) {
+    let (_, folder) = resolve(path);
     let Ok(entries) = fs::read_dir(folder) else {
         return;
     };
     for entry in entries.flatten() {
         let is_file = |meta: Metadata| meta.is_file() && meta.uid() == geteuid().as_raw();
-        let is_named_so = entry.file_name().to_string_lossy().starts_with(UNFINISHED);
-        if is_named_so && entry.metadata().is_ok_and(is_file) {
+        let has_prefix = entry.file_name().to_string_lossy().starts_with(TEMP_PREFIX);
+        if has_prefix && entry.metadata().is_ok_and(is_file) {
             // Best effort.
             let _ = remove_unlocked(&entry.path());
         }

@@ -13,7 +13,7 @@ fn ring() -> Keyring {
 }
 
 #[test]
-fn a_ring_is_read_back_as_it_was_written() {
+fn a_keyring_survives_a_round_trip() {
     let folder = tempfile::tempdir().expect("a folder");
     let (path, clock) = (folder.path().join("keys"), Clock::start());
     replace(&path, &render(&ring(), &clock)).expect("it is written");
@@ -34,7 +34,7 @@ fn a_ring_is_read_back_as_it_was_written() {
 }
 
 #[test]
-fn a_key_file_from_another_system_is_read() {
+fn a_byte_order_mark_and_crlf_are_accepted() {
     let folder = tempfile::tempdir().expect("a folder");
     let (path, clock) = (folder.path().join("keys"), Clock::start());
     let key = Key::new([1; 32]);
@@ -45,10 +45,10 @@ fn a_key_file_from_another_system_is_read() {
 }
 
 #[test]
-fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
+fn an_invalid_key_file_is_rejected_without_quoting_it() {
     let folder = tempfile::tempdir().expect("a folder");
     let (path, clock) = (folder.path().join("keys"), Clock::start());
-    let said = |text: &str, mode| {
+    let message = |text: &str, mode| {
         fs::write(&path, text).expect("it is written");
         fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect("it is ours");
         let error = read(&path, &clock).expect_err("it is refused");
@@ -57,9 +57,9 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
             .replace(&path.display().to_string(), "FILE")
     };
     let good = Key::new([1; 32]).reveal().to_string();
-    assert!(said(&good, 0o644).starts_with("the key file FILE is world-readable"));
-    assert!(said("", 0o600).starts_with("FILE:0: a keyring must have at least one key"));
-    let wrong = said("# ours\nsecret-but-wrong\n", 0o600);
+    assert!(message(&good, 0o644).starts_with("the key file FILE is world-readable"));
+    assert!(message("", 0o600).starts_with("FILE:0: a keyring must have at least one key"));
+    let wrong = message("# ours\nsecret-but-wrong\n", 0o600);
     assert!(
         wrong.starts_with("FILE:2: a key must be 32 bytes in base64"),
         "{wrong}"
@@ -72,28 +72,28 @@ fn what_is_no_key_file_is_refused_without_telling_what_stands_there() {
         "until=99999999999999999999",
         "until=1 new",
     ] {
-        let said = said(&format!("{good} {more}"), 0o600);
+        let message = message(&format!("{good} {more}"), 0o600);
         assert!(
-            said.contains("FILE:1: a key may be followed"),
-            "{more}: {said}"
+            message.contains("FILE:1: a key may be followed"),
+            "{more}: {message}"
         );
     }
     for number in ["x", "-1", "99999999999999999999", "", "7 8"] {
-        let said = said(&format!("# generation {number}\n{good}"), 0o600);
+        let message = message(&format!("# generation {number}\n{good}"), 0o600);
         let expected = "FILE:1: `# generation` must appear only once, followed by a whole number";
-        assert!(said.starts_with(expected), "{number}: {said}");
+        assert!(message.starts_with(expected), "{number}: {message}");
     }
     // Variations of the line are recognized, and it may appear only once.
     for line in ["#generation x", "# Generation: y", "# GENERATION = -1"] {
-        let said = said(&format!("{line}\n{good}"), 0o600);
+        let message = message(&format!("{line}\n{good}"), 0o600);
         assert!(
-            said.starts_with("FILE:1: `# generation` must"),
-            "{line}: {said}"
+            message.starts_with("FILE:1: `# generation` must"),
+            "{line}: {message}"
         );
     }
-    let twice = said(&format!("# generation 1\n# generation: 2\n{good}"), 0o600);
+    let twice = message(&format!("# generation 1\n# generation: 2\n{good}"), 0o600);
     assert!(twice.starts_with("FILE:2: `# generation` must"), "{twice}");
-    assert!(said(&format!("{good}\n{good}"), 0o600).contains("is already in the keyring"));
+    assert!(message(&format!("{good}\n{good}"), 0o600).contains("is already in the keyring"));
     fs::remove_file(&path).expect("it was there");
     let missing = read(&path, &clock).expect_err("nothing is there");
     assert!(

@@ -5,8 +5,8 @@ use nix::sys::socket::getsockopt;
 
 use super::*;
 
-fn rest() -> Rest {
-    Rest::new().expect("descriptors are there")
+fn reactor() -> Reactor {
+    Reactor::new().expect("descriptors are there")
 }
 
 fn addr(text: &str) -> SocketAddr {
@@ -14,25 +14,25 @@ fn addr(text: &str) -> SocketAddr {
 }
 
 #[test]
-fn addresses_cross_a_dual_socket_and_come_back() {
+fn addresses_round_trip_through_the_ipv4_mapped_form() {
     for (core, kernel) in [
         ("10.0.0.5:7946", "[::ffff:10.0.0.5]:7946"),
         ("[2001:db8::5]:7946", "[2001:db8::5]:7946"),
         ("[::1]:7946", "[::1]:7946"),
     ] {
         assert_eq!(mapped(addr(core)), addr(kernel));
-        assert_eq!(plain(addr(kernel)), addr(core));
-        assert_eq!(plain(addr(core)), addr(core));
+        assert_eq!(canonical(addr(kernel)), addr(core));
+        assert_eq!(canonical(addr(core)), addr(core));
     }
 }
 
 #[test]
-fn a_free_port_is_the_same_for_both_and_then_taken() {
-    let sockets = Sockets::open(addr("127.0.0.1:0"), &rest()).expect("a free port");
+fn port_zero_binds_udp_and_tcp_to_the_same_port() {
+    let sockets = Sockets::open(addr("127.0.0.1:0"), &reactor()).expect("a free port");
     assert_ne!(sockets.addr.port(), 0);
     let tcp = sockets.listener.get_ref().local_addr().expect("bound");
     assert_eq!(tcp, sockets.addr);
-    let again = Sockets::open(sockets.addr, &rest()).expect_err("in use");
+    let again = Sockets::open(sockets.addr, &reactor()).expect_err("in use");
     let expected = format!(
         "{} (UDP) is in use, possibly by another agent; choose another address or port with --bind",
         sockets.addr
@@ -43,7 +43,7 @@ fn a_free_port_is_the_same_for_both_and_then_taken() {
 #[test]
 fn a_port_whose_tcp_half_is_taken_is_refused() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    let error = Sockets::open(taken.local_addr().expect("bound"), &rest()).expect_err("in use");
+    let error = Sockets::open(taken.local_addr().expect("bound"), &reactor()).expect_err("in use");
     assert!(
         matches!(error, SocketsError::InUse { protocol: TCP, .. }),
         "{error}"
@@ -51,8 +51,8 @@ fn a_port_whose_tcp_half_is_taken_is_refused() {
 }
 
 #[test]
-fn an_address_of_another_host_is_named() {
-    let error = Sockets::open(addr("192.0.2.1:0"), &rest()).expect_err("not ours");
+fn a_non_local_address_is_rejected() {
+    let error = Sockets::open(addr("192.0.2.1:0"), &reactor()).expect_err("not ours");
     assert_eq!(
         error.to_string(),
         "192.0.2.1:0 is not an address of this host; choose a local address with --bind"
@@ -60,21 +60,21 @@ fn an_address_of_another_host_is_named() {
 }
 
 /// Waits for an entry in the error queue, and returns its address.
-fn refusal(rest: &Rest, datagrams: &Datagrams) -> Option<SocketAddr> {
-    rest.block_on(std::future::poll_fn(|context| {
+fn refusal(reactor: &Reactor, datagrams: &Datagrams) -> Option<SocketAddr> {
+    reactor.block_on(std::future::poll_fn(|context| {
         // Clear the readiness flag first, so that the poll waits for a real epoll event.
         let _ = datagrams.receive(&mut Batch::new());
         datagrams.poll_readable(context)
     }));
-    assert!(datagrams.take_trouble(), "the error queue wakes");
+    assert!(datagrams.take_error_flag(), "the error queue wakes");
     datagrams.take_refusal().expect("there is a word")
 }
 
 #[test]
-fn a_port_where_nobody_listens_is_told_and_no_datagram_is_lost_for_it() {
+fn a_closed_port_is_reported_without_losing_the_next_datagram() {
     for ours in ["127.0.0.1:0", "[::1]:0", "[::]:0"] {
-        let rest = rest();
-        let sockets = Sockets::open(addr(ours), &rest).expect("a free port");
+        let reactor = reactor();
+        let sockets = Sockets::open(addr(ours), &reactor).expect("a free port");
         let peer = UdpSocket::bind(match ours {
             "[::1]:0" => "[::1]:0",
             _ => "127.0.0.1:0",
@@ -86,7 +86,7 @@ fn a_port_where_nobody_listens_is_told_and_no_datagram_is_lost_for_it() {
         };
         sockets.datagrams.send(b"ping", gone).expect("sent");
         assert_eq!(
-            refusal(&rest, &sockets.datagrams),
+            refusal(&reactor, &sockets.datagrams),
             Some(gone),
             "from {ours}"
         );
@@ -105,9 +105,9 @@ fn a_port_where_nobody_listens_is_told_and_no_datagram_is_lost_for_it() {
 }
 
 #[test]
-fn a_dual_socket_hears_and_answers_ipv4() {
-    let rest = rest();
-    let Ok(sockets) = Sockets::open(addr("[::]:0"), &rest) else {
+fn a_dual_stack_socket_receives_and_sends_ipv4() {
+    let reactor = reactor();
+    let Ok(sockets) = Sockets::open(addr("[::]:0"), &reactor) else {
         return assert!(
             UdpSocket::bind("[::1]:0").is_err(),
             "IPv6 works, dual sockets must"
@@ -122,7 +122,7 @@ fn a_dual_socket_hears_and_answers_ipv4() {
     let (mut batch, mut taken) = (Batch::new(), 0);
     while taken < count {
         let readable = std::future::poll_fn(|context| sockets.datagrams.poll_readable(context));
-        rest.block_on(readable);
+        reactor.block_on(readable);
         sockets.datagrams.receive(&mut batch).expect("it is there");
         for at in 0..batch.len() {
             let from = peer.local_addr().expect("bound");
@@ -139,7 +139,7 @@ fn a_dual_socket_hears_and_answers_ipv4() {
 
 /// Tunnels often drop packets that fit the host's own MTU.
 #[test]
-fn packets_of_streams_are_no_larger_than_datagrams() {
+fn tcp_segments_are_no_larger_than_datagrams() {
     let listener = open_tcp(addr("127.0.0.1:0")).expect("a free port");
     let to = listener.local_addr().expect("it is bound");
     let connection = TcpStream::connect(to).expect("it listens");

@@ -8,18 +8,18 @@ use super::*;
 const STREAM: StreamId = StreamId(1);
 
 /// Streams on their own executor, and the inputs that they produce.
-struct Room {
+struct Harness {
     executor: Rc<LocalExecutor<'static>>,
     streams: Streams,
     inputs: Receiver<Input>,
 }
 
-impl Room {
-    fn new() -> Room {
+impl Harness {
+    fn new() -> Harness {
         let executor = Rc::new(LocalExecutor::new());
         let (sender, inputs) = bounded(4);
         let streams = Streams::new(Rc::clone(&executor), sender);
-        Room {
+        Harness {
             executor,
             streams,
             inputs,
@@ -29,9 +29,9 @@ impl Room {
     /// The next input about [`STREAM`].
     fn next(&self) -> StreamInput {
         let next = async {
-            let told = self.inputs.recv().await.expect("the streams keep a sender");
-            let Input::Stream(STREAM, input) = told else {
-                panic!("not about it: {told:?}")
+            let received = self.inputs.recv().await.expect("the streams keep a sender");
+            let Input::Stream(STREAM, input) = received else {
+                panic!("not about it: {received:?}")
             };
             input
         };
@@ -53,69 +53,70 @@ impl Room {
 }
 
 #[test]
-fn a_port_where_nobody_listens_refuses() {
-    let mut room = Room::new();
+fn a_closed_port_is_reported_as_refused() {
+    let mut harness = Harness::new();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let addr = listener.local_addr().expect("bound");
     drop(listener);
-    room.streams.connect(STREAM, addr);
+    harness.streams.connect(STREAM, addr);
     assert!(matches!(
-        room.next(),
+        harness.next(),
         StreamInput::Closed(StreamEnd::Refused)
     ));
 }
 
 #[test]
-fn another_failure_is_no_refusal() {
-    let mut room = Room::new();
+fn other_connect_errors_are_not_refusals() {
+    let mut harness = Harness::new();
     // TCP cannot connect to a broadcast address.
-    room.streams
+    harness
+        .streams
         .connect(STREAM, "255.255.255.255:1".parse().expect("an address"));
     assert!(matches!(
-        room.next(),
+        harness.next(),
         StreamInput::Closed(StreamEnd::Failed)
     ));
 }
 
 #[test]
-fn bytes_come_in_order_and_then_the_end() {
-    let mut room = Room::new();
-    let mut peer = room.connected();
+fn data_arrives_in_order_before_the_close() {
+    let mut harness = Harness::new();
+    let mut peer = harness.connected();
     let sent: Vec<u8> = (0..300_000_u32).map(|n| (n % 251) as u8).collect();
     let writer = {
         let sent = sent.clone();
         thread::spawn(move || peer.write_all(&sent).map(drop))
     };
-    let mut came = Vec::new();
+    let mut received = Vec::new();
     loop {
-        match room.next() {
-            StreamInput::Data(chunk) => came.extend_from_slice(&chunk.bytes),
+        match harness.next() {
+            StreamInput::Data(chunk) => received.extend_from_slice(&chunk.bytes),
             StreamInput::Closed(end) => break assert_eq!(end, StreamEnd::Closed),
             StreamInput::Connected(..) => panic!("connected twice"),
         }
     }
-    assert_eq!(came, sent);
+    assert_eq!(received, sent);
     writer.join().expect("no panic").expect("written");
 }
 
 #[test]
-fn a_closed_stream_sends_what_waits_first() {
-    let mut room = Room::new();
-    let mut peer = room.connected();
+fn closing_a_stream_flushes_it() {
+    let mut harness = Harness::new();
+    let mut peer = harness.connected();
     let sent = vec![7; 8 * 1024 * 1024];
-    room.streams.send(STREAM, sent.clone());
-    room.streams.close(STREAM);
-    assert_eq!(room.streams.len(), 0);
+    harness.streams.send(STREAM, sent.clone());
+    harness.streams.close(STREAM);
+    assert_eq!(harness.streams.len(), 0);
     let reader = thread::spawn(move || {
-        let mut came = Vec::new();
-        peer.read_to_end(&mut came).map(|_| came)
+        let mut received = Vec::new();
+        peer.read_to_end(&mut received).map(|_| received)
     });
     let all_sent = async {
         while !reader.is_finished() {
             Timer::after(Duration::from_millis(1)).await;
         }
     };
-    smol::block_on(room.executor.run(all_sent));
+    smol::block_on(harness.executor.run(all_sent));
     assert_eq!(
         reader
             .join()
@@ -124,30 +125,30 @@ fn a_closed_stream_sends_what_waits_first() {
             .len(),
         sent.len()
     );
-    assert_eq!(room.streams.waiting.get(), 0);
+    assert_eq!(harness.streams.waiting.get(), 0);
 }
 
 #[test]
-fn a_peer_that_says_no_more_still_gets_its_answer() {
-    let mut room = Room::new();
-    let mut peer = room.connected();
+fn a_half_closed_peer_still_gets_its_response() {
+    let mut harness = Harness::new();
+    let mut peer = harness.connected();
     peer.shutdown(Shutdown::Write).expect("open");
     assert!(matches!(
-        room.next(),
+        harness.next(),
         StreamInput::Closed(StreamEnd::Closed)
     ));
-    room.streams.send(STREAM, b"answer".to_vec());
-    room.streams.close(STREAM);
+    harness.streams.send(STREAM, b"answer".to_vec());
+    harness.streams.close(STREAM);
     let reader = thread::spawn(move || {
-        let mut came = String::new();
-        peer.read_to_string(&mut came).map(|_| came)
+        let mut received = String::new();
+        peer.read_to_string(&mut received).map(|_| received)
     });
     let answered = async {
         while !reader.is_finished() {
             Timer::after(Duration::from_millis(1)).await;
         }
     };
-    smol::block_on(room.executor.run(answered));
+    smol::block_on(harness.executor.run(answered));
     assert_eq!(
         reader.join().expect("no panic").expect("an orderly end"),
         "answer"
@@ -155,49 +156,56 @@ fn a_peer_that_says_no_more_still_gets_its_answer() {
 }
 
 #[test]
-fn a_peer_that_takes_nothing_loses_its_stream() {
-    let mut room = Room::new();
-    let _silent = room.connected();
+fn a_peer_that_stops_reading_loses_its_stream() {
+    let mut harness = Harness::new();
+    let _silent = harness.connected();
     let chunk = vec![0; 1024 * 1024];
     for _ in 0..=STREAM_BYTES / chunk.len() {
-        room.streams.send(STREAM, chunk.clone());
+        harness.streams.send(STREAM, chunk.clone());
     }
-    assert_eq!(room.streams.len(), 0);
-    assert!(matches!(room.next(), StreamInput::Closed(StreamEnd::Reset)));
-    assert_eq!(room.streams.waiting.get(), 0, "nothing is kept");
+    assert_eq!(harness.streams.len(), 0);
+    assert!(matches!(
+        harness.next(),
+        StreamInput::Closed(StreamEnd::Reset)
+    ));
+    assert_eq!(harness.streams.waiting.get(), 0, "nothing is kept");
 }
 
 #[test]
-fn closing_a_stream_that_is_being_opened_gives_it_up() {
-    let mut room = Room::new();
+fn closing_a_connecting_stream_cancels_it() {
+    let mut harness = Harness::new();
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
-    room.streams
+    harness
+        .streams
         .connect(STREAM, listener.local_addr().expect("bound"));
-    room.streams.close(STREAM);
-    while room.executor.try_tick() {}
-    assert_eq!(room.streams.lingering.get(), 0);
-    assert!(room.inputs.is_empty(), "nothing is told of it");
+    harness.streams.close(STREAM);
+    while harness.executor.try_tick() {}
+    assert_eq!(harness.streams.lingering.get(), 0);
+    assert!(harness.inputs.is_empty(), "nothing is told of it");
 }
 
 #[test]
-fn chunks_that_were_not_applied_hold_the_senders_back() {
-    let mut room = Room::new();
-    let mut peer = room.connected();
+fn unapplied_chunks_cause_backpressure() {
+    let mut harness = Harness::new();
+    let mut peer = harness.connected();
     peer.set_nonblocking(true).expect("open");
     let chunk = vec![0; 1024 * 1024];
     let mut kept = Vec::new();
     while kept.len() < CHUNKS {
         let _ = peer.write(&chunk);
-        let StreamInput::Data(chunk) = room.next() else {
+        let StreamInput::Data(chunk) = harness.next() else {
             panic!("no bytes came")
         };
         kept.push(chunk);
     }
     let _ = peer.write(&chunk);
-    while room.executor.try_tick() {}
-    assert!(room.inputs.is_empty(), "no permit is left");
+    while harness.executor.try_tick() {}
+    assert!(harness.inputs.is_empty(), "no permit is left");
     kept.pop();
-    assert!(matches!(room.next(), StreamInput::Data(_)), "one is back");
+    assert!(
+        matches!(harness.next(), StreamInput::Data(_)),
+        "one is back"
+    );
 }
 
 #[test]
@@ -206,7 +214,7 @@ fn a_dead_link_ends_after_ten_minutes() {
     let addr = listener.local_addr().expect("bound");
     let stream = TcpStream::connect(addr).expect("somebody listens");
     let socket = SockRef::from(&stream);
-    end_when_silent(&socket).expect("the kernel takes it");
+    set_timeouts(&socket).expect("the kernel takes it");
     assert!(socket.keepalive().expect("an option"));
     let time = socket.tcp_keepalive_time().expect("an option");
     let interval = socket.tcp_keepalive_interval().expect("an option");
@@ -224,7 +232,7 @@ fn a_dead_link_ends_after_ten_minutes() {
 fn an_idle_link_is_probed_twice_before_a_load_balancer_drops_it() {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let socket = SockRef::from(&listener);
-    end_when_silent(&socket).expect("the kernel accepts the options");
+    set_timeouts(&socket).expect("the kernel accepts the options");
     let time = socket.tcp_keepalive_time().expect("an option");
     let interval = socket.tcp_keepalive_interval().expect("an option");
     // Kernel timers can fire an eighth late.

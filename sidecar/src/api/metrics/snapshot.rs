@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 use muster_swim::{Agreement, App, LinkState, Node, Stats, Time};
 
 use super::process;
-use crate::agent::StoreFigures;
+use crate::agent::StoreMetrics;
 use crate::api::door::{DoorName, Traffic};
 use crate::api::routes::{Shared, why_not_ready};
 use crate::shapes::{EVENT_TYPES, RESET, STATES};
@@ -40,7 +40,7 @@ pub(super) struct Snapshot {
     pub(super) kept_event_bytes: usize,
     pub(super) subscribers: usize,
     pub(super) doors: Vec<(DoorName, TrafficNow)>,
-    pub(super) store: Option<StoreFigures>,
+    pub(super) store: Option<StoreMetrics>,
     pub(super) start: Duration,
     pub(super) processor_seconds: f64,
     pub(super) resident_bytes: Option<u64>,

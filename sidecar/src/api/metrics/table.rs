@@ -8,7 +8,7 @@ use prometheus_client::registry::Unit;
 
 use super::snapshot::{Snapshot, TrafficNow};
 use super::{Kind, Metric, Read, Samples};
-use crate::agent::StoreFigures;
+use crate::agent::StoreMetrics;
 
 const QUORUMS: [Quorum; 3] = [Quorum::Forming, Quorum::Held, Quorum::Lost];
 
@@ -238,7 +238,7 @@ static TABLE: &[Metric] = &[
     metric!(
         Gauge "muster_store" in Bytes
         "Size of the file in the data directory; only with one",
-        |s| optional(s.store.as_ref().map(StoreFigures::bytes))
+        |s| optional(s.store.as_ref().map(StoreMetrics::bytes))
     ),
     metric!(
         Gauge "process_start_time" in Seconds

@@ -10,7 +10,7 @@ use muster_swim::{Key, KeyId, KeyRefusal, KeyReport};
 
 use super::waiting::switch;
 use super::{Context, Result, json, unknown_parameter};
-use crate::agent::{Command, KeyCommand, Outcome, draw_key};
+use crate::agent::{Command, KeyCommand, Outcome, generate_key};
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
 use crate::settings::key_grace;
@@ -36,7 +36,7 @@ impl Context {
     {
         let secret = self.secret(headers, body).await?;
         let key = match secret.as_str() {
-            "" => draw_key().map_err(|error| {
+            "" => generate_key().map_err(|error| {
                 let detail = format!("no key could be drawn: {error}; try again");
                 Problem::new(Kind::KeysNotKept, detail)
             })?,

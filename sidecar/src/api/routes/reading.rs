@@ -11,7 +11,7 @@ use super::filter::Filter;
 use super::waiting::{self, Freshness};
 use super::{Context, Result, Version, json, unknown_parameter, whole, with_type};
 use crate::agent::events::Types;
-use crate::agent::{Command, Places};
+use crate::agent::{Command, Paths};
 use crate::api::listing::Listing;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::{Answer, EventStream, Pieces};
@@ -41,7 +41,7 @@ impl Context {
             code,
             &self.handle.read(|node| {
                 let waits_for = self.handle.waits_for();
-                status(node, clock, self.started, waits_for, self.handle.places())
+                status(node, clock, self.started, waits_for, self.handle.paths())
             }),
         )
     }
@@ -140,7 +140,7 @@ fn status(
     clock: &Clock,
     started: muster_swim::Time,
     waits_for: Option<String>,
-    places: Places,
+    paths: Paths,
 ) -> shapes::Status {
     let me = node.me();
     let agreement = node.agreement(clock.now());
@@ -179,9 +179,9 @@ fn status(
         lifecycle: lifecycle.as_str().into(),
         waits_for,
         awaits: awaits(node, clock.now()),
-        config: places.config.map(|path| path.display().to_string()),
-        data_dir: places.data_dir.map(|path| path.display().to_string()),
-        key_file: places.key_file.map(|path| path.display().to_string()),
+        config: paths.config.map(|path| path.display().to_string()),
+        data_dir: paths.data_dir.map(|path| path.display().to_string()),
+        key_file: paths.key_file.map(|path| path.display().to_string()),
         pid: std::process::id(),
         uptime_ms: u64::try_from(uptime).unwrap_or(u64::MAX),
         digest: format!("{:016x}", node.digest()),

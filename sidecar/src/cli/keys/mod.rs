@@ -197,7 +197,7 @@ fn parse_grace(text: &str) -> Result<Duration, String> {
 
 fn generate(file: Option<&PathBuf>) -> Result<(), Failure> {
     file.map_or(Ok(()), |path| check_file(path))?;
-    let key = agent::draw_key()
+    let key = agent::generate_key()
         .map_err(|error| Failure::Message(format!("cannot generate a key: {error}")))?;
     let Some(path) = file else {
         return print_line(key.reveal().as_str());

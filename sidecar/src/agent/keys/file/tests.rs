@@ -23,7 +23,7 @@ fn refused(path: &Path) -> String {
 }
 
 #[test]
-fn what_is_no_file_is_told_as_what_it_is_and_nobody_waits_for_it() {
+fn special_files_are_rejected_by_type_without_blocking() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = |name: &str| folder.path().join(name);
     let rights = Mode::RUSR | Mode::WUSR;
@@ -35,10 +35,10 @@ fn what_is_no_file_is_told_as_what_it_is_and_nobody_waits_for_it() {
         (folder.path().into(), "PATH is a directory"),
         ("/dev/zero".into(), "PATH is a device"),
     ] {
-        let said = refused(&path);
+        let message = refused(&path);
         assert!(
-            said.contains(what) && said.contains("use a regular file"),
-            "{said}"
+            message.contains(what) && message.contains("use a regular file"),
+            "{message}"
         );
     }
     let long = path("long");
@@ -48,7 +48,7 @@ fn what_is_no_file_is_told_as_what_it_is_and_nobody_waits_for_it() {
 }
 
 #[test]
-fn a_file_that_becomes_a_pipe_before_it_is_opened_is_not_waited_for() {
+fn opening_a_fifo_does_not_block() {
     let folder = tempfile::tempdir().expect("a folder");
     let path = folder.path().join("pipe");
     mknodat(CWD, &path, Kind::Fifo, Mode::RUSR, 0).expect("a pipe");
@@ -81,11 +81,11 @@ fn a_file_that_is_replaced_keeps_its_mode_and_its_group() {
 }
 
 #[test]
-fn what_was_left_behind_is_removed_and_what_is_being_written_is_not() {
+fn cleanup_removes_only_stale_temporary_files() {
     let folder = tempfile::tempdir().expect("a folder");
     let left = folder.path().join(".muster-keys-left");
     fs::write(&left, "a key").expect("it is ours");
-    let written = unfinished(folder.path()).expect("the folder is ours");
-    clear_up(&folder.path().join("keys"));
+    let written = create_temp_file(folder.path()).expect("the folder is ours");
+    remove_stale_files(&folder.path().join("keys"));
     assert!(!left.exists() && written.path().exists());
 }

@@ -2,14 +2,14 @@
 
 use muster_swim::{Lifecycle, Name, Node, Ticket, Time};
 
-use super::{Command, CommandError, Outcome, Request, Running};
+use super::{Command, CommandError, EventLoop, Outcome, Request};
 use crate::agent::handle::{Answer, reply};
 use crate::agent::report;
 
 /// The limit on pending requests to the coordinator. The core answers each within seconds.
-const QUESTIONS: usize = 256;
+const MAX_PENDING_REQUESTS: usize = 256;
 
-impl Running {
+impl EventLoop {
     pub(super) fn on_request(&mut self, Request { command, answer }: Request, now: Time) {
         let result = match self.handle.read(|node| node.lifecycle()) {
             Lifecycle::Joining | Lifecycle::Member => match command {
@@ -36,17 +36,20 @@ impl Running {
                 Command::Calls(command) => {
                     return self
                         .handle
-                        .desk()
+                        .clients()
                         .apply(command, &answer, &self.handle, now);
                 }
                 Command::Ledgers(command) => {
                     return self
                         .handle
-                        .desk()
-                        .look_up(command, answer, &self.handle, now);
+                        .clients()
+                        .apply_ledger(command, answer, &self.handle, now);
                 }
                 Command::Locks(command) => {
-                    return self.handle.desk().lock(command, answer, &self.handle, now);
+                    return self
+                        .handle
+                        .clients()
+                        .lock(command, answer, &self.handle, now);
                 }
                 Command::SetTag { key, value } => self
                     .handle
@@ -76,7 +79,7 @@ impl Running {
 
     /// Starts a request that the core answers later.
     fn ask(&mut self, answer: Answer, question: impl FnOnce(&mut Node) -> Ticket) {
-        if self.asked.len() >= QUESTIONS {
+        if self.asked.len() >= MAX_PENDING_REQUESTS {
             return reply(&answer, Err(CommandError::Busy));
         }
         let ticket = self.handle.change(question);

@@ -10,8 +10,8 @@
 )]
 
 mod backend;
-mod figures;
 mod image;
+mod metrics;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ mod writer;
 use std::io;
 use std::path::PathBuf;
 
-pub(crate) use figures::StoreFigures;
+pub(crate) use metrics::StoreMetrics;
 pub(crate) use store::Store;
 pub(super) use writer::Writer;
 

@@ -9,9 +9,9 @@ use smol::{LocalExecutor, Task, Timer};
 
 use super::super::handle::{ReloadAnswer, ReloadError};
 use super::super::input::Input;
-use super::super::keys::{self, Errand, Keep, Keeper, KeyFileError, Taken};
-use super::super::places;
-use super::Running;
+use super::super::keys::{self, KeyFileError, KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
+use super::super::paths;
+use super::EventLoop;
 use crate::settings::{Settings, SettingsError};
 
 /// How often the key file is checked for changes.
@@ -20,7 +20,7 @@ const KEY_FILE_POLL: Duration = Duration::from_secs(5);
 /// The state of reloading.
 pub(super) struct Reload {
     /// The revision of the key file that the node's keys came from.
-    reading: u64,
+    revision: u64,
     /// The clients of the reload that is waiting for the key file, if there is one.
     running: Option<Vec<ReloadAnswer>>,
     /// The clients of the reload that was requested meanwhile, if there is one.
@@ -33,13 +33,13 @@ pub(super) struct Reload {
 impl Reload {
     /// No reload is running, and the node has the keys that were last loaded.
     pub(super) fn new(
-        keeper: &Keeper,
+        key_manager: &KeyFileManager,
         executor: &LocalExecutor<'static>,
         requests: Receiver<ReloadAnswer>,
         inputs: Sender<Input>,
     ) -> Reload {
         Reload {
-            reading: keeper.reading(),
+            revision: key_manager.revision(),
             running: None,
             queued: None,
             is_polling: false,
@@ -76,7 +76,7 @@ fn finish(clients: Vec<ReloadAnswer>, outcome: Result<Vec<&'static str>, Vec<Str
     }
 }
 
-impl Running {
+impl EventLoop {
     /// Reads the settings again. The key file is read on another thread, because its disk may hang.
     pub(super) fn reload(&mut self, clients: Vec<ReloadAnswer>) {
         if self.reload.running.is_some() {
@@ -99,19 +99,21 @@ impl Running {
         };
         self.reload.running = Some(clients);
         // Its task lives as long as the loop.
-        let _ = self.keeper.try_send(Errand::Load(Box::new(reloaded)));
+        let _ = self
+            .key_manager
+            .try_send(KeyFileOp::Load(Box::new(reloaded)));
     }
 
     /// Completes a reload, once the key file has been read.
     pub(super) fn on_loaded(
         &mut self,
         settings: Settings,
-        taken: Result<Taken, KeyFileError>,
+        loaded: Result<LoadedKeys, KeyFileError>,
         now: Time,
     ) {
         let clients = self.reload.running.take().unwrap_or_default();
-        let taken = taken.map_err(|error| error.to_string());
-        let outcome = taken.and_then(|taken| self.take(settings, taken, now));
+        let loaded = loaded.map_err(|error| error.to_string());
+        let outcome = loaded.and_then(|loaded| self.apply_settings(settings, loaded, now));
         finish(clients, outcome.map_err(|problem| vec![problem]));
         if let Some(clients) = self.reload.queued.take() {
             self.reload(clients);
@@ -120,10 +122,10 @@ impl Running {
 
     /// Applies the log level, tags and keys, or nothing if there is an error. Returns the changed
     /// settings that need a restart.
-    fn take(
+    fn apply_settings(
         &mut self,
         reloaded: Settings,
-        taken: Taken,
+        loaded: LoadedKeys,
         now: Time,
     ) -> Result<Vec<&'static str>, String> {
         let tags = self.handle.read(|node| node.identity().tags.clone());
@@ -133,7 +135,7 @@ impl Running {
             self.handle.change(|node| node.set_tags(changed, now));
             self.drain_once();
         }
-        self.take_keys(taken, reloaded.plaintext.unwrap_or_default(), now);
+        self.apply_keys(loaded, reloaded.plaintext.unwrap_or_default(), now);
         if let Some(log) = &self.log {
             log.set_level(reloaded.log_level);
         }
@@ -149,8 +151,8 @@ impl Running {
             tracing::warn!(settings = waiting.join(","), "restart-needed");
         }
         // The key file is the only reported path that a reload can change.
-        let key_file = places(&reloaded, None).key_file;
-        self.handle.show_key_file(key_file);
+        let key_file = paths(&reloaded, None).key_file;
+        self.handle.set_key_file(key_file);
         self.current = reloaded;
         Ok(waiting)
     }
@@ -160,22 +162,29 @@ impl Running {
         let is_busy = self.reload.is_polling || self.reload.running.is_some();
         if let Some(path) = self.current.key_file.clone().filter(|_| !is_busy) {
             self.reload.is_polling = true;
-            let reading = self.reload.reading;
+            let revision = self.reload.revision;
             // Its task lives as long as the loop.
-            let _ = self.keeper.try_send(Errand::Poll { path, reading });
+            let _ = self
+                .key_manager
+                .try_send(KeyFileOp::Poll { path, revision });
         }
     }
 
     /// The key file was checked, and has these keys if it changed.
-    pub(super) fn on_keys_polled(&mut self, changed: Option<Taken>, now: Time) {
+    pub(super) fn on_keys_polled(&mut self, changed: Option<LoadedKeys>, now: Time) {
         self.reload.is_polling = false;
-        if let Some(taken) = changed {
-            self.take_keys(taken, self.current.plaintext.unwrap_or_default(), now);
+        if let Some(loaded) = changed {
+            self.apply_keys(loaded, self.current.plaintext.unwrap_or_default(), now);
         }
     }
 
-    fn take_keys(&mut self, Taken { ring, reading }: Taken, plaintext: Plaintext, now: Time) {
-        self.reload.reading = reading;
+    fn apply_keys(
+        &mut self,
+        LoadedKeys { ring, revision }: LoadedKeys,
+        plaintext: Plaintext,
+        now: Time,
+    ) {
+        self.reload.revision = revision;
         if let Some(ring) = &ring {
             tracing::info!(primary = %ring.primary(), ?plaintext, "keys-loaded");
         }
@@ -185,15 +194,15 @@ impl Running {
 
     /// Queues a write of the key file.
     pub(super) fn keep_keys(&mut self, ticket: KeyTicket, ring: &Keyring) {
-        let keep = Keep {
+        let write = WriteKeys {
             ticket,
             path: self.current.key_file.clone(),
             text: keys::render(ring, self.handle.clock()),
             generation: ring.generation(),
             primary: ring.primary(),
-            reading: self.reload.reading,
+            revision: self.reload.revision,
         };
         // Its task lives as long as the loop. The core limits the number of pending writes.
-        let _ = self.keeper.try_send(Errand::Keep(keep));
+        let _ = self.key_manager.try_send(KeyFileOp::WriteKeys(write));
     }
 }

@@ -19,87 +19,87 @@ use rustix::event::epoll::{self, CreateFlags, Event, EventData, EventFlags};
 use rustix::event::{EventfdFlags, Timespec, eventfd};
 
 /// The most events that one `epoll_wait` returns.
-const NOTICES: usize = 8;
+const MAX_EVENTS: usize = 8;
 
 /// The epoll token of the eventfd. The sockets' tokens follow it.
-const ALARM: u64 = 0;
+const WAKEUP_TOKEN: u64 = 0;
 
 /// The reactor of one thread.
 #[derive(Debug)]
-pub(crate) struct Rest {
+pub(crate) struct Reactor {
     epoll: OwnedFd,
-    alarm: Arc<Alarm>,
-    posts: RefCell<Vec<Weak<Post>>>,
+    wakeup: Arc<Wakeup>,
+    registrations: RefCell<Vec<Weak<Registration>>>,
 }
 
 /// A registered UDP socket, with a deadline.
 #[derive(Debug)]
-pub(crate) struct Post {
+pub(crate) struct Registration {
     socket: ProcessLocal<UdpSocket>,
     /// There may be datagrams.
     readable: Cell<bool>,
     /// The error queue may have entries.
-    troubled: Cell<bool>,
+    has_errors: Cell<bool>,
     deadline: Cell<Option<Instant>>,
     waker: RefCell<Option<Waker>>,
 }
 
 /// Wakes the thread.
 #[derive(Debug)]
-struct Alarm {
-    bell: OwnedFd,
-    rung: AtomicBool,
-    resting: AtomicBool,
+struct Wakeup {
+    fd: OwnedFd,
+    pending: AtomicBool,
+    blocked: AtomicBool,
 }
 
-impl Rest {
-    pub(crate) fn new() -> io::Result<Rest> {
+impl Reactor {
+    pub(crate) fn new() -> io::Result<Reactor> {
         let epoll = epoll::create(CreateFlags::CLOEXEC)?;
-        let bell = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
+        let fd = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?;
         // Edge-triggered: each write causes one event, so the eventfd never has to be read.
         let flags = EventFlags::IN | EventFlags::ET;
-        epoll::add(&epoll, &bell, EventData::new_u64(ALARM), flags)?;
-        let alarm = Arc::new(Alarm {
-            bell,
-            rung: AtomicBool::new(false),
-            resting: AtomicBool::new(false),
+        epoll::add(&epoll, &fd, EventData::new_u64(WAKEUP_TOKEN), flags)?;
+        let wakeup = Arc::new(Wakeup {
+            fd,
+            pending: AtomicBool::new(false),
+            blocked: AtomicBool::new(false),
         });
-        Ok(Rest {
+        Ok(Reactor {
             epoll,
-            alarm,
-            posts: RefCell::default(),
+            wakeup,
+            registrations: RefCell::default(),
         })
     }
 
     /// Registers a socket until the returned value is dropped.
-    pub(crate) fn watch(&self, socket: ProcessLocal<UdpSocket>) -> io::Result<Rc<Post>> {
-        let mut posts = self.posts.borrow_mut();
-        let number = ALARM + 1 + posts.len() as u64;
+    pub(crate) fn watch(&self, socket: ProcessLocal<UdpSocket>) -> io::Result<Rc<Registration>> {
+        let mut registrations = self.registrations.borrow_mut();
+        let number = WAKEUP_TOKEN + 1 + registrations.len() as u64;
         epoll::add(
             &self.epoll,
             &socket,
             EventData::new_u64(number),
             EventFlags::IN,
         )?;
-        let post = Rc::new(Post {
+        let registration = Rc::new(Registration {
             socket,
             // Something may have arrived before the registration.
             readable: Cell::new(true),
-            troubled: Cell::new(true),
+            has_errors: Cell::new(true),
             deadline: Cell::default(),
             waker: RefCell::default(),
         });
-        posts.push(Rc::downgrade(&post));
-        Ok(post)
+        registrations.push(Rc::downgrade(&registration));
+        Ok(registration)
     }
 
     /// Runs a future on this thread.
     pub(crate) fn block_on<T>(&self, future: impl Future<Output = T>) -> T {
-        let waker = Waker::from(Arc::clone(&self.alarm));
+        let waker = Waker::from(Arc::clone(&self.wakeup));
         let mut context = Context::from_waker(&waker);
         let mut future = pin!(future);
         loop {
-            self.alarm.rung.store(false, Ordering::SeqCst);
+            self.wakeup.pending.store(false, Ordering::SeqCst);
             if let Poll::Ready(result) = future.as_mut().poll(&mut context) {
                 return result;
             }
@@ -109,47 +109,55 @@ impl Rest {
 
     /// Blocks until there is work. Polls the sockets even if a wakeup is already pending.
     fn wait(&self) {
-        let mut notices = [Event {
+        let mut events = [Event {
             flags: EventFlags::empty(),
-            data: EventData::new_u64(ALARM),
-        }; NOTICES];
-        self.alarm.resting.store(true, Ordering::SeqCst);
+            data: EventData::new_u64(WAKEUP_TOKEN),
+        }; MAX_EVENTS];
+        self.wakeup.blocked.store(true, Ordering::SeqCst);
         let timeout = self.timeout();
         // A failed wait is simply retried. Socket errors surface when the sockets are read.
-        let count = epoll::wait(&self.epoll, &mut notices[..], timeout.as_ref()).unwrap_or(0);
-        self.alarm.resting.store(false, Ordering::SeqCst);
-        let posts = self.posts.borrow();
-        for Event { flags, data } in notices.into_iter().take(count) {
-            let post = data.u64().checked_sub(ALARM + 1);
-            let post = post.and_then(|at| posts.get(usize::try_from(at).ok()?)?.upgrade());
-            if let Some(post) = post {
-                post.readable.set(true);
+        let count = epoll::wait(&self.epoll, &mut events[..], timeout.as_ref()).unwrap_or(0);
+        self.wakeup.blocked.store(false, Ordering::SeqCst);
+        let registrations = self.registrations.borrow();
+        for Event { flags, data } in events.into_iter().take(count) {
+            let registration = data.u64().checked_sub(WAKEUP_TOKEN + 1);
+            let registration =
+                registration.and_then(|at| registrations.get(usize::try_from(at).ok()?)?.upgrade());
+            if let Some(registration) = registration {
+                registration.readable.set(true);
                 if flags.contains(EventFlags::ERR) {
-                    post.troubled.set(true);
+                    registration.has_errors.set(true);
                 }
-                post.wake();
+                registration.wake();
             }
         }
-        let due = |post: &Rc<Post>| post.deadline.get().is_some_and(|at| at <= Instant::now());
-        let due = posts.iter().filter_map(Weak::upgrade).filter(due);
-        due.for_each(|post| post.wake());
+        let due = |registration: &Rc<Registration>| {
+            registration
+                .deadline
+                .get()
+                .is_some_and(|at| at <= Instant::now())
+        };
+        let due = registrations.iter().filter_map(Weak::upgrade).filter(due);
+        due.for_each(|registration| registration.wake());
     }
 
     /// How long to block; `None` for indefinitely.
     fn timeout(&self) -> Option<Timespec> {
-        if self.alarm.rung.load(Ordering::SeqCst) {
+        if self.wakeup.pending.load(Ordering::SeqCst) {
             return Some(Timespec::default());
         }
-        let posts = self.posts.borrow();
-        let deadlines = posts.iter().filter_map(Weak::upgrade);
-        let first = deadlines.filter_map(|post| post.deadline.get()).min()?;
+        let registrations = self.registrations.borrow();
+        let deadlines = registrations.iter().filter_map(Weak::upgrade);
+        let first = deadlines
+            .filter_map(|registration| registration.deadline.get())
+            .min()?;
         let ahead = first.saturating_duration_since(Instant::now());
         // A deadline that is too distant for a `timespec` counts as none.
         Timespec::try_from(ahead).ok()
     }
 }
 
-impl Post {
+impl Registration {
     pub(crate) fn socket(&self) -> &UdpSocket {
         &self.socket
     }
@@ -174,13 +182,13 @@ impl Post {
     }
 
     /// Records that the socket has been drained, so that `poll` waits for the next datagram.
-    pub(crate) fn is_read(&self) {
+    pub(crate) fn mark_drained(&self) {
         self.readable.set(false);
     }
 
     /// Whether the error queue may have entries. Returns true once for each epoll event.
-    pub(crate) fn take_trouble(&self) -> bool {
-        self.troubled.take()
+    pub(crate) fn take_error_flag(&self) -> bool {
+        self.has_errors.take()
     }
 
     fn wake(&self) {
@@ -190,15 +198,15 @@ impl Post {
     }
 }
 
-impl Wake for Alarm {
+impl Wake for Wakeup {
     fn wake(self: Arc<Self>) {
         self.wake_by_ref();
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        if !self.rung.swap(true, Ordering::SeqCst) && self.resting.load(Ordering::SeqCst) {
+        if !self.pending.swap(true, Ordering::SeqCst) && self.blocked.load(Ordering::SeqCst) {
             // The 64-bit counter cannot overflow in practice.
-            let _ = rustix::io::write(&self.bell, &1_u64.to_ne_bytes());
+            let _ = rustix::io::write(&self.fd, &1_u64.to_ne_bytes());
         }
     }
 }
@@ -218,41 +226,47 @@ mod tests {
     }
 
     #[test]
-    fn a_datagram_a_deadline_and_a_waker_of_another_thread_each_end_the_rest() {
-        let rest = Rest::new().expect("descriptors are there");
-        let post = rest.watch(socket()).expect("it can be watched");
-        let to = post.socket().local_addr().expect("bound");
-        post.is_read();
+    fn a_datagram_a_deadline_or_another_thread_wakes_the_reactor() {
+        let reactor = Reactor::new().expect("descriptors are there");
+        let registration = reactor.watch(socket()).expect("it can be watched");
+        let to = registration.socket().local_addr().expect("bound");
+        registration.mark_drained();
         let peer = thread::spawn(move || socket().send_to(b"ping", to).expect("sent"));
-        rest.block_on(poll_fn(|context| post.poll(context)));
+        reactor.block_on(poll_fn(|context| registration.poll(context)));
         assert_eq!(peer.join().expect("it ends"), 4);
-        assert_eq!(post.socket().recv(&mut [0; 8]).expect("it is there"), 4);
-        post.is_read();
+        assert_eq!(
+            registration
+                .socket()
+                .recv(&mut [0; 8])
+                .expect("it is there"),
+            4
+        );
+        registration.mark_drained();
 
         let at = Instant::now() + Duration::from_millis(20);
-        post.set_deadline(Some(at));
-        rest.block_on(poll_fn(|context| match Instant::now() >= at {
+        registration.set_deadline(Some(at));
+        reactor.block_on(poll_fn(|context| match Instant::now() >= at {
             true => Poll::Ready(()),
-            false => post.poll(context),
+            false => registration.poll(context),
         }));
-        post.set_deadline(None);
+        registration.set_deadline(None);
 
         let (sender, receiver) = smol::channel::bounded(1);
         let other = thread::spawn(move || sender.send_blocking(5));
-        assert_eq!(rest.block_on(receiver.recv()), Ok(5));
+        assert_eq!(reactor.block_on(receiver.recv()), Ok(5));
         other.join().expect("it ends").expect("taken");
     }
 
     #[test]
-    fn a_task_that_always_goes_on_does_not_keep_datagrams_from_being_seen() {
-        let rest = Rest::new().expect("descriptors are there");
-        let post = rest.watch(socket()).expect("it can be watched");
-        post.is_read();
-        let to = post.socket().local_addr().expect("bound");
+    fn a_busy_task_does_not_starve_the_socket() {
+        let reactor = Reactor::new().expect("descriptors are there");
+        let registration = reactor.watch(socket()).expect("it can be watched");
+        registration.mark_drained();
+        let to = registration.socket().local_addr().expect("bound");
         socket().send_to(b"ping", to).expect("sent");
-        rest.block_on(poll_fn(|context| {
+        reactor.block_on(poll_fn(|context| {
             context.waker().wake_by_ref();
-            post.poll(context)
+            registration.poll(context)
         }));
     }
 }

@@ -14,7 +14,7 @@ use super::report;
 use crate::shapes;
 
 /// How the wait ended.
-pub(crate) enum Held {
+pub(crate) enum AppWait {
     /// The app is attached. Carries the node's deferred actions, and a pending reload signal.
     Attached(Vec<Action>, Option<Signal>),
     /// The agent must exit. It has not joined, so it sends no leave message.
@@ -28,7 +28,7 @@ enum Input {
 }
 
 /// Whether the app is attached to this node and up.
-pub(crate) fn runs(node: &Node, app: &str) -> bool {
+pub(crate) fn is_up(node: &Node, app: &str) -> bool {
     node.apps().get(app).is_some_and(App::is_up)
 }
 
@@ -38,17 +38,17 @@ pub(crate) async fn until_attached(
     handle: &Handle,
     requests: &Receiver<Request>,
     signals: &Receiver<Signal>,
-) -> Held {
+) -> AppWait {
     tracing::info!(app, "waiting-for-app");
     handle.wait_for(Some(app.to_owned()));
     let lost = handle.lost();
     let (mut actions, mut reload) = (Vec::new(), None);
     loop {
         drain(handle, &mut actions);
-        if handle.read(|node| runs(node, app)) {
+        if handle.read(|node| is_up(node, app)) {
             tracing::info!(app, "app-attached");
             handle.wait_for(None);
-            return Held::Attached(actions, reload);
+            return AppWait::Attached(actions, reload);
         }
         match next(requests, &lost, signals).await {
             Input::Request(Request { command, answer }) => {
@@ -120,12 +120,12 @@ fn apply(command: Command, app: &str, handle: &Handle) -> Result<Ended, CommandE
     }
 }
 
-fn end(requests: &Receiver<Request>) -> Held {
+fn end(requests: &Receiver<Request>) -> AppWait {
     requests.close();
     while let Ok(request) = requests.try_recv() {
         refuse(&request.answer);
     }
-    Held::Ended
+    AppWait::Ended
 }
 
 fn refuse(answer: &Sender<Result<Outcome, CommandError>>) {
@@ -146,5 +146,5 @@ fn drain(handle: &Handle, actions: &mut Vec<Action>) {
         let event = shapes::event(&event, handle.clock());
         report::event(handle.log().borrow_mut().publish(event));
     }
-    handle.look_around();
+    handle.wake_if_changed();
 }

@@ -66,7 +66,7 @@ fn refused(dir: &Path) -> String {
 }
 
 #[test]
-fn a_new_directory_is_made_closed_to_others_and_remembers_what_is_saved() {
+fn a_new_directory_is_private_and_persists_writes() {
     let (_folder, dir) = place();
     let (store, memory) = opened(&dir);
     assert!(memory.durable && memory.stored.is_empty());
@@ -97,7 +97,7 @@ fn two_directories_have_two_ids() {
 }
 
 #[test]
-fn what_was_saved_is_there_after_an_end_without_a_word() {
+fn writes_survive_a_crash() {
     let (_folder, dir, file) = some_store();
     let (store, _) = opened(&dir);
     store
@@ -111,7 +111,7 @@ fn what_was_saved_is_there_after_an_end_without_a_word() {
 }
 
 #[test]
-fn the_directory_of_another_is_refused_and_left_alone() {
+fn another_members_directory_is_rejected_and_left_unchanged() {
     let (_folder, dir, file) = some_store();
     let before = fs::read(&file).expect("the file is there");
     for (cluster, member, expected) in [
@@ -135,7 +135,7 @@ fn the_directory_of_another_is_refused_and_left_alone() {
 }
 
 #[test]
-fn two_agents_never_have_one_directory() {
+fn two_agents_cannot_share_a_directory() {
     let (_folder, dir) = place();
     let (store, memory) = opened(&dir);
     let pid = std::process::id();
@@ -147,7 +147,7 @@ fn two_agents_never_have_one_directory() {
 }
 
 #[test]
-fn what_is_no_directory_is_refused() {
+fn a_path_that_is_not_a_directory_is_rejected() {
     let (folder, _) = place();
     let file = folder.path().join("file");
     fs::write(&file, "x").expect("written");
@@ -157,7 +157,7 @@ fn what_is_no_directory_is_refused() {
 }
 
 #[test]
-fn files_that_were_cut_off_or_never_were_stores_are_refused_and_left_as_they_are() {
+fn truncated_or_foreign_files_are_rejected_and_left_unchanged() {
     let (_folder, dir, file) = some_store();
     let whole = fs::read(&file).expect("the file is there");
     let lengths = [0, 1, 9, 10, 64, 319, 320, 4095, 4096, 4097, 8192, 12_288];
@@ -189,7 +189,7 @@ fn files_that_were_cut_off_or_never_were_stores_are_refused_and_left_as_they_are
 }
 
 #[test]
-fn a_file_without_its_last_pages_is_whole_if_nothing_was_in_them() {
+fn a_truncated_file_opens_only_if_the_lost_pages_were_unused() {
     let (_folder, dir, file) = some_store();
     let whole = fs::read(&file).expect("the file is there");
     let (contents, _) = image::read(whole.clone()).expect("it is whole");
@@ -318,7 +318,7 @@ fn a_new_store_is_small_and_grows_past_one_region() {
 }
 
 #[test]
-fn a_store_with_the_large_regions_of_earlier_versions_is_used_on() {
+fn a_store_with_the_large_regions_of_earlier_versions_still_works() {
     let (_folder, dir, file) = some_store();
     fs::remove_file(&file).expect("removed");
     let header = Header {
@@ -368,7 +368,7 @@ fn view_in(dir: &Path) -> Result<u64, MemoryError> {
 }
 
 #[test]
-fn a_directory_of_an_earlier_release_opens_whole() {
+fn a_directory_of_an_earlier_release_opens_intact() {
     let golden = Path::new("../tests/golden/b37cedb");
     let (_folder, dir, file) = some_store();
     for (source, view) in RELEASED {
@@ -380,7 +380,7 @@ fn a_directory_of_an_earlier_release_opens_whole() {
 }
 
 #[test]
-fn what_an_interrupted_start_left_is_in_nobodys_way() {
+fn a_file_left_by_an_interrupted_start_is_replaced() {
     let (_folder, dir) = place();
     fs::create_dir_all(&dir).expect("made");
     fs::write(dir.join("voter.redb.new"), "half of it").expect("written");
@@ -401,7 +401,7 @@ fn outcomes(answers: &Receiver<Input>, count: u64) -> Vec<Result<(), String>> {
 }
 
 #[test]
-fn saves_are_answered_in_order_and_are_on_the_disk_when_the_writer_is_closed() {
+fn writes_are_acknowledged_in_order_and_flushed_on_close() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(2000);
     let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
@@ -419,7 +419,7 @@ fn saves_are_answered_in_order_and_are_on_the_disk_when_the_writer_is_closed() {
 
 /// Accepting a write after a rejected one would leave a gap.
 #[test]
-fn after_a_save_that_did_not_fit_none_is_taken() {
+fn after_a_rejected_write_all_later_ones_are_rejected() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(1);
     let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
@@ -440,7 +440,7 @@ fn after_a_save_that_did_not_fit_none_is_taken() {
 }
 
 #[test]
-fn an_agent_that_takes_no_more_answers_does_not_hold_up_the_last_saves() {
+fn pending_writes_finish_after_the_loop_stops_reading() {
     let (_folder, dir) = place();
     let (inputs, answers) = bounded(1);
     let writer = Writer::start(opened(&dir).0, inputs).expect("a thread");
@@ -459,7 +459,7 @@ fn an_agent_that_takes_no_more_answers_does_not_hold_up_the_last_saves() {
 const DISK: &str = "MUSTER_TEST_DISK";
 
 /// Reruns a test in a child process with a private tmpfs, whose path is in [`DISK`].
-fn on_a_disk_of_its_own(test: &str, options: &str, prepare: &str) {
+fn run_on_private_tmpfs(test: &str, options: &str, prepare: &str) {
     let folder = TempDir::new().expect("a temporary folder");
     let script = format!(
         "mount -t tmpfs -o {options} tmpfs \"$0\" && {prepare} && exec \"$1\" --exact --nocapture \"$2\""
@@ -475,7 +475,7 @@ fn on_a_disk_of_its_own(test: &str, options: &str, prepare: &str) {
         .args(["sh", "-c", &script])
         .arg(folder.path())
         .arg(std::env::current_exe().expect("this program"))
-        .arg(format!("agent::memory::tests::{test}"))
+        .arg(format!("agent::storage::tests::{test}"))
         .env(DISK, folder.path())
         .output()
         .expect("`unshare` of util-linux is there");
@@ -489,7 +489,7 @@ fn on_a_disk_of_its_own(test: &str, options: &str, prepare: &str) {
 fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
     let Some(disk) = std::env::var_os(DISK) else {
         let test = "a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved";
-        return on_a_disk_of_its_own(test, "size=4m", "true");
+        return run_on_private_tmpfs(test, "size=4m", "true");
     };
     let dir = Path::new(&disk).join("data");
     let (inputs, answers) = bounded(200);
@@ -532,10 +532,10 @@ fn a_full_disk_fails_the_save_and_all_later_ones_and_keeps_what_was_saved() {
 }
 
 #[test]
-fn a_disk_without_room_for_a_new_store_is_told() {
+fn a_full_disk_is_reported_when_creating_the_store() {
     let Some(disk) = std::env::var_os(DISK) else {
-        let test = "a_disk_without_room_for_a_new_store_is_told";
-        return on_a_disk_of_its_own(test, "size=64k", "true");
+        let test = "a_full_disk_is_reported_when_creating_the_store";
+        return run_on_private_tmpfs(test, "size=64k", "true");
     };
     let dir = Path::new(&disk).join("data");
     let text = refused(&dir);
@@ -548,11 +548,11 @@ fn a_disk_without_room_for_a_new_store_is_told() {
 }
 
 #[test]
-fn a_disk_that_is_read_only_is_told() {
+fn a_read_only_disk_is_reported() {
     let Some(disk) = std::env::var_os(DISK) else {
-        let test = "a_disk_that_is_read_only_is_told";
+        let test = "a_read_only_disk_is_reported";
         let prepare = "mkdir \"$0/old\" && mount -o remount,ro \"$0\"";
-        return on_a_disk_of_its_own(test, "size=4m", prepare);
+        return run_on_private_tmpfs(test, "size=4m", prepare);
     };
     for (dir, step) in [("old", "open its lock file"), ("new", "create it")] {
         let text = refused(&Path::new(&disk).join(dir));

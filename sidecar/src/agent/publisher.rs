@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 
 use muster_swim::{Instance, MemberInfo, Name, Node, State, Verdict};
 
-use super::chatter::Chatter;
 use super::handle::Handle;
+use super::log_limit::LogLimiter;
 use super::report;
 use crate::shapes;
 
@@ -18,26 +18,26 @@ const SPARE: usize = 64;
 
 /// Filters, publishes and logs events.
 #[derive(Debug, Default)]
-pub(super) struct News {
+pub(super) struct Publisher {
     /// For each name, the first instance that was live since this agent started.
     first: BTreeMap<Name, Instance>,
-    chatter: Chatter,
+    log_limit: LogLimiter,
 }
 
-impl News {
+impl Publisher {
     /// Publishes and logs the node's pending events.
-    pub(super) fn tell(&mut self, handle: &Handle) {
+    pub(super) fn publish(&mut self, handle: &Handle) {
         let now = handle.clock().now();
-        self.chatter.look(now);
+        self.log_limit.log_summary(now);
         while let Some(event) = handle.change(|node| node.poll_event()) {
             if !self.is_new(&event.member) {
                 continue;
             }
-            handle.read(|node| self.forget(node));
+            handle.read(|node| self.prune(node));
             let event = shapes::event(&event, handle.clock());
             let mut log = handle.log().borrow_mut();
             let event = log.publish(event);
-            if self.chatter.takes(event, now) {
+            if self.log_limit.allow(event, now) {
                 report::event(event);
             }
         }
@@ -50,20 +50,20 @@ impl News {
         if first.is_some_and(|first| first <= member.instance) {
             return true;
         }
-        let is_there = member.is_self
+        let is_live = member.is_self
             || member.verdict == Some(Verdict::Up)
             || match member.state {
                 State::Alive | State::Suspect | State::Degraded => true,
                 State::Unreachable | State::Left | State::Dead => false,
             };
-        if is_there {
+        if is_live {
             self.first.insert(member.name.clone(), member.instance);
         }
-        is_there
+        is_live
     }
 
     /// Prunes the names that the node has forgotten, once there are many.
-    fn forget(&mut self, node: &Node) {
+    fn prune(&mut self, node: &Node) {
         if self.first.len() > 2 * node.remembered() + SPARE {
             self.first
                 .retain(|name, _| node.member(name.as_str()).is_some());
@@ -103,9 +103,9 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn the_end_of_a_life_is_news_to_who_could_know_that_it_was_there() {
+    fn a_failure_is_published_only_if_the_member_was_seen_live() {
         let (up, dead) = (Some(Verdict::Up), Some(Verdict::Dead));
-        let mut news = News::default();
+        let mut publisher = Publisher::default();
         for (name, instance, state, verdict, expected) in [
             // It ended before this agent started. The table and the view can arrive in any order.
             ("a", 5, State::Unreachable, None, false),
@@ -124,8 +124,12 @@ pub(super) mod tests {
             ("b", 3, State::Unreachable, up, true),
             ("b", 3, State::Dead, dead, true),
         ] {
-            let told = member(name, instance, state, verdict);
-            assert_eq!(news.is_new(&told), expected, "{name} {instance} {state}");
+            let info = member(name, instance, state, verdict);
+            assert_eq!(
+                publisher.is_new(&info),
+                expected,
+                "{name} {instance} {state}"
+            );
         }
     }
 }

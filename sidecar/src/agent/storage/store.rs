@@ -11,7 +11,7 @@ use redb::Database;
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use super::super::draw_voter_key;
+use super::super::generate_voter_key;
 use super::MemoryError;
 use super::backend::FileBackend;
 use super::image::{self, CORE, FILE_BYTES, FORMAT, Header, Unreadable};
@@ -43,7 +43,7 @@ impl Store {
         cluster: &Name,
         member: &Name,
     ) -> Result<(Store, Memory), MemoryError> {
-        make_directory(dir)?;
+        create_directory(dir)?;
         let lock = lock(dir)?;
         let path = dir.join(FILE);
         if !path.try_exists().map_err(system(dir, "access it"))? {
@@ -72,7 +72,7 @@ impl Store {
         };
         let (contents, length) = image::read(bytes).map_err(unreadable)?;
         check_owner(dir, &contents.header, cluster, member)?;
-        lengthen(&file, length).map_err(system(dir, "extend its database"))?;
+        extend(&file, length).map_err(system(dir, "extend its database"))?;
         let opened =
             FileBackend::lock(file).and_then(|file| image::builder().create_with_backend(file));
         let opened = opened.map_err(Unreadable::damaged).map_err(unreadable)?;
@@ -96,20 +96,20 @@ impl Store {
     /// Opens the first default directory, or the second if the first belongs to another agent. If
     /// the directory is not writable, as in a read-only container, logs a warning and returns
     /// `None`: the agent then runs without storage.
-    pub(crate) fn open_usual(
-        places: &[PathBuf; 2],
+    pub(crate) fn open_default(
+        default_dirs: &[PathBuf; 2],
         cluster: &Name,
         member: &Name,
     ) -> Result<Option<(Store, Memory)>, MemoryError> {
-        let [first, second] = places;
-        let is_others = |error: &MemoryError| {
+        let [first, second] = default_dirs;
+        let belongs_to_another = |error: &MemoryError| {
             matches!(
                 error,
                 MemoryError::InUse { .. } | MemoryError::OfAnother { .. }
             )
         };
         let mut opened = Store::open(first, cluster, member);
-        if opened.as_ref().is_err_and(is_others) {
+        if opened.as_ref().is_err_and(belongs_to_another) {
             opened = Store::open(second, cluster, member);
         }
         match opened {
@@ -152,7 +152,7 @@ impl Store {
 }
 
 /// After a power failure a file may be shorter than its first page says.
-fn lengthen(file: &File, length: usize) -> io::Result<()> {
+fn extend(file: &File, length: usize) -> io::Result<()> {
     let length = length as u64;
     if file.metadata()?.len() >= length {
         return Ok(());
@@ -161,7 +161,7 @@ fn lengthen(file: &File, length: usize) -> io::Result<()> {
     file.sync_all()
 }
 
-fn make_directory(dir: &Path) -> Result<(), MemoryError> {
+fn create_directory(dir: &Path) -> Result<(), MemoryError> {
     match fs::metadata(dir) {
         Ok(found) if found.is_dir() => return Ok(()),
         Ok(_) => return Err(MemoryError::NotADirectory { dir: dir.into() }),
@@ -171,8 +171,8 @@ fn make_directory(dir: &Path) -> Result<(), MemoryError> {
         }
         Err(error) => return Err(system(dir, "access it")(error)),
     }
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(dir);
-    made.map_err(system(dir, "create it"))
+    let created = DirBuilder::new().recursive(true).mode(0o700).create(dir);
+    created.map_err(system(dir, "create it"))
 }
 
 /// Locks the directory. The kernel releases the lock when the process exits, even in a crash.
@@ -214,7 +214,7 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
         format: FORMAT,
         cluster: cluster.to_string(),
         member: member.to_string(),
-        key: draw_voter_key().map_err(system(dir, "generate a voter key"))?,
+        key: generate_voter_key().map_err(system(dir, "generate a voter key"))?,
     };
     let bytes = image::fresh(&header).map_err(|error| MemoryError::System {
         dir: dir.to_owned(),
@@ -241,8 +241,8 @@ fn create(dir: &Path, cluster: &Name, member: &Name) -> Result<(), MemoryError> 
 fn read(dir: &Path, file: &File) -> Result<Vec<u8>, MemoryError> {
     // Allocate once, because growing the buffer in steps fragments the heap.
     let length = file.metadata().map_or(0, |found| found.len());
-    let room = usize::try_from(length.min(FILE_BYTES) + 1).unwrap_or(0);
-    let mut bytes = Vec::with_capacity(room);
+    let capacity = usize::try_from(length.min(FILE_BYTES) + 1).unwrap_or(0);
+    let mut bytes = Vec::with_capacity(capacity);
     let count = file.take(FILE_BYTES + 1).read_to_end(&mut bytes);
     let count = count.map_err(system(dir, "read its database"))? as u64;
     if count > FILE_BYTES {

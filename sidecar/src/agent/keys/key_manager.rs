@@ -10,7 +10,7 @@ use smol::LocalExecutor;
 use smol::channel::{Sender, unbounded};
 use zeroize::Zeroizing;
 
-use super::file::{clear_up, contents, replace};
+use super::file::{contents, remove_stale_files, replace};
 use super::{KeyFileError, Parsed, parse};
 use crate::agent::input::Input;
 use crate::clock::Clock;
@@ -20,47 +20,47 @@ use crate::settings::Settings;
 const SETTLE: Duration = Duration::from_millis(200);
 
 /// An operation on the key file.
-pub(crate) enum Errand {
+pub(crate) enum KeyFileOp {
     /// Write a keyring.
-    Keep(Keep),
+    WriteKeys(WriteKeys),
     /// Load the key file that these reloaded settings name.
     Load(Box<Settings>),
     /// Load the file if it has changed since this revision.
-    Poll { path: PathBuf, reading: u64 },
+    Poll { path: PathBuf, revision: u64 },
 }
 
 /// A keyring to be written.
-pub(in crate::agent) struct Keep {
+pub(in crate::agent) struct WriteKeys {
     pub(in crate::agent) ticket: KeyTicket,
     pub(in crate::agent) path: Option<PathBuf>,
     pub(in crate::agent) text: Zeroizing<String>,
     pub(in crate::agent) generation: u64,
     pub(in crate::agent) primary: KeyId,
     /// The revision of the file on which the keyring is based.
-    pub(in crate::agent) reading: u64,
+    pub(in crate::agent) revision: u64,
 }
 
 /// The result of loading the key file.
 #[derive(Debug)]
-pub(in crate::agent) struct Taken {
+pub(in crate::agent) struct LoadedKeys {
     /// None without a key file.
     pub(in crate::agent) ring: Option<Keyring>,
     /// The file's revision: a count of the external changes that the agent has seen.
-    pub(in crate::agent) reading: u64,
+    pub(in crate::agent) revision: u64,
 }
 
 /// Remembers the text that was last read or written, to detect external changes.
 #[derive(Default)]
-pub(crate) struct Keeper {
+pub(crate) struct KeyFileManager {
     known: Option<(PathBuf, Zeroizing<String>)>,
-    reading: u64,
+    revision: u64,
     /// The error that the last poll found, so that it is logged only once.
     problem: Option<String>,
 }
 
 /// Why a keyring was not written.
 #[derive(Debug, thiserror::Error)]
-enum NotKept {
+enum WriteError {
     #[error("the file was modified by another process and has not been reloaded yet")]
     Edited,
     #[error(transparent)]
@@ -69,32 +69,32 @@ enum NotKept {
     Unwritable(#[from] std::io::Error),
 }
 
-impl Keeper {
+impl KeyFileManager {
     /// Loads the key file, if one is configured. Blocks.
     pub(in crate::agent) fn load(
         &mut self,
         path: Option<&Path>,
         clock: &Clock,
-    ) -> Result<Taken, KeyFileError> {
+    ) -> Result<LoadedKeys, KeyFileError> {
         let Some(path) = path else {
-            self.learn(None);
-            let reading = self.reading;
-            return Ok(Taken {
+            self.remember(None);
+            let revision = self.revision;
+            return Ok(LoadedKeys {
                 ring: None,
-                reading,
+                revision,
             });
         };
-        clear_up(path);
+        remove_stale_files(path);
         self.accept(path, contents(path)?, clock)
     }
 
-    /// Loads the file if it has changed since `reading`. Blocks.
+    /// Loads the file if it has changed since `revision`. Blocks.
     ///
     /// Comparing the contents works for every way to replace a file, including a swapped symbolic
     /// link, and on network file systems, where inotify reports nothing.
-    fn poll(&mut self, path: &Path, reading: u64, clock: &Clock) -> Option<Taken> {
+    fn poll(&mut self, path: &Path, revision: u64, clock: &Clock) -> Option<LoadedKeys> {
         let changed = contents(path).and_then(|text| {
-            let known = self.known.as_ref().filter(|_| reading == self.reading);
+            let known = self.known.as_ref().filter(|_| revision == self.revision);
             if known.is_some_and(|(of, known)| of == path && *known == text) {
                 return Ok(None);
             }
@@ -119,7 +119,7 @@ impl Keeper {
         path: &Path,
         text: Zeroizing<String>,
         clock: &Clock,
-    ) -> Result<Taken, KeyFileError> {
+    ) -> Result<LoadedKeys, KeyFileError> {
         let Parsed { ring, generation } = parse(path, &text, clock)?;
         if generation > limits::KEY_CHANGES_AHEAD {
             tracing::warn!(
@@ -132,47 +132,47 @@ impl Keeper {
                 "key-file-doubtful"
             );
         }
-        self.learn(Some((path.into(), text)));
-        Ok(Taken {
+        self.remember(Some((path.into(), text)));
+        Ok(LoadedKeys {
             ring: Some(ring),
-            reading: self.reading,
+            revision: self.revision,
         })
     }
 
     /// The number of external changes seen so far.
-    pub(in crate::agent) fn reading(&self) -> u64 {
-        self.reading
+    pub(in crate::agent) fn revision(&self) -> u64 {
+        self.revision
     }
 
-    fn learn(&mut self, found: Option<(PathBuf, Zeroizing<String>)>) {
+    fn remember(&mut self, found: Option<(PathBuf, Zeroizing<String>)>) {
         if self.known != found {
             self.known = found;
-            self.reading += 1;
+            self.revision += 1;
         }
     }
 
     /// Writes a keyring, unless that would overwrite an external change. Blocks.
-    fn keep(&mut self, keep: &Keep) -> Result<(), NotKept> {
-        let Some(path) = &keep.path else {
+    fn write(&mut self, write: &WriteKeys) -> Result<(), WriteError> {
+        let Some(path) = &write.path else {
             return Ok(());
         };
         let known = self.known.as_ref().filter(|(of, _)| of == path);
-        let (Some((_, known)), true) = (known, keep.reading == self.reading) else {
+        let (Some((_, known)), true) = (known, write.revision == self.revision) else {
             // The file was reloaded after this keyring was derived from it.
-            return Err(NotKept::Edited);
+            return Err(WriteError::Edited);
         };
         match contents(path) {
             // Another agent that shares the file may have written the same keys.
-            Ok(found) if found != *known && !says_the_same(&found, &keep.text) => {
-                return Err(NotKept::Edited);
+            Ok(found) if found != *known && !has_same_keys(&found, &write.text) => {
+                return Err(WriteError::Edited);
             }
             Ok(_) => {}
             // A deleted file is recreated.
             Err(error) if error.is_missing() => {}
             Err(error) => return Err(error.into()),
         }
-        replace(path, &keep.text)?;
-        self.known = Some((path.clone(), keep.text.clone()));
+        replace(path, &write.text)?;
+        self.known = Some((path.clone(), write.text.clone()));
         Ok(())
     }
 
@@ -183,18 +183,18 @@ impl Keeper {
         executor: &LocalExecutor<'static>,
         inputs: Sender<Input>,
         clock: &Clock,
-    ) -> Sender<Errand> {
-        let (sender, errands) = unbounded::<Errand>();
-        let (mut keeper, clock) = (self, clock.clone());
+    ) -> Sender<KeyFileOp> {
+        let (sender, ops) = unbounded::<KeyFileOp>();
+        let (mut key_manager, clock) = (self, clock.clone());
         let work = async move {
-            while let Ok(errand) = errands.recv().await {
+            while let Ok(op) = ops.recv().await {
                 let clock = clock.clone();
                 let done = smol::unblock(move || {
-                    let input = keeper.run(errand, &clock);
-                    (keeper, input)
+                    let input = key_manager.run(op, &clock);
+                    (key_manager, input)
                 });
                 let input;
-                (keeper, input) = done.await;
+                (key_manager, input) = done.await;
                 let _ = inputs.send(input).await;
             }
         };
@@ -202,38 +202,40 @@ impl Keeper {
         sender
     }
 
-    fn run(&mut self, errand: Errand, clock: &Clock) -> Input {
-        match errand {
-            Errand::Keep(keep) => {
-                let done = self.keep(&keep);
-                let is_kept = done.is_ok();
-                tell(&keep, done);
-                Input::KeysKept(keep.ticket, is_kept)
+    fn run(&mut self, op: KeyFileOp, clock: &Clock) -> Input {
+        match op {
+            KeyFileOp::WriteKeys(write) => {
+                let done = self.write(&write);
+                let is_written = done.is_ok();
+                log_write(&write, done);
+                Input::KeysWritten(write.ticket, is_written)
             }
-            Errand::Load(settings) => {
-                let taken = self.load(settings.key_file.as_deref(), clock);
-                Input::Loaded(settings, taken)
+            KeyFileOp::Load(settings) => {
+                let loaded = self.load(settings.key_file.as_deref(), clock);
+                Input::Loaded(settings, loaded)
             }
-            Errand::Poll { path, reading } => Input::KeysPolled(self.poll(&path, reading, clock)),
+            KeyFileOp::Poll { path, revision } => {
+                Input::KeysPolled(self.poll(&path, revision, clock))
+            }
         }
     }
 }
 
-fn tell(keep: &Keep, done: Result<(), NotKept>) {
-    let Some(path) = &keep.path else {
+fn log_write(write: &WriteKeys, done: Result<(), WriteError>) {
+    let Some(path) = &write.path else {
         return;
     };
-    let (path, generation, primary) = (path.display(), keep.generation, keep.primary);
+    let (path, generation, primary) = (path.display(), write.generation, write.primary);
     let error = match done {
         Ok(()) => return tracing::info!(%path, generation, %primary, "keys-kept"),
         Err(error) => error,
     };
     let advice = match &error {
-        NotKept::Edited => {
+        WriteError::Edited => {
             "run `muster reload`, then repeat the change; the file was not overwritten"
         }
-        NotKept::Unreadable(_) => "correct the file, then repeat the change",
-        NotKept::Unwritable(_) => {
+        WriteError::Unreadable(_) => "correct the file, then repeat the change",
+        WriteError::Unwritable(_) => {
             "give the agent write access to the file and its directory; a bind-mounted file cannot \
              be replaced, so mount its directory instead; run `muster doctor` for details"
         }
@@ -249,7 +251,7 @@ fn tell(keep: &Keep, done: Result<(), NotKept>) {
 
 /// Whether two key files have the same keys and generation. Ignores expiry times, which each agent
 /// computes from its own clock.
-fn says_the_same(one: &str, other: &str) -> bool {
+fn has_same_keys(one: &str, other: &str) -> bool {
     fn words(line: &str) -> impl Iterator<Item = &str> {
         let words = line.split_whitespace();
         words.filter(|word| !word.starts_with("until="))

@@ -116,7 +116,7 @@ fn save(database: &Database, dice: &mut Dice) {
 }
 
 #[test]
-fn whenever_the_power_fails_all_that_was_saved_is_there() {
+fn committed_writes_survive_a_power_failure_at_any_point() {
     let header = Header {
         format: FORMAT,
         cluster: "prod".to_owned(),
@@ -142,9 +142,9 @@ fn whenever_the_power_fails_all_that_was_saved_is_there() {
             let found = image::read(torn(&first, &steps, end, &mut dice));
             // The state must be that of the last acknowledged write, or of the one in progress.
             let saved = states.iter().rposition(|(at, _)| *at <= end).unwrap_or(0);
-            let under_way = states.get(saved + 1).map(|(_, state)| state);
+            let in_progress = states.get(saved + 1).map(|(_, state)| state);
             let (found, _) = found.unwrap_or_else(|why| panic!("seed {seed}, step {end}: {why:?}"));
-            let is_whole = found == states[saved].1 || Some(&found) == under_way;
+            let is_whole = found == states[saved].1 || Some(&found) == in_progress;
             assert!(is_whole, "seed {seed}, step {end}: something is lost");
         }
         std::mem::forget(database);

@@ -11,25 +11,25 @@ use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::or;
 
-use super::{Store, StoreFigures};
+use super::{Store, StoreMetrics};
 use crate::agent::input::Input;
 
 /// The capacity of the write queue. If it fills up, the disk is considered hung.
-const ORDERS: usize = 1024;
+const WRITE_QUEUE: usize = 1024;
 
 /// How long shutdown waits for the last writes.
 const CLOSE: Duration = Duration::from_secs(2);
 
 /// A handle to the storage thread.
 pub(in crate::agent) struct Writer {
-    orders: SyncSender<Order>,
+    queue: SyncSender<QueuedWrite>,
     /// A write was rejected. Accepting a later one would leave a gap in the stored state.
     refused: Cell<bool>,
     ended: channel::Receiver<()>,
-    figures: StoreFigures,
+    metrics: StoreMetrics,
 }
 
-struct Order {
+struct QueuedWrite {
     ticket: SaveTicket,
     writes: Vec<Write>,
 }
@@ -37,12 +37,12 @@ struct Order {
 impl Writer {
     /// Starts the thread. Each write is acknowledged with [`Input::Saved`], in order.
     pub(in crate::agent) fn start(store: Store, inputs: Sender<Input>) -> io::Result<Writer> {
-        let (orders, incoming) = sync_channel(ORDERS);
+        let (queue, incoming) = sync_channel(WRITE_QUEUE);
         let (end, ended) = channel::bounded(1);
-        let figures = StoreFigures::of(store.file());
-        let kept = figures.clone();
+        let metrics = StoreMetrics::of(store.file());
+        let thread_metrics = metrics.clone();
         let work = move || {
-            save_all(&store, &incoming, &inputs, &kept);
+            save_all(&store, &incoming, &inputs, &thread_metrics);
             // Release the directory's lock before signalling completion.
             drop((store, end));
         };
@@ -50,22 +50,22 @@ impl Writer {
             .name("muster-memory".to_owned())
             .spawn(work)?;
         Ok(Writer {
-            orders,
+            queue,
             refused: Cell::new(false),
             ended,
-            figures,
+            metrics,
         })
     }
 
-    pub(in crate::agent) fn figures(&self) -> StoreFigures {
-        self.figures.clone()
+    pub(in crate::agent) fn metrics(&self) -> StoreMetrics {
+        self.metrics.clone()
     }
 
     /// Queues a write. Returns false if the queue is full, and for every later write.
     #[must_use]
     pub(in crate::agent) fn save(&self, ticket: SaveTicket, writes: Vec<Write>) -> bool {
         if !self.refused.get() {
-            let sent = self.orders.try_send(Order { ticket, writes });
+            let sent = self.queue.try_send(QueuedWrite { ticket, writes });
             self.refused.set(sent.is_err());
         }
         !self.refused.get()
@@ -73,7 +73,7 @@ impl Writer {
 
     /// Waits up to two seconds for the pending writes to finish and the directory to be unlocked.
     pub(in crate::agent) async fn close(self) {
-        drop(self.orders);
+        drop(self.queue);
         let end = async {
             // Nothing is ever sent: closing the channel is the signal.
             let _ = self.ended.recv().await;
@@ -88,28 +88,28 @@ impl Writer {
 /// Commits all queued writes in one transaction (group commit), which helps on a slow disk.
 fn save_all(
     store: &Store,
-    incoming: &Receiver<Order>,
+    incoming: &Receiver<QueuedWrite>,
     inputs: &Sender<Input>,
-    figures: &StoreFigures,
+    metrics: &StoreMetrics,
 ) {
     let mut failure: Option<String> = None;
     while let Ok(first) = incoming.recv() {
-        let rest = incoming.try_iter().take(ORDERS);
-        let orders: Vec<Order> = std::iter::once(first).chain(rest).collect();
+        let rest = incoming.try_iter().take(WRITE_QUEUE);
+        let queue: Vec<QueuedWrite> = std::iter::once(first).chain(rest).collect();
         // After a failure the stored state is unknown, so no further writes are attempted.
         if failure.is_none() {
             let start = Instant::now();
-            let saved = store.save(orders.iter().flat_map(|order| &order.writes));
-            figures.saves.observe(start.elapsed().as_secs_f64());
+            let saved = store.save(queue.iter().flat_map(|queued| &queued.writes));
+            metrics.saves.observe(start.elapsed().as_secs_f64());
             failure = saved.err().map(|error| error.to_string());
         }
-        for order in orders {
+        for queued in queue {
             let outcome = match &failure {
                 None => Ok(()),
                 Some(error) => Err(format!("{}: {error}", store.dir().display())),
             };
             // A stopping agent ignores acknowledgements, but the remaining writes still go to disk.
-            let _ = inputs.send_blocking(Input::Saved(order.ticket, outcome));
+            let _ = inputs.send_blocking(Input::Saved(queued.ticket, outcome));
         }
     }
 }

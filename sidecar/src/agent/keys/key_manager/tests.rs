@@ -16,17 +16,17 @@ fn ring(numbers: &[u8], generation: u64) -> Keyring {
 struct World {
     folder: tempfile::TempDir,
     clock: Clock,
-    keeper: Keeper,
+    key_manager: KeyFileManager,
 }
 
 impl World {
     fn new() -> World {
         let (folder, clock) = (tempfile::tempdir().expect("a folder"), Clock::start());
-        let keeper = Keeper::default();
+        let key_manager = KeyFileManager::default();
         let world = World {
             folder,
             clock,
-            keeper,
+            key_manager,
         };
         world.edit(&ring(&[1], 1));
         world
@@ -43,20 +43,20 @@ impl World {
 
     fn load(&mut self) -> u64 {
         let path = self.path();
-        let taken = self.keeper.load(Some(&path), &self.clock);
-        taken.expect("it is right").reading
+        let loaded = self.key_manager.load(Some(&path), &self.clock);
+        loaded.expect("it is right").revision
     }
 
-    fn keep(&mut self, ring: &Keyring, reading: u64) -> Result<(), NotKept> {
-        let keep = Keep {
+    fn write(&mut self, ring: &Keyring, revision: u64) -> Result<(), WriteError> {
+        let write = WriteKeys {
             ticket: KeyTicket(1),
             path: Some(self.path()),
             text: render(ring, &self.clock),
             generation: ring.generation(),
             primary: ring.primary(),
-            reading,
+            revision,
         };
-        self.keeper.keep(&keep)
+        self.key_manager.write(&write)
     }
 
     fn found(&self) -> Keyring {
@@ -65,58 +65,62 @@ impl World {
 }
 
 #[test]
-fn rings_are_written_one_after_the_other() {
+fn successive_keyrings_are_written() {
     let mut world = World::new();
-    let reading = world.load();
+    let revision = world.load();
     for generation in 2..=3 {
         let next = ring(&[1, 2], generation);
-        world.keep(&next, reading).expect("nobody was there");
+        world.write(&next, revision).expect("nobody was there");
         assert_eq!(world.found(), next);
     }
-    assert_eq!(world.load(), reading, "it is what was written");
+    assert_eq!(world.load(), revision, "it is what was written");
     fs::remove_file(world.path()).expect("it is there");
-    world.keep(&ring(&[1], 4), reading).expect("it is missing");
+    world
+        .write(&ring(&[1], 4), revision)
+        .expect("it is missing");
 }
 
 /// Two agents may share a key file. The other agent's identical write is not a conflict.
 #[test]
-fn what_another_agent_kept_in_the_same_file_is_kept() {
+fn an_identical_write_by_another_agent_is_not_a_conflict() {
     let mut world = World::new();
-    let reading = world.load();
+    let revision = world.load();
     let next = ring(&[1, 2], 2);
     world.edit(&next);
-    world.keep(&next, reading).expect("it says the same");
+    world.write(&next, revision).expect("it says the same");
     assert_eq!(world.found(), next);
-    world.keep(&ring(&[2, 1], 3), reading).expect("it goes on");
+    world
+        .write(&ring(&[2, 1], 3), revision)
+        .expect("it goes on");
 }
 
 #[test]
-fn what_an_operator_wrote_is_not_overwritten_before_it_is_taken() {
+fn an_external_edit_is_not_overwritten_before_it_is_loaded() {
     let mut world = World::new();
     let before = world.load();
     let edited = ring(&[1, 9], 1);
     world.edit(&edited);
-    let refused = world.keep(&ring(&[1, 2], 2), before);
-    assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
+    let refused = world.write(&ring(&[1, 2], 2), before);
+    assert!(matches!(refused, Err(WriteError::Edited)), "{refused:?}");
     let after = world.load();
     // This keyring was derived before the node saw the edit.
-    let refused = world.keep(&ring(&[1, 2], 2), before);
-    assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
+    let refused = world.write(&ring(&[1, 2], 2), before);
+    assert!(matches!(refused, Err(WriteError::Edited)), "{refused:?}");
     assert_eq!(world.found(), edited);
     let next = ring(&[1, 9, 2], 2);
-    world.keep(&next, after).expect("the edit was taken");
+    world.write(&next, after).expect("the edit was taken");
     assert_eq!(world.found(), next);
 }
 
 #[test]
-fn a_file_with_a_mistake_is_left_to_be_corrected() {
+fn an_invalid_file_is_not_overwritten() {
     let mut world = World::new();
-    let reading = world.load();
+    let revision = world.load();
     fs::write(world.path(), "half a k").expect("it is ours");
     let path = world.path();
-    assert!(world.keeper.load(Some(&path), &world.clock).is_err());
-    let refused = world.keep(&ring(&[1, 2], 2), reading);
-    assert!(matches!(refused, Err(NotKept::Edited)), "{refused:?}");
+    assert!(world.key_manager.load(Some(&path), &world.clock).is_err());
+    let refused = world.write(&ring(&[1, 2], 2), revision);
+    assert!(matches!(refused, Err(WriteError::Edited)), "{refused:?}");
     let text = fs::read_to_string(world.path()).expect("it is ours");
     assert_eq!(text, "half a k");
 }
@@ -124,14 +128,16 @@ fn a_file_with_a_mistake_is_left_to_be_corrected() {
 #[test]
 fn a_poll_loads_only_changes_and_logs_an_error_once() {
     let mut world = World::new();
-    let (path, clock, reading) = (world.path(), world.clock.clone(), world.load());
-    world.keep(&ring(&[1, 2], 2), reading).expect("it is ours");
-    assert!(world.keeper.poll(&path, reading, &clock).is_none());
+    let (path, clock, revision) = (world.path(), world.clock.clone(), world.load());
+    world
+        .write(&ring(&[1, 2], 2), revision)
+        .expect("it is ours");
+    assert!(world.key_manager.poll(&path, revision, &clock).is_none());
 
     fs::write(&path, "half a k").expect("it is ours");
     let logged = written(LevelFilter::INFO, LogFormat::Text, || {
         for _ in 0..2 {
-            assert!(world.keeper.poll(&path, reading, &clock).is_none());
+            assert!(world.key_manager.poll(&path, revision, &clock).is_none());
         }
     });
     assert_eq!(logged.len(), 1, "{logged:?}");
@@ -141,8 +147,13 @@ fn a_poll_loads_only_changes_and_logs_an_error_once() {
     world.edit(&edited);
     // A reload reads the file, but is then refused because of another setting.
     world.load();
-    let taken = world.keeper.poll(&path, reading, &clock);
-    let taken = taken.expect("the node lacks these keys");
-    assert_eq!(taken.ring, Some(edited));
-    assert!(world.keeper.poll(&path, taken.reading, &clock).is_none());
+    let loaded = world.key_manager.poll(&path, revision, &clock);
+    let loaded = loaded.expect("the node lacks these keys");
+    assert_eq!(loaded.ring, Some(edited));
+    assert!(
+        world
+            .key_manager
+            .poll(&path, loaded.revision, &clock)
+            .is_none()
+    );
 }

@@ -18,14 +18,14 @@ use smol::{LocalExecutor, Task};
 use super::apps::Lost;
 use super::handle::{Answer, Command, CommandError, Handle, Outcome, Request, outcome, reply};
 use super::input::{self, INPUTS, Input, Resolver, poll_channel};
-use super::keys::{Errand, Keeper};
-use super::memory::{Store, Writer};
-use super::news::News;
+use super::keys::{KeyFileManager, KeyFileOp};
 use super::process::Signal;
-use super::report::{self, SeedWatch, SendWatch, StrangerWatch, WaitWatch};
+use super::publisher::Publisher;
+use super::report::{self, RejectionLog, SeedLog, SendErrorLog, WaitLog};
 use super::sockets::{self, BATCH, Batch, Datagrams, Sockets};
+use super::storage::{Store, Writer};
 use super::streams::{StreamInput, Streams};
-use super::{AgentError, End, hold};
+use super::{AgentError, End, required_app};
 use crate::log::Log;
 use crate::settings::Settings;
 use reload::Reload;
@@ -37,18 +37,18 @@ const DATAGRAMS: usize = 64;
 const SOURCES: usize = 5;
 
 /// The state of the event loop.
-pub(crate) struct Running {
+pub(crate) struct EventLoop {
     handle: Handle,
     datagrams: Datagrams,
     received: Batch,
     transmit: Vec<u8>,
     streams: Streams,
-    news: News,
+    publisher: Publisher,
     resolver: Resolver,
-    seeds: SeedWatch,
-    waits: WaitWatch,
-    sending: SendWatch,
-    strangers: StrangerWatch,
+    seeds: SeedLog,
+    waits: WaitLog,
+    sending: SendErrorLog,
+    rejections: RejectionLog,
     requests: Pin<Box<Receiver<Request>>>,
     lost: Pin<Box<Receiver<Lost>>>,
     signals: Pin<Box<Receiver<Signal>>>,
@@ -61,7 +61,7 @@ pub(crate) struct Running {
     memory: Option<Writer>,
     memory_failed: bool,
     /// Reads and writes the key file.
-    keeper: Sender<Errand>,
+    key_manager: Sender<KeyFileOp>,
     reload: Reload,
     /// Writes that the storage thread rejected, to be reported to the node as failed.
     unsaved: VecDeque<SaveTicket>,
@@ -77,7 +77,7 @@ pub(crate) struct Running {
     _accepting: Task<()>,
 }
 
-impl Running {
+impl EventLoop {
     #[allow(
         clippy::too_many_arguments,
         reason = "the arguments come from different places, and there is only one caller"
@@ -91,8 +91,8 @@ impl Running {
         requests: Receiver<Request>,
         signals: Receiver<Signal>,
         log: Option<Log>,
-        keeper: Keeper,
-    ) -> Result<Running, AgentError> {
+        key_manager: KeyFileManager,
+    ) -> Result<EventLoop, AgentError> {
         let (sender, inputs) = bounded(INPUTS);
         let memory = store.map(|store| Writer::start(store, sender.clone()));
         let memory = memory.transpose().map_err(|error| AgentError::System {
@@ -100,27 +100,27 @@ impl Running {
             error,
         })?;
         if let Some(memory) = &memory {
-            handle.show_store(memory.figures());
+            handle.set_store_metrics(memory.metrics());
         }
         let lost = handle.lost();
         let reloads = handle.accept_reloads();
-        let reload = Reload::new(&keeper, &executor, reloads, sender.clone());
-        let keeper = keeper.start(&executor, sender.clone(), handle.clock());
+        let reload = Reload::new(&key_manager, &executor, reloads, sender.clone());
+        let key_manager = key_manager.start(&executor, sender.clone(), handle.clock());
         let (clock, accepted) = (handle.clock().clone(), sender.clone());
         let accepting = executor.spawn(input::accept(sockets.listener, accepted, clock));
-        Ok(Running {
+        Ok(EventLoop {
             handle,
             datagrams: sockets.datagrams,
             received: Batch::new(),
             transmit: Vec::with_capacity(limits::DATAGRAM_BYTES),
             streams: Streams::new(Rc::clone(&executor), sender.clone()),
-            news: News::default(),
+            publisher: Publisher::default(),
             resolver: Resolver::new(Rc::clone(&executor), sender.clone()),
-            seeds: SeedWatch::default(),
-            waits: WaitWatch::default(),
-            sending: SendWatch::default(),
-            strangers: StrangerWatch::default(),
-            keeper,
+            seeds: SeedLog::default(),
+            waits: WaitLog::default(),
+            sending: SendErrorLog::default(),
+            rejections: RejectionLog::default(),
+            key_manager,
             reload,
             requests: Box::pin(requests),
             lost: Box::pin(lost),
@@ -253,12 +253,12 @@ impl Running {
                 if memory_failed && !std::mem::replace(&mut self.memory_failed, true) {
                     report::memory_failed("the disk of the data directory is not responding");
                 }
-                self.watch_seeds();
+                self.log_seeds_and_waits();
             }
             Input::Datagrams => self.receive(),
             Input::Request(request) => self.on_request(request, now),
             Input::Lost(lost) => {
-                self.handle.desk().forget(&lost, &self.handle, now);
+                self.handle.clients().forget(&lost, &self.handle, now);
                 lost.apply(&self.handle, now);
             }
             Input::Signal(signal) => self.on_signal(signal, now),
@@ -278,15 +278,15 @@ impl Running {
             Input::Stream(id, input) => self.on_stream(id, input, now),
             Input::Resolved(seed, addresses) => {
                 self.resolver.finish(&seed);
-                let (ipv4, ipv6) = sockets::ways(self.at_start.bind.ip());
+                let (ipv4, ipv6) = sockets::routable_families(self.at_start.bind.ip());
                 self.handle.change(|node| {
                     node.set_ways(ipv4, ipv6);
                     node.handle_resolved(&seed, &addresses, now);
                 });
-                self.watch_seeds();
+                self.log_seeds_and_waits();
             }
             Input::Saved(ticket, outcome) => self.on_saved(ticket, outcome, now),
-            Input::KeysKept(ticket, done) => self
+            Input::KeysWritten(ticket, done) => self
                 .handle
                 .change(|node| node.handle_keys_kept(ticket, done, now)),
             Input::Loaded(settings, taken) => self.on_loaded(*settings, taken, now),
@@ -309,7 +309,7 @@ impl Running {
 
     /// Handles up to [`DATAGRAMS`] pending datagrams, reading the clock for each.
     fn receive(&mut self) {
-        if self.datagrams.take_trouble() {
+        if self.datagrams.take_error_flag() {
             self.take_refusals();
         }
         for _ in 0..DATAGRAMS / BATCH {
@@ -325,7 +325,7 @@ impl Running {
                 if let Some((datagram, from)) = self.received.get(at) {
                     self.handle
                         .change(|node| node.handle_datagram(from, datagram, now));
-                    self.watch_strangers(Some(from), now);
+                    self.log_rejections(Some(from), now);
                 }
                 self.drain();
             }
@@ -360,13 +360,13 @@ impl Running {
             StreamInput::Data(chunk) => {
                 self.handle
                     .change(|node| node.handle_stream_data(id, &chunk.bytes, now));
-                self.watch_strangers(self.streams.opener(id), now);
+                self.log_rejections(self.streams.opener(id), now);
             }
             StreamInput::Closed(end) => {
                 self.streams.close(id);
                 self.handle
                     .change(|node| node.handle_stream_closed(id, end, now));
-                self.watch_seeds();
+                self.log_seeds_and_waits();
             }
         }
     }
@@ -392,17 +392,17 @@ impl Running {
         }
     }
 
-    fn watch_strangers(&mut self, from: Option<SocketAddr>, now: Time) {
-        let strangers = &mut self.strangers;
+    fn log_rejections(&mut self, from: Option<SocketAddr>, now: Time) {
+        let rejections = &mut self.rejections;
         self.handle
-            .read(|node| strangers.look(&node.stats().dropped, from, now));
+            .read(|node| rejections.observe(&node.stats().dropped, from, now));
     }
 
-    fn watch_seeds(&mut self) {
+    fn log_seeds_and_waits(&mut self) {
         let now = self.handle.clock().now();
         self.handle.read(|node| {
-            self.seeds.look(node.seed_errors());
-            self.waits.look(node.awaits(now), now);
+            self.seeds.observe(node.seed_errors());
+            self.waits.observe(node.awaits(now), now);
         });
     }
 
@@ -415,13 +415,13 @@ impl Running {
             self.on_saved(ticket, Err(why), now);
             self.drain_once();
         }
-        while let Some(to) = self.sending.without_way() {
+        while let Some(to) = self.sending.take_unroutable() {
             let now = self.handle.clock().now();
             self.handle.change(|node| node.handle_no_way(to, now));
             self.drain_once();
         }
         self.leave_with_app();
-        self.handle.look_around();
+        self.handle.wake_if_changed();
         self.arm();
     }
 
@@ -431,7 +431,7 @@ impl Running {
             return;
         };
         let stays = self.handle.read(|node| match node.lifecycle() {
-            Lifecycle::Joining | Lifecycle::Member => hold::runs(node, app),
+            Lifecycle::Joining | Lifecycle::Member => required_app::is_up(node, app),
             Lifecycle::Leaving | Lifecycle::Left | Lifecycle::Removed => true,
         });
         if !stays {
@@ -448,13 +448,13 @@ impl Running {
             .change(|node| node.poll_transmit(&mut self.transmit))
         {
             let sent = self.datagrams.send(&self.transmit, to);
-            self.sending.look(to, &sent);
+            self.sending.observe(to, &sent);
         }
         while let Some(action) = self.handle.change(|node| node.poll_action()) {
             self.execute(action);
         }
-        self.handle.desk().tell_all(&self.handle);
-        self.news.tell(&self.handle);
+        self.handle.clients().deliver_all(&self.handle);
+        self.publisher.publish(&self.handle);
     }
 
     fn execute(&mut self, action: Action) {

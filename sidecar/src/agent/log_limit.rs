@@ -10,13 +10,13 @@ use muster_swim::Time;
 use crate::shapes::Event;
 
 /// The sliding window to which the limits apply.
-const SPAN: Duration = Duration::from_secs(60);
+const WINDOW: Duration = Duration::from_secs(60);
 
 /// The limit for one event type and one member.
-const OF_ONE: usize = 4;
+const MAX_PER_MEMBER: usize = 4;
 
 /// The limit for one event type across all members.
-const OF_ALL: usize = 40;
+const MAX_PER_TYPE: usize = 40;
 
 /// The times of the lines that were logged within the window.
 #[derive(Debug, Default)]
@@ -24,7 +24,7 @@ struct Lines(VecDeque<Time>);
 
 impl Lines {
     fn count(&mut self, now: Time) -> usize {
-        let is_old = |at: &Time| now.since(*at) >= SPAN;
+        let is_old = |at: &Time| now.since(*at) >= WINDOW;
         while self.0.front().is_some_and(is_old) {
             self.0.pop_front();
         }
@@ -34,52 +34,54 @@ impl Lines {
 
 /// Tracks what was logged, and what was suppressed since the last summary.
 #[derive(Debug, Default)]
-pub(super) struct Chatter {
-    of_kind: BTreeMap<String, Lines>,
-    of_each: BTreeMap<(String, String), Lines>,
+pub(super) struct LogLimiter {
+    by_type: BTreeMap<String, Lines>,
+    by_member: BTreeMap<(String, String), Lines>,
     since: Option<Time>,
-    left_out: BTreeMap<String, u64>,
+    suppressed: BTreeMap<String, u64>,
     members: BTreeSet<String>,
 }
 
-impl Chatter {
+impl LogLimiter {
     /// Whether to log this event. Counts it either way.
-    pub(super) fn takes(&mut self, event: &Event, now: Time) -> bool {
-        self.look(now);
-        let is_of_others = event.kind.starts_with("member-");
-        if !is_of_others {
+    pub(super) fn allow(&mut self, event: &Event, now: Time) -> bool {
+        self.log_summary(now);
+        let is_member_event = event.kind.starts_with("member-");
+        if !is_member_event {
             return true;
         }
         self.since.get_or_insert(now);
         let (name, kind) = (event.member.name.clone(), event.kind.to_string());
-        let lines = self.of_kind.entry(kind.clone()).or_default();
-        let told = self.of_each.entry((kind.clone(), name.clone()));
-        let told = told.or_default();
+        let lines = self.by_type.entry(kind.clone()).or_default();
+        let member_lines = self.by_member.entry((kind.clone(), name.clone()));
+        let member_lines = member_lines.or_default();
         // A verdict happens once per instance, whereas hints can flap.
         let is_verdict = matches!(&*event.kind, "member-up" | "member-dead" | "member-left");
-        if lines.count(now) < OF_ALL && (told.count(now) < OF_ONE || is_verdict) {
+        if lines.count(now) < MAX_PER_TYPE
+            && (member_lines.count(now) < MAX_PER_MEMBER || is_verdict)
+        {
             lines.0.push_back(now);
-            told.0.push_back(now);
+            member_lines.0.push_back(now);
             return true;
         }
-        *self.left_out.entry(kind).or_default() += 1;
+        *self.suppressed.entry(kind).or_default() += 1;
         self.members.insert(name);
         false
     }
 
     /// Logs a summary of the suppressed events, if the window has ended.
-    pub(super) fn look(&mut self, now: Time) {
-        if self.since.is_none_or(|since| now.since(since) < SPAN) {
+    pub(super) fn log_summary(&mut self, now: Time) {
+        if self.since.is_none_or(|since| now.since(since) < WINDOW) {
             return;
         }
         self.since = None;
-        self.of_each.retain(|_, lines| lines.count(now) > 0);
-        let left_out = std::mem::take(&mut self.left_out);
+        self.by_member.retain(|_, lines| lines.count(now) > 0);
+        let suppressed = std::mem::take(&mut self.suppressed);
         let members = std::mem::take(&mut self.members);
-        if left_out.is_empty() {
+        if suppressed.is_empty() {
             return;
         }
-        let counts = left_out.iter();
+        let counts = suppressed.iter();
         let counts: Vec<String> = counts
             .map(|(kind, count)| format!("{kind}: {count}"))
             .collect();
@@ -98,7 +100,7 @@ mod tests {
     use tracing::level_filters::LevelFilter;
 
     use super::*;
-    use crate::agent::news::tests::member;
+    use crate::agent::publisher::tests::member;
     use crate::clock::Clock;
     use crate::log::tests::{without_time, written};
     use crate::settings::LogFormat;
@@ -120,19 +122,19 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_comes_and_goes_gets_some_lines_and_a_count() {
-        let mut chatter = Chatter::default();
+    fn a_flapping_member_is_rate_limited_and_summarized() {
+        let mut limiter = LogLimiter::default();
         let mut logged = 0;
         let lines = written(LevelFilter::INFO, LogFormat::Text, || {
             for second in 0..60 {
                 let now = Time::ZERO + Duration::from_secs(second);
                 let kind = [EventKind::Updated, EventKind::Reachable][second as usize % 2].clone();
-                logged += usize::from(chatter.takes(&event(kind, "n1"), now));
+                logged += usize::from(limiter.allow(&event(kind, "n1"), now));
             }
-            assert!(chatter.takes(&death("n1"), Time::ZERO));
-            chatter.look(Time::ZERO + SPAN);
+            assert!(limiter.allow(&death("n1"), Time::ZERO));
+            limiter.log_summary(Time::ZERO + WINDOW);
         });
-        assert_eq!(logged, 2 * OF_ONE);
+        assert_eq!(logged, 2 * MAX_PER_MEMBER);
         let lines: Vec<&str> = lines.iter().map(|line| without_time(line)).collect();
         assert_eq!(lines.len(), 1, "{lines:?}");
         assert!(
@@ -144,32 +146,35 @@ mod tests {
     }
 
     #[test]
-    fn in_any_minute_there_are_as_many_lines_as_in_the_first() {
-        let mut chatter = Chatter::default();
+    fn the_limit_applies_to_a_sliding_window() {
+        let mut limiter = LogLimiter::default();
         let seconds = [0].into_iter().chain(55..200);
         let mut logged: Vec<u64> = seconds.collect();
         logged.retain(|second| {
             let now = Time::ZERO + Duration::from_secs(*second);
-            chatter.takes(&event(EventKind::Reachable, "n1"), now)
+            limiter.allow(&event(EventKind::Reachable, "n1"), now)
         });
-        for next in logged.windows(OF_ONE + 1) {
-            assert!(next[OF_ONE] - next[0] >= SPAN.as_secs(), "{logged:?}");
+        for next in logged.windows(MAX_PER_MEMBER + 1) {
+            assert!(
+                next[MAX_PER_MEMBER] - next[0] >= WINDOW.as_secs(),
+                "{logged:?}"
+            );
         }
-        assert!(logged.len() > 2 * OF_ONE, "{logged:?}");
+        assert!(logged.len() > 2 * MAX_PER_MEMBER, "{logged:?}");
     }
 
     #[test]
-    fn of_many_that_fail_at_once_as_many_lines_are_written_as_of_some() {
+    fn mass_failures_log_a_bounded_number_of_lines() {
         for members in [10, 1000] {
-            let mut chatter = Chatter::default();
+            let mut limiter = LogLimiter::default();
             let dead = (0..members).map(|at| death(&format!("n{at}")));
             let logged = dead
-                .filter(|event| chatter.takes(event, Time::ZERO))
+                .filter(|event| limiter.allow(event, Time::ZERO))
                 .count();
-            assert_eq!(logged, members.min(OF_ALL));
+            assert_eq!(logged, members.min(MAX_PER_TYPE));
             let quorum = event(EventKind::QuorumLost, "me");
             assert!(
-                chatter.takes(&quorum, Time::ZERO),
+                limiter.allow(&quorum, Time::ZERO),
                 "what concerns all is told"
             );
         }

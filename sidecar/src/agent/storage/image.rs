@@ -42,7 +42,7 @@ const GOD_BYTE: usize = 9;
 const GEOMETRY: std::ops::Range<usize> = 10..24;
 const PAGE_SIZE: usize = 12;
 const REGION_HEAD: usize = 16;
-const REGION_MOST: usize = 20;
+const REGION_CAPACITY: usize = 20;
 const FULL_REGIONS: usize = 24;
 const TRAILING_PAGES: usize = 28;
 const SLOTS: [usize; 2] = [64, 192];
@@ -59,19 +59,19 @@ const TWO_PHASE: u8 = 4;
 #[derive(Clone, Copy)]
 struct Region {
     head: u32,
-    most: u32,
+    capacity: u32,
 }
 
 /// 64 MiB: far larger than any value, and than most databases.
 const REGION: Region = Region {
     head: 3,
-    most: 16 * 1024,
+    capacity: 16 * 1024,
 };
 
 /// redb's default, found in databases that earlier versions created.
 const LARGE_REGION: Region = Region {
     head: 130,
-    most: 1024 * 1024,
+    capacity: 1024 * 1024,
 };
 
 /// The data pages of a new database, excluding the first page and the region header.
@@ -175,7 +175,7 @@ fn geometry(region: Region) -> [u8; GEOMETRY.end - GEOMETRY.start] {
     for (at, number) in [
         (PAGE_SIZE, PAGE as u32),
         (REGION_HEAD, region.head),
-        (REGION_MOST, region.most),
+        (REGION_CAPACITY, region.capacity),
     ] {
         bytes[at - GEOMETRY.start..][..4].copy_from_slice(&number.to_le_bytes());
     }
@@ -187,7 +187,7 @@ fn geometry(region: Region) -> [u8; GEOMETRY.end - GEOMETRY.start] {
 /// After a power failure while the file grew, its first page may count pages that do not exist.
 /// They are added as zeros. If they held data, the checksums reveal it.
 pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> {
-    let length = check_frame(&bytes)?;
+    let length = check_first_page(&bytes)?;
     bytes.resize(length.max(bytes.len()), 0);
     let primary = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT)];
     let other = SLOTS[usize::from(bytes[GOD_BYTE] & SECOND_SLOT == 0)];
@@ -201,7 +201,7 @@ pub(super) fn read(mut bytes: Vec<u8>) -> Result<(Contents, usize), Unreadable> 
 }
 
 /// Validates the fields that have no checksum. Returns the file length that the first page implies.
-fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
+fn check_first_page(bytes: &[u8]) -> Result<usize, Unreadable> {
     if bytes.len() < PAGE {
         let count = bytes.len();
         let what = format!("it is only {count} bytes long");
@@ -215,19 +215,19 @@ fn check_frame(bytes: &[u8]) -> Result<usize, Unreadable> {
     let versions = SLOTS.iter().all(|slot| bytes[*slot] == VERSION);
     let mut known = [REGION, LARGE_REGION].into_iter();
     let region = known.find(|region| bytes[GEOMETRY] == geometry(*region));
-    let Some(Region { head, most }) = region.filter(|_| is_known && versions) else {
+    let Some(Region { head, capacity }) = region.filter(|_| is_known && versions) else {
         return Err(Unreadable::damaged("its first page is invalid"));
     };
     let number = |at: usize| {
         let digits = bytes[at..at + 4].try_into().expect("four bytes");
         u64::from(u32::from_le_bytes(digits))
     };
-    let (region_head, region_most) = (u64::from(head), u64::from(most));
+    let (region_head, region_capacity) = (u64::from(head), u64::from(capacity));
     let page = PAGE as u64;
     let region = |pages: u64| if pages == 0 { 0 } else { region_head + pages };
-    let named = 1 + number(FULL_REGIONS) * region(region_most) + region(number(TRAILING_PAGES));
+    let named = 1 + number(FULL_REGIONS) * region(region_capacity) + region(number(TRAILING_PAGES));
     let length = bytes.len() as u64;
-    let beyond = (length / page - 1) % region(region_most);
+    let beyond = (length / page - 1) % region(region_capacity);
     // After a crash the file may be longer or shorter than the header says, by whole pages.
     let is_whole = length.is_multiple_of(page) && (beyond == 0 || beyond > region_head);
     let wanted = named * page;
