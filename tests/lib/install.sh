@@ -1,5 +1,5 @@
-# What the commands of this folder stand on: installs what is missing, by name, from the ordinary package registries.
-# Sourced, never run. Tools and Python's packages are kept in $TOOLS, outside the clone.
+# Installs the tools that the scripts in tests/ need, from the standard package registries. Source this file. Tools and
+# Python packages are kept in $TOOLS, outside the clone.
 
 readonly NEXTEST_VERSION=0.9.148
 readonly DENY_VERSION=0.20.2
@@ -13,7 +13,7 @@ export PATH="$TOOLS/bin:$PATH"
 export CARGO_TERM_COLOR="${CARGO_TERM_COLOR:-never}"
 export CARGO_INCREMENTAL="${CARGO_INCREMENTAL:-0}"
 export RUST_BACKTRACE="${MUSTER_BACKTRACE:-0}"
-# Properties are tried with the same inputs each time. Without this, as with plain `cargo test`, others are drawn.
+# Property tests use the same inputs on every run. Plain `cargo test` generates new ones.
 export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 
 die() {
@@ -28,7 +28,7 @@ need_rust() {
     command -v cc >/dev/null || command -v gcc >/dev/null || die "a C compiler is missing: install gcc"
 }
 
-# Each argument is `PROGRAM:PACKAGE`. One call at a time, for apt-get knows only one.
+# Each argument is `PROGRAM:PACKAGE`. Calls are serialized, because apt-get cannot run concurrently.
 need_packages() {
     mkdir -p "$TOOLS"
     (
@@ -48,26 +48,26 @@ need_packages() {
     ) 9>"$TOOLS/apt.lock"
 }
 
-# Debian's clang only recommends the package of what AddressSanitizer links.
+# Debian's clang only recommends the package with the AddressSanitizer runtime.
 need_clang_runtime() {
     [ -e "$(clang -print-runtime-dir)/libclang_rt.asan-$(uname -m).a" ] && return
     need_packages "no-program:libclang-rt-$(clang -dumpversion | cut -d. -f1)-dev"
 }
 
-# The package busybox has a program of the same name, which is linked dynamically.
+# The package `busybox` installs a dynamically linked binary at the same path.
 need_static_busybox() {
     [ -x /bin/busybox ] && ! ldd /bin/busybox >/dev/null 2>&1 && return
     need_packages no-program:busybox-static
 }
 
-# An environment for Python's packages, in $TOOLS: `need_python NAME PACKAGE...`. Made again when others are wanted.
-# Where its programs are is in $MUSTER_PYTHON afterwards.
+# `need_python NAME PACKAGE...`: creates a virtual environment in $TOOLS, or recreates it if the package list changed.
+# Sets $MUSTER_PYTHON to its `bin` directory.
 need_python() {
     local folder="$TOOLS/python-$1"
     shift
     export MUSTER_PYTHON="$folder/bin"
     [ "$(cat "$folder/installed" 2>/dev/null)" = "$*" ] && return
-    # Debian keeps what makes such a folder in a package without a program.
+    # Debian ships venv in a separate package, which has no binary.
     python3 -c 'import venv, ensurepip' 2>/dev/null || need_packages python3:python3 no-program:python3-venv || return
     echo "installing $* into $folder"
     python3 -m venv --clear "$folder" &&
@@ -75,8 +75,8 @@ need_python() {
         echo "$*" >"$folder/installed"
 }
 
-# `need_tool NAME VERSION`: a tool of Cargo. The registry of Python has them built; where it has none for this machine
-# it is built here.
+# `need_tool NAME VERSION`: installs a Cargo subcommand. Uses the prebuilt binary from PyPI if there is one for this
+# platform, and builds it otherwise.
 need_tool() {
     [ "$("$TOOLS/bin/$1" "${1#cargo-}" --version 2>/dev/null | head -1 | cut -d' ' -f1,2)" = "$1 $2" ] && return
     mkdir -p "$TOOLS/bin"
@@ -100,8 +100,8 @@ need_deny() { need_tool cargo-deny "$DENY_VERSION"; }
 need_fuzz() { need_tool cargo-fuzz "$FUZZ_VERSION"; }
 need_deb() { [ "$("$TOOLS/bin/cargo-deb" --version 2>/dev/null)" = "cargo-deb $DEB_VERSION" ] || build_tool cargo-deb "$DEB_VERSION"; }
 
-# A Debian that was just installed, with systemd, as an archive: $MUSTER_DEBIAN. Of this machine's release, from where
-# this machine has its packages.
+# Creates $MUSTER_DEBIAN, an archive of a fresh Debian installation with systemd. It uses this machine's release and
+# mirror.
 need_debian() {
     local suite mirror
     export MUSTER_DEBIAN="$TOOLS/debian.tar"
@@ -110,7 +110,7 @@ need_debian() {
     need_packages mmdebstrap:mmdebstrap || return
     mirror=$(apt-get indextargets --format '$(CODENAME) $(REPO_URI)' 'Created-By: Packages' |
         sed -n "s/^$suite //p" | head -1)
-    echo "making a clean Debian ($suite)"
+    echo "creating a clean Debian image ($suite)"
     mmdebstrap --quiet --variant=minbase --include=systemd-sysv,man-db "$suite" "$TOOLS/debian-new.tar" "$mirror" &&
         mv "$TOOLS/debian-new.tar" "$MUSTER_DEBIAN"
 }

@@ -1,8 +1,8 @@
-# `tests/run quick`: what one runs before each commit. Sourced by run.
+# `tests/run quick`: the checks to run before each commit. Sourced by tests/run.
 #
-# Only what changed is built anew, without optimisation.
+# Builds are incremental and unoptimized.
 
-# Paths that differ from the last commit; when none does, those of the last commit.
+# Prints the uncommitted paths or, if there are none, the paths of the last commit.
 changed_paths() {
     local paths
     paths=$(git diff --name-only HEAD && git ls-files --others --exclude-standard)
@@ -10,13 +10,12 @@ changed_paths() {
     printf '%s\n' "$paths"
 }
 
-# Sets `filter`, for nextest, to the tests of the crates that have a changed file, and of those that depend on them; and
-# `programs` to the test programs that are wanted beside the unit tests. The tidiness of the whole is asked for always.
-# Simulated and real clusters take minutes: they are left to `tests/run`.
+# Sets `filter` to a nextest filter for the changed crates and their dependents, and `programs` to the integration tests
+# to build. The tidy tests always run. Simulated and real clusters take minutes, so only the full run has them.
 choose_tests() {
     local path
     filter='binary(tidy)'
-    # With a test of the sidecar, for that has Cargo build the program: the manual is held against its commands.
+    # `corpus` is a sidecar test, so Cargo also builds the binary, which `tidy` compares with the manual.
     programs=(--test tidy --test corpus)
     while IFS= read -r path; do
         case $path in
@@ -44,10 +43,10 @@ step_quick_tests() {
 
 run_quick() {
     export CARGO_INCREMENTAL=1
-    [ -d "$TARGET/debug/incremental" ] || echo "the first time in a clone much is built: that takes up to six minutes, afterwards one or two"
-    take_built
-    run_step fmt "the sources are formatted" show
-    run_step quick_lint "no lint complains" show
-    run_step quick_tests "the tests that the change can reach, but for those that take long" show
+    [ -d "$TARGET/debug/incremental" ] || echo "the first run in a clone takes up to six minutes; later runs take one or two"
+    restore_build_cache
+    run_step fmt "check formatting" show
+    run_step quick_lint "run clippy" show
+    run_step quick_tests "run the fast tests that the change affects" show
     report
 }

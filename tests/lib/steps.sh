@@ -1,5 +1,5 @@
-# The steps of tests/run: each is a function `step_NAME`, whose output is counted and whose exit code says whether all
-# is well. Sourced after install.sh and built.sh.
+# The steps of tests/run. Each is a function `step_NAME` that returns nonzero on failure. Tests are counted from its
+# output. Source this after install.sh and built.sh.
 
 readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
 readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
@@ -9,28 +9,28 @@ readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:d
 readonly DEPLOY_PYTHON=(schemathesis==4.32.5 kubernetes-validate==1.37.0 PyYAML==6.0.4)
 readonly BUILD_PYTHON=(twine==7.0.0 mypy==2.4.1 pyright==1.1.414 ruff==0.17.8)
 readonly PROMISES_PYTHON=(griffelib==2.4.1)
-# What a user of the wheel has, and what tests it.
+# The packages that the wheel is tested with.
 readonly WHEEL_PYTHON=(pytest==9.2.0 "celery[redis]==5.7.0" psycopg==3.3.11 gunicorn==27.0.1 uvicorn==0.58.0 starlette==1.11.2 mypy==2.4.1)
 
-# `NAME:LANE:WHAT IT SHOWS`. The steps of a lane run one after the other, the three lanes beside each other: what only
-# computes, what is timed and must not be disturbed, and what waits for other programs most of the time.
+# `NAME:LANE:DESCRIPTION`. The three lanes run in parallel, and the steps of a lane run in order. `computes` is
+# CPU-bound, `timed` is sensitive to timing, and `waits` mostly waits for other programs.
 readonly STEPS=(
-    "fmt:computes:the sources are formatted"
-    "deny:computes:licences, sources and bans of all dependencies"
-    "unit:computes:unit and integration tests of all crates, and the tidiness of the whole"
-    "clippy:computes:no lint complains, in any crate, target or feature; the core stays free of clock and sockets"
-    "fuzz:computes:the fuzz targets compile; unit runs every input of their corpora once"
-    "rustdoc:computes:the documentation builds without a warning, and its examples run"
-    "experiments:computes:the command of the experiments; a seed is the same run in any build"
-    "bench:computes:every bench runs once"
-    "promises:computes:what earlier releases offered is still there"
-    "cluster:timed:real sidecars in network namespaces, up to thirty (needs root)"
-    "deploy:waits:agents beside prometheus, promtool, haproxy, schemathesis, systemd-analyze and kubernetes-validate"
-    "peers:timed:the comparison with other programs and the failover of coordinators, in their short form (needs root)"
+    "fmt:computes:check formatting"
+    "deny:computes:check the licences, sources and bans of all dependencies"
+    "unit:computes:unit and integration tests of all crates, and the repository checks"
+    "clippy:computes:lint all crates, targets and features; check that the core uses no clock or socket"
+    "fuzz:computes:check that the fuzz targets compile (the step unit replays their corpora)"
+    "rustdoc:computes:build the API documentation without warnings, and run its examples"
+    "experiments:computes:run one experiment; check that a seed gives the same simulation in every build"
+    "bench:computes:run each benchmark once"
+    "promises:computes:check backward compatibility with earlier releases"
+    "cluster:timed:clusters of up to thirty real agents in network namespaces (needs root)"
+    "deploy:waits:test agents with prometheus, promtool, haproxy, schemathesis, systemd-analyze and kubernetes-validate"
+    "peers:timed:short runs of the comparison with other programs and of the failover benchmark (needs root)"
     "ffi:waits:C and C++ programs with an installed libmuster, both compilers, AddressSanitizer, valgrind"
-    "python:waits:the wheel in a clean environment, its lints, types, docstrings and examples, those of Rust and shell, beside real sidecars, Redis and PostgreSQL"
-    "install:waits:cargo installs it from a repository, and every crate that is to be published can be"
-    "container:waits:the image, the compose file, and the packages in a clean Debian, in a Docker of their own (needs root)"
+    "python:waits:lint, type-check and test the wheel; run the Python, Rust and shell examples with real agents, Redis and PostgreSQL"
+    "install:waits:cargo install from a Git repository, and a dry run of cargo publish"
+    "container:waits:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon (needs root)"
 )
 
 step_fmt() {
@@ -39,7 +39,7 @@ step_fmt() {
 
 step_clippy() {
     cargo clippy --workspace --all-targets --all-features --locked -- -D warnings || return
-    # Those that are run by name are in no "all".
+    # `--all-targets` omits the tests that have `test = false`.
     cargo clippy --workspace --all-features --locked --test cluster --test container --test deploy --test upgrade \
         --test programs -- -D warnings
 }
@@ -52,14 +52,13 @@ step_rustdoc() {
 }
 
 step_unit() {
-    # Without those that are run by name.
-    # The manual is held against what the program says, by a script in Python.
+    # Excludes the test binaries that have their own step. Python is needed to compare the manual with the binary.
     need_packages "${UNIT_PACKAGES[@]}" && need_build units && run_tests units 'not binary(/^(cluster|container|deploy|programs|upgrade)$/)'
 }
 
-# What takes the time is done by hand, with tests/fuzz/run: to build the targets for a fuzzer takes seven minutes.
-# `--config` applies the workspace's profiles, so that most dependencies are already checked. Nothing is linked, so
-# libFuzzer's C++ sources need not be compiled.
+# Only checks the targets: an instrumented build takes seven minutes, and is left to tests/fuzz/run. `--config` applies
+# the workspace's profiles, so that most dependencies are already checked. Nothing is linked, so libFuzzer's C++ sources
+# need not be compiled.
 step_fuzz() {
     CUSTOM_LIBFUZZER_PATH=/dev/null cargo clippy --manifest-path tests/fuzz/.crate/Cargo.toml --config Cargo.toml \
         --target-dir "$TARGET" --locked -- -D warnings
@@ -85,15 +84,15 @@ step_bench() {
 }
 
 step_experiments() {
-    # One shows that the command works: the unit tests run all of them.
+    # One experiment is enough to test the script. The unit tests run all of them.
     need_build shipped && MUSTER_BUILT="$TARGET/debug" tests/experiments/run --reduced --only e4 && same_in_any_build
 }
 
-# A seed is the same run wherever it runs: how the program was built changes no byte of what it says.
+# A simulation is deterministic: builds with and without debug assertions must print identical output.
 same_in_any_build() {
     local scenario run=(--members 20 --seeds 3 --output json) output="$TARGET/output"
     for scenario in partition lossy slow-members rolling-restart; do
-        echo "muster simulate $scenario ${run[*]}: with debug assertions or without"
+        echo "muster simulate $scenario ${run[*]}: comparing builds with and without debug assertions"
         "$MUSTER_BIN" simulate "$scenario" "${run[@]}" >"$output" || return
         "$MUSTER_STATIC" simulate "$scenario" "${run[@]}" | cmp "$output" - || return
     done
@@ -106,7 +105,7 @@ need_root() {
 }
 
 step_cluster() {
-    # The quickstart makes a user for systemd's unit.
+    # The quickstart creates a user for the systemd unit.
     need_root "a network namespace" cluster &&
         need_packages "${CLUSTER_PACKAGES[@]}" systemd-sysusers:systemd &&
         run_tests programs 'binary(cluster)'
@@ -162,18 +161,18 @@ step_python() {
         install_wheel "$wheels/anywhere" && (cd bindings/python && timeout --foreground --verbose 2h "$MUSTER_PYTHON/python" -m pytest -rfEP -W error)
 }
 
-# The one in this folder, in place of another.
+# Replaces the installed wheel with the one in the given directory.
 install_wheel() {
     "$MUSTER_PYTHON/pip" uninstall --quiet --yes muster-cluster &&
         "$MUSTER_PYTHON/pip" install --quiet --disable-pip-version-check "$1"/muster_cluster-*.whl
 }
 
-# `install_lines HEADING [N]`: the first commands below it in the manual's page about installing, or its Nth.
+# `install_lines HEADING [N]`: prints the Nth code block (default: the first) under a heading of docs/install.md.
 install_lines() {
     sed -n "/^## $1\$/,/^## /p" docs/install.md | awk -v wanted="${2:-1}" '/^```/ { fences++; next } fences == 2 * wanted - 1'
 }
 
-# The sources as they are, as a repository of their own. Says where it is.
+# Commits the working tree to a new repository, and prints its path.
 make_repository() {
     local folder tree git=(git -c user.name=muster -c user.email=muster@localhost)
     folder=$(realpath -m "$TARGET/repository")
@@ -181,14 +180,14 @@ make_repository() {
         GIT_INDEX_FILE=$folder.index git add --all && tree=$(GIT_INDEX_FILE=$folder.index git write-tree) &&
         git archive "$tree" | tar -x -C "$folder" &&
         "${git[@]}" -C "$folder" init --quiet && "${git[@]}" -C "$folder" add --all --force &&
-        "${git[@]}" -C "$folder" commit --quiet --message "As it is" && echo "$folder"
+        "${git[@]}" -C "$folder" commit --quiet --message "Snapshot" && echo "$folder"
 }
 
 step_install() {
     local into="$TARGET/installed" crate
     need_build shipped && rm -rf "$into" && copy_built "$TARGET/ffi" "$into/built/ffi" &&
         install_lines Rust >"$into.sh" || return
-    # With the crates of others that are built already. In a folder of its own: Cargo takes the program out of it.
+    # Reuse the dependencies that are already built. Use a copy, because Cargo moves the binary out of the directory.
     sed -i "s|^cargo install|& --quiet --profile ffi --target-dir $into/built --root $into|" "$into.sh"
     # Cargo always rebuilds the crates that come from the repository, so do not optimise them.
     for crate in muster-swim muster-client muster-cluster; do
@@ -203,7 +202,7 @@ step_container() {
         need_build shipped && make_packages && run_tests programs 'binary(container)' --success-output final
 }
 
-# Twice: they must be the same.
+# Builds the packages twice, so that a test can check that they are reproducible.
 make_packages() {
     MUSTER_PACKAGES=$(realpath -m "$TARGET/dist") MUSTER_PACKAGES_AGAIN=$(realpath -m "$TARGET/dist-again")
     export MUSTER_PACKAGES MUSTER_PACKAGES_AGAIN
