@@ -1,5 +1,5 @@
-//! The JSON shapes of the local socket, and how each is made of what the core knows. The types are
-//! those of the client.
+//! Converts the core's types to the JSON documents of the API. The document types are defined in
+//! the client crate.
 
 mod agreed;
 mod apps;
@@ -29,10 +29,10 @@ pub use muster_swim::{Dropped, Stats};
 
 use crate::clock::Clock;
 
-/// Answer of `GET /v1/status`, with the counters as the core has them.
+/// The response of `GET /v1/status`, with the core's type for the counters.
 pub type Status = muster_client::shapes::Status<Stats>;
 
-/// A member as it stands in the table.
+/// Converts an entry of the member table.
 pub fn member(info: &MemberInfo, clock: &Clock) -> Member {
     Member {
         name: info.name.to_string(),
@@ -56,7 +56,7 @@ pub fn member(info: &MemberInfo, clock: &Clock) -> Member {
     }
 }
 
-/// A seed and how it fares.
+/// Converts a seed and its state.
 pub fn seed(info: &SeedInfo) -> Seed {
     Seed {
         seed: info.seed.clone(),
@@ -65,7 +65,7 @@ pub fn seed(info: &SeedInfo) -> Seed {
     }
 }
 
-/// The rings as the node stands on them.
+/// Describes the node's positions on the rings, its links and its UDP traffic with its buddies.
 pub fn rings(node: &Node, clock: &Clock) -> Rings {
     let places: Vec<RingPlace> = node.rings();
     let rings: Vec<Ring> = places
@@ -134,7 +134,7 @@ fn link(info: &LinkInfo, clock: &Clock) -> Link {
     }
 }
 
-/// A time as RFC 3339 in UTC with milliseconds, clamped to the years 1970 to 9999.
+/// Formats a time as RFC 3339 in UTC with milliseconds, clamped to the years 1970 to 9999.
 pub fn rfc3339(time: SystemTime) -> String {
     let last = SystemTime::UNIX_EPOCH + Duration::from_millis(253_402_300_799_999);
     humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, last)).to_string()

@@ -1,8 +1,8 @@
-//! What an agent says, and what it is told: the JSON of its local socket as Rust types.
+//! The JSON documents of the agent's API, as Rust types.
 //!
-//! Fields may be added, never renamed; decoding ignores fields that it does not know. Words that
-//! may grow (states, event types, causes) are text here, so that an older client reads a newer
-//! agent.
+//! Later releases may add fields, but never rename them, and unknown fields are ignored. Sets of
+//! values that may grow, such as states, event types and causes, are strings, so that an older
+//! client works with a newer agent.
 //!
 //! ```
 //! use muster_client::shapes::Member;
@@ -41,10 +41,10 @@ pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
 
-/// A word of the vocabulary: a state, an event type, a cause.
+/// A value from a set that may grow, such as a state, an event type or a cause.
 pub type Word = Cow<'static, str>;
 
-/// The states a member can have, as `state` in JSON and as filter.
+/// The states of a member, as used in the `state` field and filter.
 pub const STATES: [&str; 6] = [
     "alive",
     "suspect",
@@ -54,7 +54,7 @@ pub const STATES: [&str; 6] = [
     "dead",
 ];
 
-/// Response of `POST /v1/reload`.
+/// The response of `POST /v1/reload`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -67,7 +67,7 @@ pub struct Reloaded {
     pub restart_needed: Vec<String>,
 }
 
-/// A member as this agent sees it now.
+/// A member as the agent currently sees it.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -78,39 +78,40 @@ pub struct Reloaded {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// Unique in the cluster.
+    /// The member's name, unique in the cluster: 1 to 128 bytes of printable UTF-8.
     pub name: String,
-    /// Where it listens.
+    /// The member's address.
     pub addr: SocketAddr,
-    /// Its present life; below 2^53.
+    /// The number of this run of the member. A later start has a larger number. Below 2^53.
     pub instance: u64,
-    /// Its version within that life.
+    /// A counter within the instance. The member increments it to refute a suspicion or to publish
+    /// new tags.
     pub incarnation: u32,
-    /// One of [`STATES`].
+    /// The member's state, one of [`STATES`].
     pub state: Word,
-    /// What was agreed about this life: `up`, `dead` or `left`; null before anything was.
+    /// The agreed verdict on this instance: `up`, `dead` or `left`. `None` if there is none yet.
     pub verdict: Option<Word>,
-    /// The view in which that was agreed; 0 without a verdict.
+    /// The view that contains the verdict, or 0 if there is none.
     pub view: u64,
-    /// Since when it has that state here; RFC 3339, UTC, milliseconds.
+    /// When this agent saw the member enter this state. RFC 3339, UTC, milliseconds.
     pub since: String,
-    /// Its tag `zone`.
+    /// The value of the member's `zone` tag.
     pub zone: Option<String>,
-    /// What it publishes.
+    /// The member's tags: up to 64, and 1 KiB in total.
     pub tags: BTreeMap<String, String>,
-    /// What lives beside it: apps that run, and the last that ended, by their names.
+    /// The member's running and recently ended apps, by name. Up to 8.
     #[serde(default)]
     pub apps: BTreeMap<String, App>,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub voter: bool,
-    /// Whether it is the member asked.
+    /// Whether this is the member that served the request.
     #[serde(rename = "self")]
     pub is_self: bool,
-    /// Smoothed round-trip time in microseconds, once measured.
+    /// The smoothed round-trip time in microseconds, or `None` if it has not been measured yet.
     pub rtt_us: Option<u64>,
 }
 
-/// Answer of `GET /v1/members`: members in the order of their names.
+/// The response of `GET /v1/members`: the members, sorted by name.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -120,19 +121,19 @@ pub struct Member {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Members {
-    /// The agreed membership; 0 before there is one.
+    /// The number of the agreed view, or 0 if there is none yet.
     pub view: u64,
-    /// The coordinator's term; 0 before there is one.
+    /// The number of the coordinator's term, or 0 if there is none yet.
     pub epoch: u64,
-    /// The events after this cursor continue exactly from this list.
+    /// The cursor from which to watch for changes to this list, without gaps or duplicates.
     pub cursor: String,
-    /// The members that passed the filters.
+    /// The members that match the filters.
     pub members: Vec<Member>,
 }
 
-/// Answer of `GET /v1/status`, and of `POST /v1/join` and `POST /v1/leave`.
+/// The response of `GET /v1/status`, `POST /v1/join` and `POST /v1/leave`.
 ///
-/// The agent has a type of its own for its counters; whoever asks reads them by name.
+/// `S` is the type of the counters. The agent uses its own, and clients use [`Counters`].
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -143,85 +144,92 @@ pub struct Members {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Status<S = Counters> {
-    /// This member.
+    /// The name of the agent's member.
     pub name: String,
-    /// Where it listens, as it tells others.
+    /// The address that the agent advertises to other members.
     pub addr: SocketAddr,
-    /// Its present life.
+    /// The number of this run of the member. A later start has a larger number. Below 2^53.
     pub instance: u64,
-    /// Its version within that life.
+    /// A counter within the instance. The member increments it to refute a suspicion or to publish
+    /// new tags.
     pub incarnation: u32,
-    /// Its cluster.
+    /// The cluster's name.
     pub cluster: String,
-    /// Version of the program.
+    /// The agent's version.
     pub version: Word,
-    /// The agreed membership; 0 before there is one.
+    /// The number of the agreed view, or 0 if there is none yet.
     pub view: u64,
-    /// The coordinator's term; 0 before there is one.
+    /// The number of the coordinator's term, or 0 if there is none yet.
     pub epoch: u64,
-    /// The coordinator's name; null while there is none.
+    /// The coordinator's name, or `None` if there is none.
     pub coordinator: Option<String>,
-    /// `forming`, `held` or `lost`.
+    /// `forming` before the cluster has formed, `held` while a majority of the voters is known to
+    /// be working, and otherwise `lost`.
     pub quorum: Word,
     /// `voter` or `non-voting`.
     pub role: Word,
-    /// Who votes, in order of the names.
+    /// The names of the voters, sorted.
     #[serde(default)]
     pub voters: Vec<String>,
-    /// Which history of views: hexadecimal digits, 16 for the cluster as it formed and the rest for
-    /// how often its quorum was rebuilt; null while this member is in none.
+    /// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed,
+    /// followed by the number of quorum recoveries. `None` if the agent is not in a cluster.
     #[serde(default)]
     pub lineage: Option<String>,
-    /// The history of another cluster of the same name that was met; the two never merge.
+    /// The lineage of another cluster with the same name that this agent has met, or `None`. The
+    /// two clusters are never merged.
     #[serde(default)]
     pub conflict: Option<String>,
     /// How many more voters may fail before the quorum is lost. Absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault_tolerance: Option<u64>,
-    /// Whether saving failed: then this member votes no more.
+    /// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
+    /// member does not vote until it is restarted.
     #[serde(default)]
     pub memory_failed: bool,
-    /// How many members have each state; every state is present.
+    /// The number of members in each state. Every state is present.
     pub members: BTreeMap<Word, u64>,
-    /// Local health score: 0 is fine, 8 is worst.
+    /// The local health score, from 0 (healthy) to 8. A member with a higher score is slower to
+    /// suspect others.
     pub health: u8,
     /// `joining`, `member`, `leaving`, `left` or `removed`.
     pub lifecycle: Word,
-    /// The newest protocol that it speaks.
+    /// The highest protocol version that the agent supports. Release 0.1 has version 1.
     #[serde(default)]
     pub protocol: u8,
-    /// Voters of an earlier release: what they do not understand waits until they are upgraded.
+    /// The voters that run an earlier release. Features that they do not support stay disabled
+    /// until they are upgraded.
     #[serde(default)]
     pub held_back_by: Vec<String>,
-    /// The app that it waits for before it joins; null when it does not.
+    /// The app that must be attached before the agent joins (`require`), or `None` if it is not
+    /// waiting for one.
     #[serde(default)]
     pub waits_for: Option<String>,
-    /// For what it waits and cannot go on without, in words: other members, or its place in the
-    /// agreed view; null when it can.
+    /// A description of what the agent is blocked on, such as other members or its admission to the
+    /// view. `None` if it is not blocked.
     #[serde(default)]
     pub awaits: Option<String>,
-    /// The file of settings that the agent read.
+    /// The path of the agent's settings file, or `None` if it has none.
     #[serde(default)]
     pub config: Option<String>,
-    /// Where it remembers how it voted.
+    /// The path of the agent's data directory, or `None` if it has none.
     #[serde(default)]
     pub data_dir: Option<String>,
-    /// The file with its keys.
+    /// The path of the agent's key file, or `None` if it has none.
     #[serde(default)]
     pub key_file: Option<String>,
-    /// Process id of the agent.
+    /// The agent's process ID, in its own PID namespace.
     pub pid: u32,
-    /// Milliseconds since the agent started to serve.
+    /// Milliseconds since the agent started serving requests.
     pub uptime_ms: u64,
-    /// Digest of the member table: 16 hexadecimal digits, equal where tables are equal.
+    /// A digest of the member table, as 16 hexadecimal digits. Equal tables have equal digests.
     pub digest: String,
-    /// What the agent joins through.
+    /// The seeds through which the agent joins.
     pub seeds: Vec<Seed>,
-    /// Counters since the start; they only grow.
+    /// Counters since the agent started. They never decrease.
     pub stats: S,
 }
 
-/// A seed and how it fares.
+/// A seed and its state.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -232,15 +240,15 @@ pub struct Status<S = Counters> {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Seed {
-    /// As it was given: `host:port`.
+    /// The seed as it was configured: `host:port`.
     pub seed: String,
-    /// Whether the cluster was joined through it.
+    /// Whether the seed has responded at least once, or turned out to be this agent.
     pub joined: bool,
-    /// What went wrong at the last try.
+    /// The error of the last attempt, if it failed.
     pub last_error: Option<String>,
 }
 
-/// Answer of `GET /v1/ring`.
+/// The response of `GET /v1/ring`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -250,21 +258,22 @@ pub struct Seed {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rings {
-    /// One place per ring, in the order of the rings.
+    /// One position for each ring, in ring order.
     pub rings: Vec<Ring>,
-    /// Names of all neighbours, each once, in the order of the names.
+    /// The names of this member's neighbours on all rings, sorted and without duplicates.
     pub buddies: Vec<String>,
-    /// The links to and from them and, between voters, to voters.
+    /// The links with the buddies and, on a voter, with the other voters.
     pub links: Vec<Link>,
-    /// What came of datagrams from and to each of them, in the order of the names.
+    /// The state of UDP traffic with each buddy, sorted by name.
     #[serde(default)]
     pub contacts: Vec<Contact>,
-    /// Milliseconds in which this member pings each successor once, and each predecessor it.
+    /// The probe period in milliseconds. In each period, this member pings each successor once, and
+    /// each predecessor pings it once.
     #[serde(default)]
     pub period_ms: u64,
 }
 
-/// What is known of the datagrams between this member and a buddy.
+/// The state of UDP traffic between this member and a buddy.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -275,57 +284,59 @@ pub struct Rings {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Contact {
-    /// The buddy.
+    /// The buddy's name.
     pub name: String,
-    /// Where it listens.
+    /// The member's address.
     pub addr: Option<SocketAddr>,
-    /// When a datagram of it came last, whatever for: the way from it is open.
+    /// When the last datagram of any kind arrived from the buddy. It shows that inbound traffic
+    /// works.
     pub heard: Option<String>,
-    /// When it last answered a ping without a relay: both ways are open.
+    /// When the buddy last answered a direct ping. It shows that traffic works in both directions.
     pub answered: Option<String>,
-    /// When the first ping left that it has not answered so since.
+    /// When the first ping since the last direct answer was sent, or `None` if no ping is
+    /// unanswered.
     pub unanswered_since: Option<String>,
 }
 
-/// An idle stream to another member, whose end tells that its process may be gone.
+/// An idle TCP connection to another member. If it closes, that member's process may have died.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// for link in client.ring()?.links.iter().filter(|link| link.state == "down") {
-///     println!("{} is watched by probes only since {}", link.name, link.since);
+///     println!("{} has been monitored only by probes since {}", link.name, link.since);
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
-    /// Who is at the other end.
+    /// The member at the other end.
     pub name: String,
-    /// Whether this member opens it.
+    /// Whether this member opens the connection.
     pub ours: bool,
-    /// `up`, `opening`, or `down`: then the other is watched by probes only.
+    /// `up`, `opening` or `down`. While it is `down`, the other member is monitored only by probes.
     pub state: Word,
-    /// Since when.
+    /// When this state began.
     pub since: String,
-    /// When one that is down is tried again.
+    /// When a link that is down will be retried.
     pub again: Option<String>,
 }
 
-/// This member's place on one ring.
+/// This member's position on one ring.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// for ring in client.ring()?.rings {
-///     println!("{}: {:?}", ring.ring, ring.successor.map(|whom| whom.name));
+///     println!("{}: {:?}", ring.ring, ring.successor.map(|next| next.name));
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ring {
-    /// Number of the ring, from 0.
+    /// The ring's number, starting at 0.
     pub ring: usize,
-    /// Who probes this member; null when it is alone.
+    /// The member that probes this one, or `None` if there is no other member.
     pub predecessor: Option<Neighbour>,
-    /// Whom this member probes; null when it is alone.
+    /// The member that this one probes, or `None` if there is no other member.
     pub successor: Option<Neighbour>,
 }
 
@@ -333,24 +344,24 @@ pub struct Ring {
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
-/// for whom in client.ring()?.rings.into_iter().filter_map(|ring| ring.successor) {
-///     println!("{} is {}, {:?} us away", whom.name, whom.state, whom.rtt_us);
+/// for next in client.ring()?.rings.into_iter().filter_map(|ring| ring.successor) {
+///     println!("{} is {}, round trip {:?} us", next.name, next.state, next.rtt_us);
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Neighbour {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// Where it listens.
+    /// The member's address.
     pub addr: SocketAddr,
-    /// One of [`STATES`].
+    /// The member's state, one of [`STATES`].
     pub state: Word,
-    /// Smoothed round-trip time in microseconds, once measured.
+    /// The smoothed round-trip time in microseconds, or `None` if it has not been measured yet.
     pub rtt_us: Option<u64>,
 }
 
-/// Body of `POST /v1/join`.
+/// The body of `POST /v1/join`.
 ///
 /// ```
 /// use muster_client::shapes::Join;
@@ -361,11 +372,11 @@ pub struct Neighbour {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Join {
-    /// `host:port` each.
+    /// The seeds, each as `host:port`.
     pub seeds: Vec<String>,
 }
 
-/// Answer of `GET /healthz` and `GET /readyz` when all is well.
+/// The response of `GET /healthz` and `GET /readyz` if the check passes.
 ///
 /// ```
 /// use muster_client::shapes::Probe;
@@ -376,11 +387,11 @@ pub struct Join {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Probe {
-    /// `ok`.
+    /// Always `ok`.
     pub status: Word,
 }
 
-/// An error answer (RFC 9457, which leaves all fields to whoever answers).
+/// An error response (RFC 9457, in which all fields are optional).
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -389,7 +400,7 @@ pub struct Probe {
 /// match Client::find(None)?.member("n3") {
 ///     Ok(member) => println!("n3 is {}", member.state),
 ///     Err(Error::Refused(problem)) if problem.word() == "no-such-member" => {
-///         println!("nobody ever heard of n3");
+///         println!("n3 is not a member");
 ///     }
 ///     Err(error) => return Err(error),
 /// }
@@ -398,34 +409,35 @@ pub struct Probe {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Problem {
-    /// Stable id of the kind of problem, a URN.
+    /// A stable URN that identifies the type of problem.
     #[serde(rename = "type", default = "no_kind")]
     pub kind: Word,
-    /// The kind in a few words.
+    /// A short summary of the type of problem.
     #[serde(default)]
     pub title: Word,
     /// The HTTP status.
     #[serde(default)]
     pub status: u16,
-    /// What happened here, and what to do.
+    /// The cause of this occurrence, and what to do about it.
     #[serde(default)]
     pub detail: String,
-    /// The path that was asked.
+    /// The path of the request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<String>,
-    /// Of `no-coordinator`: whether the last coordinator may go on in the same epoch. If not, its
+    /// For `no-coordinator`: whether the last coordinator may resume in the same epoch. If not, its
     /// term is over.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
 }
 
-/// Of a problem that is told by nothing but its HTTP status.
+/// The type of a problem that has no meaning beyond its HTTP status.
 fn no_kind() -> Word {
     "about:blank".into()
 }
 
 impl Problem {
-    /// The last part of its kind, by which problems are told apart.
+    /// The last segment of [`kind`](Self::kind), such as `no-such-member`. Match on it to tell
+    /// problems apart.
     pub fn word(&self) -> &str {
         self.kind.rsplit(':').next().unwrap_or_default()
     }

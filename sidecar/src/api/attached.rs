@@ -1,4 +1,4 @@
-//! The answer that lasts as long as an app is attached.
+//! The streaming response that stays open while an app is attached.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -25,18 +25,18 @@ struct Line {
     ledger_closed: bool,
 }
 
-/// A body with a line at its start and one at its end. A client that will resume the app also gets
-/// one whenever its snapshot changes. When the body is dropped, because the client went away, or
-/// when the process ends, the app is lost.
+/// Sends one line when the app is attached and one when it ends. A client that will resume the app
+/// also gets a line whenever its snapshot changes. The app is reported as lost if the monitored
+/// process exits, or if the client disconnects and this body is dropped.
 pub(super) struct AttachedBody {
     handle: Handle,
     member: String,
     name: String,
     attachment: u64,
-    /// Given back when the process has ended.
+    /// Dropped when the monitored process exits, which ends the app.
     attached: Option<Attached>,
     process: Option<ProcessWatch>,
-    /// The next event may be the app's end.
+    /// Wakes this body on each event, because any event may be the app's end.
     reader: ReaderId,
     will_resume: bool,
     /// The last snapshot that was sent.
@@ -107,7 +107,7 @@ impl AttachedBody {
         }
         let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
         if self.process.as_mut().is_some_and(ended) {
-            // The loop hears of it, and its event wakes this body for the last line.
+            // The agent's loop ends the app, and that event wakes this body for the last line.
             (self.process, self.attached) = (None, None);
         }
         ready!(Pin::new(&mut self.keep_alive).poll(context));
@@ -115,7 +115,7 @@ impl AttachedBody {
         Poll::Ready(Some(b"\n".to_vec()))
     }
 
-    /// The app as it is now.
+    /// The app's current state.
     fn look(&self) -> App {
         let held = self.handle.read(|node| {
             let held = node.apps().get(&self.name);
@@ -142,7 +142,7 @@ impl AttachedBody {
             resume: snapshot.map(app_resume::encode),
             ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),
         };
-        let mut text = serde_json::to_vec(&line).expect("the shapes have only text as keys");
+        let mut text = serde_json::to_vec(&line).expect("all map keys are strings");
         text.push(b'\n');
         text
     }

@@ -1,5 +1,5 @@
-//! Answers that last as long as a call, or as long as somebody takes calls: a line for each outcome
-//! or offer.
+//! The streaming responses for calls: one line per outcome for a caller, and one line per call for
+//! a consumer.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -16,7 +16,7 @@ use super::stream::Stopping;
 use crate::agent::{Attending, Calling};
 use crate::shapes::{CallSummary, Called, Offered};
 
-/// A line for each member that was called, and one that adds up.
+/// Sends one line for each member that was called, then a summary.
 pub(super) struct CallBody {
     _calling: Calling,
     news: Pin<Box<Receiver<CallNews>>>,
@@ -24,7 +24,7 @@ pub(super) struct CallBody {
     over: bool,
 }
 
-/// A line for each call that is to be done.
+/// Sends one line for each call that is offered to the consumer.
 pub(super) struct InboxBody {
     _attending: Attending,
     offers: Pin<Box<Receiver<Offer>>>,
@@ -63,7 +63,7 @@ impl CallBody {
             return Poll::Ready(Some(line(&called)));
         }
         self.over = true;
-        // Without its last line where the agent ended before all outcomes were known.
+        // The summary is omitted if the agent stopped before all outcomes were known.
         Poll::Ready(news.map(|_| line(&self.summary)))
     }
 
@@ -137,7 +137,7 @@ impl InboxBody {
     }
 }
 
-/// As text, or else in base64.
+/// Returns the bytes as text if they are valid UTF-8, and otherwise in base64.
 fn text_of(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
     match String::from_utf8(bytes) {
         Ok(text) => (Some(text), None),
@@ -146,7 +146,7 @@ fn text_of(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
 }
 
 fn line(document: &impl Serialize) -> Vec<u8> {
-    let mut text = serde_json::to_vec(document).expect("the shapes have only text as keys");
+    let mut text = serde_json::to_vec(document).expect("all map keys are strings");
     text.push(b'\n');
     text
 }

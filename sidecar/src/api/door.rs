@@ -1,4 +1,5 @@
-//! The ways in: the local socket, whose kernel tells who asks, and the TCP address.
+//! The API's two listeners, the UNIX socket and the TCP address: who their clients are, what those
+//! may do, and the traffic counters.
 
 use std::cell::Cell;
 use std::io;
@@ -15,63 +16,60 @@ use super::problem::{Kind, Problem};
 use super::socket::Listener;
 use crate::access::{Access, Peer};
 
-/// What accepts connections.
+/// A listener that the server can accept connections from.
 pub(super) trait Door {
-    /// A connection.
     type Stream: AsyncRead + AsyncWrite + Unpin + 'static;
 
-    /// What it is in metrics and in the log.
+    /// The listener's name in metrics and logs.
     const NAME: DoorName;
 
-    /// Waits for the next connection.
     async fn accept(&self) -> io::Result<Self::Stream>;
 
-    /// Who is at its other end.
+    /// Identifies the client.
     fn caller(stream: &Self::Stream) -> io::Result<Caller>;
 
-    /// What tells whether its other end reads, where that can be told.
+    /// Returns a way to check whether the client is reading, if the kernel can report that.
     fn line(stream: &Self::Stream) -> Option<Line>;
 }
 
-/// A connection, for those whose answer depends on whether it is read.
+/// Checks whether a client is reading its connection. A lock is renewed only while it is.
 #[derive(Clone, Debug)]
 pub(super) struct Line(Connection<UnixStream>);
 
 impl Line {
-    /// Whether all that was written has been read.
+    /// Whether the client has read everything that was written.
     pub(super) fn is_read(&self) -> bool {
         muster_peer::unread(&self.0).is_ok_and(|bytes| bytes == 0)
     }
 }
 
-/// Which door.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum DoorName {
     Socket,
     Http,
 }
 
-/// Who asks.
+/// The client of a connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Caller {
-    /// A process of this host.
+    /// A local process, identified by the kernel.
     Local(Peer),
-    /// Whoever reaches the TCP address.
+    /// An unauthenticated client of the TCP listener.
     Remote(SocketAddr),
 }
 
-/// What came through one door so far.
+/// The counters of one listener.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
-    /// Connections open now.
+    /// Connections that are currently open.
     pub(super) connections: Cell<usize>,
-    /// Connections refused, as too many were open.
+    /// Connections that were rejected because too many were open.
     pub(super) refused: Cell<u64>,
-    /// Answers with a status of 2xx, 4xx and 5xx.
+    /// Responses with a status of 2xx, 4xx and 5xx.
     pub(super) answers: [Cell<u64>; 3],
 }
 
-/// What came through all doors.
+/// The counters of both listeners.
 #[derive(Debug, Default)]
 pub(super) struct Doors {
     pub(super) socket: Traffic,
@@ -101,7 +99,7 @@ impl Door for HttpListener {
 
     async fn accept(&self) -> io::Result<Connection<TcpStream>> {
         let stream = Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await?;
-        // An answer goes out in one piece; it is not to wait for the other end's acknowledgement.
+        // Nagle's algorithm would delay a response until the client's acknowledgement arrives.
         stream.socket().set_nodelay(true)?;
         Ok(stream)
     }
@@ -118,7 +116,7 @@ impl Door for HttpListener {
 impl DoorName {
     pub(super) const ALL: [DoorName; 2] = [DoorName::Socket, DoorName::Http];
 
-    /// The word in metrics and in the log.
+    /// The name in metrics and logs.
     pub(super) fn as_str(self) -> &'static str {
         match self {
             DoorName::Socket => "socket",
@@ -128,7 +126,7 @@ impl DoorName {
 }
 
 impl Caller {
-    /// Refuses whoever may not even read.
+    /// Rejects a client without read access.
     pub(super) fn admit(
         &self,
         head: &Parts,
@@ -142,30 +140,31 @@ impl Caller {
         }
     }
 
-    /// Refuses whoever may not change things.
+    /// Rejects a client without write access.
     pub(super) fn admit_change(&self, access: &Access) -> Result<(), Problem> {
         match self {
             Caller::Local(peer) if access.may_change(peer) => Ok(()),
             Caller::Local(peer) => Err(Problem::not_allowed(peer, true)),
             Caller::Remote(_) => Err(Problem::new(
                 Kind::ReadOnly,
-                "the TCP address only reads: ask for changes on the agent's UNIX socket",
+                "the TCP listener is read-only; send this request to the agent's UNIX socket",
             )),
         }
     }
 
-    /// Refuses whoever may only read what everybody may know.
+    /// Rejects a read of sensitive data by a client without write access.
     pub(super) fn admit_secret(&self, access: &Access) -> Result<(), Problem> {
         match self {
             Caller::Local(_) => self.admit_change(access),
             Caller::Remote(_) => Err(Problem::new(
                 Kind::ReadOnly,
-                "the TCP address shows no keys, ledgers and locks: ask on the agent's UNIX socket",
+                "the TCP listener does not serve keys or ledgers; send this request to the \
+                 agent's UNIX socket",
             )),
         }
     }
 
-    /// The process, for the log.
+    /// The client's process, for the log.
     pub(super) fn peer(&self) -> Option<&Peer> {
         match self {
             Caller::Local(peer) => Some(peer),
@@ -173,7 +172,7 @@ impl Caller {
         }
     }
 
-    /// The address, for the log.
+    /// The client's address, for the log.
     pub(super) fn from(&self) -> Option<SocketAddr> {
         match self {
             Caller::Local(_) => None,

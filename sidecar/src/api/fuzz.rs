@@ -1,4 +1,4 @@
-//! One connection whose bytes are the input: all that the server does for one is done for it.
+//! A fuzz target that feeds its input to the server as the bytes of one connection.
 
 use std::cell::{Cell, RefCell};
 use std::io;
@@ -24,18 +24,18 @@ use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};
 use crate::clock::Clock;
 use crate::shapes;
 
-/// Events that the log keeps: few, so that cursors point before them too.
+/// The capacity of the event log. It is small, so that cursors can also be too old.
 const EVENTS: usize = 4;
 
-/// Turns of one connection.
+/// The limit on how often the connection is polled.
 const TURNS: usize = 2_000;
 
-/// Users of the tests: one may change things, one only reads, one may not even read.
+/// The user IDs with write access, with read access, and with no access.
 const CHANGES: u32 = 1001;
 const READS: u32 = 1002;
 const NEITHER: u32 = 1003;
 
-/// What the first byte of an input says: who asks.
+/// Chooses the client from the first byte of the input.
 fn caller(byte: u8) -> (Caller, DoorName) {
     let uid = match byte % 4 {
         0 => CHANGES,
@@ -55,13 +55,14 @@ fn caller(byte: u8) -> (Caller, DoorName) {
     (Caller::Local(peer), DoorName::Socket)
 }
 
-/// A member alone, which is a cluster by itself.
+/// A member that forms a cluster by itself.
 struct Member {
     handle: Handle,
     requests: Receiver<Request>,
 }
 
-/// Serves one connection: its first byte says who asks, the second in which pieces the rest comes.
+/// Serves one connection. The first byte selects the client, and the second the size of the chunks
+/// in which the rest arrives.
 pub(crate) fn connection(input: &[u8]) {
     let [who, piece, rest @ ..] = input else {
         return;
@@ -93,7 +94,7 @@ pub(crate) fn connection(input: &[u8]) {
     }
 }
 
-/// What the loop was asked for.
+/// What the connection requested from the agent's loop.
 #[derive(Default)]
 struct Asked {
     changed: bool,
@@ -146,7 +147,7 @@ impl Member {
         }
     }
 
-    /// What the agent does after each call of the node.
+    /// Drains the node's outputs, as the agent does after each call.
     fn drain(&self) {
         let mut buffer = Vec::new();
         self.handle.change(|node| {
@@ -161,7 +162,7 @@ impl Member {
         self.handle.wake_if_changed();
     }
 
-    /// Has the connection served until nothing more comes of it, then the other end is gone.
+    /// Serves the connection until it makes no more progress, and then closes the client's end.
     fn run(&self, serving: impl Future<Output = ()>, state: &State) -> Asked {
         let woken = Arc::new(Woken(AtomicBool::new(true)));
         let waker = Waker::from(woken.clone());
@@ -181,7 +182,7 @@ impl Member {
         asked
     }
 
-    /// What the agent's loop does with commands, as far as one member can; whether there were any.
+    /// Executes pending commands as far as a single member can. Returns whether there were any.
     fn carry_out(&self, asked: &mut Asked) -> bool {
         let mut any = false;
         while let Ok(Request { command, answer }) = self.requests.try_recv() {
@@ -242,7 +243,7 @@ impl Member {
     }
 }
 
-/// Tells whether a future wants to be polled again.
+/// Records whether a future was woken.
 struct Woken(AtomicBool);
 
 impl Wake for Woken {
@@ -251,10 +252,10 @@ impl Wake for Woken {
     }
 }
 
-/// Nobody knocks here: its connections are made.
+/// A listener that never accepts, because the fuzz target creates the connection itself.
 struct Hatch;
 
-/// A connection in memory.
+/// An in-memory connection.
 pub(super) struct Line {
     caller: Caller,
     input: Vec<u8>,
@@ -262,12 +263,12 @@ pub(super) struct Line {
     state: Rc<State>,
 }
 
-/// How far it is.
+/// The connection's progress.
 #[derive(Default)]
 struct State {
     read: Cell<usize>,
     output: RefCell<Vec<u8>>,
-    /// Whether nothing more is to come.
+    /// Whether the client has closed its end.
     ended: Cell<bool>,
 }
 

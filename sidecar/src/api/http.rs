@@ -1,11 +1,10 @@
-//! The TCP address: the same routes for reading, closed to pages of other sites.
+//! The TCP listener, which serves the API read-only and rejects cross-site requests.
 //!
-//! Whoever reaches the address may read: there is no key and no password. A browser on this host
-//! reaches it too, on behalf of any page that it shows. Three things keep those out. A page cannot
-//! read what comes without a CORS header, and none is ever sent. What a page of another site asks
-//! carries `Origin` or `Sec-Fetch-Site` and is refused. And a page whose own name was made to lead
-//! here (DNS rebinding) asks by that name: only IP addresses, `localhost` and the names of
-//! `http_hosts` are answered.
+//! It has no authentication, so any client that can connect has read access. That includes a
+//! browser on this host, acting for any page that it shows. Three measures keep such pages out. No
+//! CORS header is ever sent, so a page cannot read a response. A cross-site request carries
+//! `Origin` or `Sec-Fetch-Site`, and is rejected. A DNS rebinding attack uses the page's own host
+//! name, so `Host` must be an IP address, `localhost` or a name in `http_hosts`.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -19,7 +18,7 @@ use smol::Async;
 
 use super::problem::{Kind, Problem};
 
-/// The bound TCP address.
+/// The API's TCP listener.
 #[derive(Debug)]
 pub struct HttpListener {
     pub(super) inner: Async<ProcessLocal<TcpListener>>,
@@ -27,7 +26,7 @@ pub struct HttpListener {
     pub(super) hosts: Vec<String>,
 }
 
-/// Why there is no TCP address. Nothing was changed.
+/// The TCP address could not be bound. Nothing was changed.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot serve HTTP on {addr}: {error}; choose another address with --http")]
 pub struct HttpError {
@@ -36,13 +35,14 @@ pub struct HttpError {
 }
 
 impl HttpListener {
-    /// Where it listens, with the port that was chosen.
+    /// The bound address. If port 0 was requested, it has the port that the kernel chose.
     pub fn addr(&self) -> SocketAddr {
         self.addr
     }
 }
 
-/// Listens on `addr`, to be asked by IP address, by `localhost` and by the names `hosts`.
+/// Listens on `addr`. Requests must use an IP address, `localhost` or one of `hosts` as their host
+/// name.
 pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, HttpError> {
     let listener = ProcessLocal::open(|| TcpListener::bind(addr));
     let bound = listener.and_then(Async::new).and_then(|inner| {
@@ -56,7 +56,7 @@ pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, Htt
     bound.map_err(|error| HttpError { addr, error })
 }
 
-/// Refuses what a page of another site may have sent.
+/// Rejects a request that a page of another site may have sent.
 pub(super) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
     let asked = asked_host(head)?;
     for host in head.uri.authority().into_iter().chain(&asked) {
@@ -78,11 +78,14 @@ fn asked_host(head: &Parts) -> Result<Option<Authority>, Problem> {
         (Some(_), Some(_)) | (None, _) => None,
     };
     let host = host.filter(|host: &Authority| !host.as_str().contains('@'));
-    host.map(Some)
-        .ok_or_else(|| Problem::invalid("a request needs one field Host, as in `Host: 127.0.0.1`"))
+    host.map(Some).ok_or_else(|| {
+        Problem::invalid(
+            "the request needs exactly one valid Host header, such as `Host: 127.0.0.1`",
+        )
+    })
 }
 
-/// No page can have an IP address for its name, so no name server can lead its visitors here.
+/// IP addresses are always allowed, because DNS rebinding needs a host name.
 fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
     let bare = host
         .strip_prefix('[')
@@ -94,13 +97,13 @@ fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
         return Ok(());
     }
     let detail = format!(
-        "this agent does not go by the name {host:?}: ask by IP address, or start it with \
+        "the host name {host:?} is not allowed; use the agent's IP address, or start it with \
          `--http-hosts {name}`"
     );
     Err(Problem::new(Kind::WrongHost, detail))
 }
 
-/// A page may ask where it came from.
+/// Allows only same-origin requests.
 fn check_origin(headers: &HeaderMap, asked: Option<&Authority>) -> Result<(), Problem> {
     let own = |origin: &HeaderValue| {
         let text = origin.to_str().unwrap_or_default();
@@ -113,7 +116,7 @@ fn check_origin(headers: &HeaderMap, asked: Option<&Authority>) -> Result<(), Pr
     }
 }
 
-/// What a browser says of who asked: `none` is a person who typed the address.
+/// Checks the browser's `Sec-Fetch-Site` header. `none` means that the user typed the address.
 fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
     let mut sites = headers.get_all("sec-fetch-site").iter();
     match sites.find(|site| *site != "same-origin" && *site != "none") {
@@ -124,8 +127,8 @@ fn check_site(headers: &HeaderMap) -> Result<(), Problem> {
 
 fn cross_site(field: &str, value: &HeaderValue) -> Problem {
     let detail = format!(
-        "a browser sent this on behalf of another site ({field}: {value:?}), which may not read \
-         here: open the address itself, or ask with a program that is no browser"
+        "cross-site requests are not allowed ({field}: {value:?}); open the address directly, or \
+         use a client other than a browser"
     );
     Problem::new(Kind::CrossSite, detail)
 }

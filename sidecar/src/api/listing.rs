@@ -1,8 +1,8 @@
-//! A list of members, taken in one go and rendered in pieces.
+//! A snapshot of the member list that is serialized in chunks.
 //!
-//! Copying the members out is fast (names and tags are shared); turning tens of thousands of them
-//! into JSON is not, and the thread has a protocol to run. So the copy is the consistent part, and
-//! each piece is rendered only when the client has room for it.
+//! Copying the members is fast, because names and tags are shared. Serializing tens of thousands of
+//! them is slow, and this thread also runs the protocol. So the list is copied in one step, which
+//! makes it consistent, and each chunk is serialized only when the client can accept it.
 
 use std::vec;
 
@@ -11,13 +11,13 @@ use muster_swim::MemberInfo;
 use crate::agent::Handle;
 use crate::shapes::{self, Cursor, Members, RESET, Reset, rfc3339};
 
-/// A piece is closed once it has this many bytes; a member with all its tags adds 8 KiB at most.
+/// A chunk ends once it reaches this size. The last member can exceed it by up to 8 KiB.
 pub(super) const PIECE_BYTES: usize = 64 * 1024;
 
-/// The end of both documents that hold a list, after their `"members":[`.
+/// What follows the last member in both documents that contain a member list.
 const END: &[u8] = b"]}";
 
-/// The rest of a JSON document whose last field is the list of members.
+/// The unsent part of a JSON document whose last field is the member list.
 pub(super) struct Listing {
     handle: Handle,
     begin: Option<Vec<u8>>,
@@ -27,8 +27,8 @@ pub(super) struct Listing {
 }
 
 impl Listing {
-    /// The members that `wanted` picks, sorted by name, as [`Members`], with the cursor after which
-    /// the events continue from here.
+    /// A [`Members`] document with the members that match `wanted`, sorted by name, and the current
+    /// event cursor.
     pub(super) fn members(handle: &Handle, wanted: impl Fn(&MemberInfo) -> bool) -> Listing {
         let (view, epoch) = agreed(handle);
         let document = Members {
@@ -37,12 +37,11 @@ impl Listing {
             cursor: handle.log().borrow().cursor().to_string(),
             members: Vec::new(),
         };
-        let begin = serde_json::to_vec(&document).expect("the shapes have only text as keys");
+        let begin = serde_json::to_vec(&document).expect("all map keys are strings");
         Listing::new(handle, begin, b"", wanted)
     }
 
-    /// All members as the event [`Reset`], with the number of the event after which the stream
-    /// continues.
+    /// A [`Reset`] event with all members, and the cursor after which the stream continues.
     pub(super) fn reset(handle: &Handle, reason: &'static str) -> (Listing, Cursor) {
         let cursor = handle.log().borrow().cursor();
         let clock = handle.clock();
@@ -64,7 +63,7 @@ impl Listing {
         )
     }
 
-    /// `document` ends with an empty list of members; `after` follows it.
+    /// `document` must end with an empty member list. `after` is appended to it.
     fn new(
         handle: &Handle,
         mut document: Vec<u8>,
@@ -78,7 +77,7 @@ impl Listing {
         document.truncate(document.len() - END.len());
         let mut members: Vec<MemberInfo> =
             handle.read(|node| node.members().filter(wanted).collect());
-        // What is sorted is names and places: a member is too large to be moved about.
+        // Sorts the keys first, because members are too large to move repeatedly.
         members.sort_by_cached_key(|info| info.name.clone());
         Listing {
             handle: handle.clone(),
@@ -89,12 +88,12 @@ impl Listing {
         }
     }
 
-    /// Whether everything was rendered.
+    /// Whether the last chunk has been returned.
     pub(super) fn is_done(&self) -> bool {
         self.end.is_none()
     }
 
-    /// The next piece; none after the end.
+    /// Returns the next chunk, or `None` after the last.
     pub(super) fn next_piece(&mut self) -> Option<Vec<u8>> {
         let end = self.end.take()?;
         let mut piece = self.begin.take().unwrap_or_default();
@@ -103,7 +102,7 @@ impl Listing {
                 piece.push(b',');
             }
             let member = shapes::member(&info, self.handle.clock());
-            serde_json::to_writer(&mut piece, &member).expect("the shapes have only text as keys");
+            serde_json::to_writer(&mut piece, &member).expect("all map keys are strings");
             if piece.len() >= PIECE_BYTES {
                 self.end = Some(end);
                 return Some(piece);
@@ -114,7 +113,7 @@ impl Listing {
     }
 }
 
-/// The numbers of the agreed state that the list is of.
+/// The current view number and epoch.
 fn agreed(handle: &Handle) -> (u64, u64) {
     let agreement = handle.read(|node| node.agreement(handle.clock().now()));
     (agreement.view.0, agreement.epoch.0)

@@ -1,4 +1,4 @@
-//! The answer that lasts as long as a program wants a lock, or has it.
+//! The streaming response that stays open while a client holds a lock or waits for it.
 
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
@@ -16,12 +16,12 @@ use super::stream::Stopping;
 use crate::agent::{Handle, Locking};
 use crate::shapes;
 
-/// How soon after a line is looked whether it was read, and the longest pause between two looks.
+/// The first and the longest delay between checks whether the client has read the last line.
 const LOOK: Duration = Duration::from_millis(1);
 const LOOK_MAX: Duration = Duration::from_millis(50);
 
-/// A line whenever it stands otherwise, and at each renewal. The lock is renewed only when the last
-/// line was read: a program that is stopped does not keep it.
+/// Sends one line for each change of state and each renewal. The lock is renewed only after the
+/// client has read the last line, so a suspended client loses it.
 pub(super) struct LockBody {
     handle: Handle,
     locking: Locking,
@@ -29,17 +29,17 @@ pub(super) struct LockBody {
     first: Option<LockNews>,
     line: Option<Line>,
     client_clock: ClientClock,
-    /// When to look whether the last line was read, and the pause after that.
+    /// The timer for the next check whether the last line was read, and the delay after that.
     look: Option<(Timer, Duration)>,
-    /// Until when it has the lock, unless that is renewed.
+    /// When the lease expires unless it is renewed.
     until: Time,
-    /// It has lost the lock: when the lease is over nobody needs the answer any more.
+    /// Set once the lock is lost. It ends the response when the lease expires.
     ends: Option<Timer>,
     keep_alive: Timer,
     keep_alive_interval: Duration,
     over: bool,
     stopping: Stopping,
-    /// The last one that the client was sent.
+    /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
 }
 
@@ -52,7 +52,7 @@ struct WithSecret {
 }
 
 impl LockBody {
-    /// `first` is known already.
+    /// `first` is the update that the route has already received.
     pub(super) fn new(
         handle: &Handle,
         (locking, first): (Locking, LockNews),
@@ -114,7 +114,7 @@ impl LockBody {
                 self.until = *until;
                 self.look = Some((Timer::after(LOOK), LOOK * 2));
             }
-            // The next one has the lock once this program has closed its request, or then.
+            // The lock passes on when the client closes its request, or when the lease expires.
             LockNews::Lost { .. } => {
                 let until = self.handle.clock().instant(self.until);
                 self.ends = until.map(Timer::at);
@@ -132,7 +132,7 @@ impl LockBody {
             secret: secret.as_ref().map(ToString::to_string),
         };
         self.secret = secret.or(self.secret.take());
-        let mut text = serde_json::to_vec(&line).expect("the shapes have only text as keys");
+        let mut text = serde_json::to_vec(&line).expect("all map keys are strings");
         text.push(b'\n');
         Some(text)
     }

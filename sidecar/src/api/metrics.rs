@@ -1,7 +1,7 @@
-//! What can be scraped: one table of metrics, from which answers and their page are made.
+//! Prometheus metrics. One table defines them, for both the responses and the manual.
 //!
-//! Nothing is counted twice: each metric reads, when it is asked, what the node, the log of events
-//! or the doors know anyway.
+//! This module counts nothing itself. Each scrape reads values that the node, the event log and the
+//! listeners already keep.
 
 mod process;
 mod snapshot;
@@ -22,28 +22,27 @@ use self::snapshot::Snapshot;
 use self::table::table;
 use super::routes::Shared;
 
-/// The two texts that scrapers read.
+/// The two exposition formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Exposition {
     /// OpenMetrics 1.0.
     OpenMetrics,
-    /// Prometheus 0.0.4, for those who do not ask for the other.
+    /// The Prometheus text format 0.0.4, which is the default.
     Prometheus,
 }
 
-/// One metric.
 #[derive(Clone)]
 struct Metric {
-    /// Without its unit and the ending of its type.
+    /// The name without the suffixes for its unit and type.
     name: &'static str,
     kind: Kind,
     unit: Option<Unit>,
-    /// A sentence.
+    /// The help text, as a full sentence.
     help: &'static str,
     read: Read,
 }
 
-/// Where the values of a metric come from.
+/// The source of a metric's values.
 #[derive(Clone, Copy)]
 enum Read {
     Of(fn(&Snapshot) -> Samples),
@@ -61,18 +60,18 @@ enum Kind {
 
 /// The values of a metric.
 enum Samples {
-    /// Nothing of the kind is here.
+    /// The metric does not apply, and is omitted.
     None,
     One(f64),
-    /// One for each value of a label.
+    /// A label's name, and one sample for each of its values.
     Each(&'static str, Vec<(String, f64)>),
-    /// Labels without a value.
+    /// The labels of an info metric.
     Info(Vec<(&'static str, String)>),
     Histogram(Histogram),
 }
 
 impl Exposition {
-    /// By the fields `Accept` of the request (RFC 9110, 12.5.1).
+    /// Chooses the format from the request's `Accept` headers (RFC 9110, 12.5.1).
     pub(super) fn asked_for<'a>(accept: impl Iterator<Item = &'a str>) -> Exposition {
         let mut ranges = accept.flat_map(|field| field.split(','));
         match ranges.any(|range| is_wanted(range, "application/openmetrics-text")) {
@@ -89,7 +88,7 @@ impl Exposition {
     }
 }
 
-/// Whether a media range names this type, and not with a weight of 0, which is a refusal.
+/// Whether a media range names this type with a weight other than 0, which means "not acceptable".
 fn is_wanted(range: &str, media_type: &str) -> bool {
     let mut parts = range.split(';').map(str::trim);
     let is_it = parts
@@ -102,7 +101,7 @@ fn is_wanted(range: &str, media_type: &str) -> bool {
     is_it && !weights.any(|weight| weight.parse() == Ok(0.0))
 }
 
-/// All metrics as they are now.
+/// Renders the current values of all metrics.
 pub(super) fn render(shared: &Shared, exposition: Exposition) -> String {
     let mut registry = Registry::default();
     registry.register_collector(Box::new(Snapshot::take(shared)));
@@ -111,7 +110,7 @@ pub(super) fn render(shared: &Shared, exposition: Exposition) -> String {
         Exposition::OpenMetrics => text::encode(&mut page, &registry),
         Exposition::Prometheus => prometheus_text::encode(&mut page, &registry),
     };
-    written.expect("a string takes all that is written");
+    written.expect("writing to a string cannot fail");
     page
 }
 
@@ -152,7 +151,7 @@ impl Metric {
         }
     }
 
-    /// Its name as it is scraped.
+    /// The name that a scraper sees.
     #[cfg(test)]
     fn full_name(&self) -> String {
         let unit = self.unit.as_ref().map(|unit| format!("_{}", unit.as_str()));
@@ -165,7 +164,7 @@ impl Metric {
     }
 }
 
-/// A value of the library's.
+/// A sample in the form that `prometheus_client` encodes.
 enum Number {
     Counter(ConstCounter<f64>),
     Gauge(ConstGauge<f64>),

@@ -1,8 +1,8 @@
-//! The local socket: HTTP/1.1 and JSON on a UNIX socket, events as server-sent events.
+//! The agent's API: HTTP/1.1 and JSON on a UNIX socket, with events as server-sent events.
 //!
-//! `socket` makes the file and `http` the TCP address, `door` tells who asks, `server` accepts and
-//! bounds the connections, `routes` answers, `metrics` counts, `events` and `stream` carry the
-//! events, `access` decides who may read and who may change things.
+//! `socket` and `http` bind the two listeners, and `listener` identifies and authorizes their
+//! clients. `server` accepts and limits connections, `routes` handles requests, `stream` has the
+//! response bodies, and `metrics` renders the Prometheus metrics.
 
 mod app_resume;
 mod attached;
@@ -37,14 +37,14 @@ pub use socket::{Listener, SocketError, bind};
 use crate::access::Access;
 use crate::agent::Handle;
 
-/// Serves the local socket until dropped; then the socket file is removed.
+/// Serves the UNIX socket until the future is dropped, and then removes the socket file.
 pub async fn serve(listener: Listener, handle: Handle, access: Access) {
     serve_until(listener, None, handle, access, std::future::pending()).await;
 }
 
-/// Serves the local socket, and the TCP address if there is one, until `stop` is ready. Then the
-/// socket file is removed, the answers under way are finished (for a second at most), and streams
-/// end after the last event.
+/// Serves the UNIX socket, and the TCP listener if there is one, until `stop` completes. It then
+/// removes the socket file and waits up to a second for responses in progress. Event streams end
+/// after their last event.
 pub async fn serve_until(
     listener: Listener,
     http: Option<HttpListener>,

@@ -1,4 +1,4 @@
-//! Error answers: problem documents (RFC 9457) that say what to do.
+//! Error responses, as problem documents (RFC 9457) that give the cause and the next step.
 
 use http_body_util::Full;
 use hyper::body::Bytes;
@@ -17,7 +17,7 @@ use crate::shapes;
 /// The media type of a problem document.
 pub(super) const MEDIA_TYPE: &str = "application/problem+json";
 
-/// Why a request is not answered as wished.
+/// Why a request failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Problem {
     kind: Kind,
@@ -25,122 +25,113 @@ pub(super) struct Problem {
     paused: Option<bool>,
 }
 
-/// The kinds of problem. Their ids are part of the interface.
+/// The types of problem. Their IDs are part of the API.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
-    /// A path, parameter or body that cannot be understood.
+    /// The path, a parameter or the body is invalid.
     InvalidRequest,
-    /// The peer may not read, or not change.
+    /// The client lacks read or write access.
     NotAllowed,
-    /// The TCP address only reads.
+    /// The TCP listener is read-only.
     ReadOnly,
-    /// The TCP address was asked by a name that it does not have.
+    /// The `Host` header is not an allowed name.
     WrongHost,
-    /// The page of another site had a browser ask.
+    /// A browser sent the request for a page of another site.
     CrossSite,
-    /// The member takes no part in a cluster that can decide.
+    /// The member does not belong to a cluster that has a quorum.
     NotReady,
-    /// The agent does not get on.
+    /// The protocol loop is not making progress.
     Stuck,
-    /// The API has no such path.
     NoSuchRoute,
-    /// The cluster has no such member.
     NoSuchMember,
-    /// This member has no such tag.
     NoSuchTag,
-    /// This member has no such app that runs.
+    /// No such app is running on this member.
     NoSuchApp,
-    /// An app of this name runs already.
+    /// An app with this name is already attached.
     AppAttached,
-    /// The apps of this member would be too many or too large.
+    /// This member's apps would exceed the limit on their number or size.
     AppsFull,
-    /// This member waits for an app before it joins.
+    /// This member is waiting for a required app before it joins.
     WaitsForApp,
-    /// The path exists, the method does not; with the value of `Allow`.
+    /// The path does not support the method. Contains the value of the `Allow` header.
     MethodNotAllowed(&'static str),
-    /// The body did not come in time.
     BodyTimeout,
-    /// The tags of this member would be too many or too large.
+    /// This member's tags would exceed the limit on their number or size.
     TagsFull,
-    /// This agent keeps no more seeds.
+    /// The agent has reached its limit of seeds.
     SeedsFull,
-    /// The body is longer than its limit.
     BodyTooLarge,
-    /// The body is of a type that the route does not take.
     UnsupportedMediaType,
-    /// No more connections are served now.
     TooManyConnections,
-    /// No more requests may wait for something now.
+    /// Too many requests are waiting for a future state.
     TooManyWaiting,
-    /// The agent is about to end.
+    /// The agent is stopping.
     Stopping,
-    /// Nothing is known against a member, now or lately.
+    /// There is no current or recent evidence against the member.
     NoEvidence,
-    /// Nobody decides now.
     NoCoordinator,
-    /// The coordinator did not answer in time.
+    /// The coordinator did not respond in time.
     Unanswered,
-    /// This member did not learn the view in time.
+    /// The requested view did not arrive in time.
     ViewNotReached,
-    /// This member did not learn what another one publishes in time.
+    /// The requested incarnation of a member did not arrive in time.
     IncarnationNotReached,
-    /// The member that was to be removed answers.
+    /// The member to remove is still responding.
     StillAlive,
-    /// The member that was to be removed decides.
+    /// The member to remove is the coordinator.
     IsCoordinator,
-    /// There is no history to rebuild a quorum from.
+    /// There is no history from which to recover a quorum.
     NoHistory,
-    /// The quorum that was to be rebuilt is not lost.
+    /// Recovery was requested, but the quorum is not lost.
     QuorumHeld,
-    /// Somebody was named as a survivor and does not answer.
+    /// A listed survivor is not responding.
     NoSuchSurvivor,
-    /// Somebody answers and was not named as a survivor.
+    /// A responding member was not listed as a survivor.
     UnnamedSurvivor,
-    /// Another member knows a later view.
+    /// Another member has a later view.
     Behind,
-    /// A member that never votes cannot rebuild a quorum.
+    /// A member that never votes cannot recover a quorum.
     NonVoting,
-    /// Nothing is sealed here: there are no keys to change.
+    /// Encryption is disabled, so there are no keys to change.
     NoKeys,
-    /// No key of this id is in the ring.
+    /// The keyring has no key with this ID.
     NoSuchKey,
-    /// The key seals, or somebody may seal with it.
+    /// The key to remove may still be used for encryption.
     KeyNeeded,
-    /// Somebody may lack the key that all are to use.
+    /// Some members may lack the new primary key.
     KeyLacking,
-    /// The ring has as many keys as it may.
+    /// The keyring is full.
     KeysFull,
-    /// Another change of keys is under way.
+    /// Another key change is in progress.
     KeysBusy,
-    /// The keys could not be drawn or written here.
+    /// A key could not be generated, or the key file could not be written.
     KeysNotKept,
-    /// The call is not offered here, or not any more.
+    /// The call is not, or no longer, offered on this member.
     NoSuchCall,
-    /// The call has to begin before it is answered.
+    /// The consumer answered a call without sending `begin`.
     CallNotBegun,
-    /// Too few other members hold the ledger.
+    /// Too few other members stored a copy of the ledger.
     TooFewCopies,
-    /// What the ledger belonged to has ended.
+    /// The ledger's owner has ended.
     Closed,
-    /// Too many ledgers were written or left behind.
+    /// The member has too many ledger names, or too many orphaned ledgers.
     LedgersFull,
-    /// It is in doubt which ledger is to be dropped.
+    /// It is ambiguous which ledger to delete.
     WhichLedger,
-    /// Nobody holds such a ledger.
     NoSuchLedger,
-    /// All that held the ledger are gone.
+    /// All copies of the ledger are gone.
     Lost,
-    /// A member that may hold the ledger does not answer.
+    /// A member that may store a copy of the ledger is not responding.
     HolderSilent,
-    /// Somebody else has the lock.
+    /// Another client holds the lock.
     LockHeld,
-    /// Another token of the lock counts, or none.
+    /// The fencing token is not that of the current holder.
     StaleToken,
-    /// Nobody holds the lock.
+    /// The lock is not held.
     LockFree,
-    /// Too many hold locks or wait for one.
+    /// There are too many locks or waiters.
     LocksFull,
-    /// A member is of an earlier release, which lacks this.
+    /// A member runs an earlier release that lacks the feature.
     EarlierRelease,
     /// A reload found an error in the settings file or the key file.
     SettingsRefused,
@@ -155,7 +146,7 @@ impl Problem {
         }
     }
 
-    /// Says whether an epoch may go on in which nobody decides now.
+    /// Records whether the last coordinator may resume in the same epoch.
     pub(super) fn paused(mut self, paused: Option<bool>) -> Problem {
         self.paused = paused;
         self
@@ -169,25 +160,28 @@ impl Problem {
         self.kind == kind
     }
 
-    /// Says who asked and how to be allowed.
+    /// Identifies the client, and explains how to grant it access.
     pub(super) fn not_allowed(peer: &Peer, changes: bool) -> Problem {
         let own = rustix::process::geteuid().as_raw();
         let (what, setting) = match changes {
-            true => ("changes, and a look at the keys, need", "allow"),
-            false => ("reading needs", "read"),
+            true => (
+                "write access, which is also needed to read keys and ledgers, requires",
+                "allow",
+            ),
+            false => ("read access requires", "read"),
         };
         Problem::new(
             Kind::NotAllowed,
             format!(
-                "{what} the agent's user ({own}), root, or a user or group that it allows; \
-                 asked by {peer}. Ask as one of those, or start the agent with \
+                "{what} the agent's user ({own}), root, or an allowed user or group; the request \
+                 came from {peer}. Run the client as one of those, or start the agent with \
                  `--{setting}-users {}` or `--{setting}-groups {}`",
                 peer.uid, peer.gid
             ),
         )
     }
 
-    /// The answer to a request for `path`.
+    /// Builds the response to a request for `path`.
     pub(super) fn respond(&self, path: Option<&str>) -> Response<Full<Bytes>> {
         let (status, (id, title)) = (self.kind.status(), self.kind.words());
         let document = shapes::Problem {
@@ -198,7 +192,7 @@ impl Problem {
             instance: path.map(str::to_owned),
             paused: self.paused,
         };
-        let text = serde_json::to_vec(&document).expect("the shapes have only text as keys");
+        let text = serde_json::to_vec(&document).expect("all map keys are strings");
         let mut response = Response::new(Full::from(text));
         *response.status_mut() = status;
         let headers = response.headers_mut();
@@ -272,71 +266,69 @@ impl Kind {
         }
     }
 
-    /// Id and title.
+    /// The problem's ID and title.
     fn words(self) -> (&'static str, &'static str) {
         match self {
-            Kind::InvalidRequest => ("invalid-request", "The request is not understood"),
-            Kind::NotAllowed => ("not-allowed", "You may not do this"),
-            Kind::ReadOnly => ("read-only", "This address only reads"),
-            Kind::WrongHost => ("wrong-host", "This is not the host that was asked"),
-            Kind::CrossSite => ("cross-site", "Pages of other sites may not ask"),
+            Kind::InvalidRequest => ("invalid-request", "Invalid request"),
+            Kind::NotAllowed => ("not-allowed", "Permission denied"),
+            Kind::ReadOnly => ("read-only", "The TCP listener is read-only"),
+            Kind::WrongHost => ("wrong-host", "The host name is not allowed"),
+            Kind::CrossSite => ("cross-site", "Cross-site requests are not allowed"),
             Kind::NotReady => ("not-ready", "The member is not ready"),
-            Kind::Stuck => ("stuck", "The agent does not get on"),
+            Kind::Stuck => ("stuck", "The agent is stuck"),
             Kind::NoSuchRoute => ("no-such-route", "No such path"),
             Kind::NoSuchMember => ("no-such-member", "No such member"),
             Kind::NoSuchTag => ("no-such-tag", "No such tag"),
             Kind::NoSuchApp => ("no-such-app", "No such app"),
-            Kind::AppAttached => ("app-attached", "The app is attached already"),
-            Kind::AppsFull => ("apps-full", "No room for this app"),
-            Kind::WaitsForApp => ("waits-for-app", "The member waits for its app"),
-            Kind::NoEvidence => ("no-evidence", "Nothing is known against it"),
-            Kind::MethodNotAllowed(_) => {
-                ("method-not-allowed", "The path does not have this method")
-            }
-            Kind::BodyTimeout => ("body-timeout", "The body did not come in time"),
-            Kind::TagsFull => ("tags-full", "No room for this tag"),
-            Kind::SeedsFull => ("seeds-full", "No room for these seeds"),
-            Kind::BodyTooLarge => ("body-too-large", "The body is too long"),
-            Kind::UnsupportedMediaType => ("unsupported-media-type", "The body is of another type"),
+            Kind::AppAttached => ("app-attached", "The app is already attached"),
+            Kind::AppsFull => ("apps-full", "The limit on apps is reached"),
+            Kind::WaitsForApp => ("waits-for-app", "The member is waiting for its app"),
+            Kind::NoEvidence => ("no-evidence", "No evidence against the member"),
+            Kind::MethodNotAllowed(_) => ("method-not-allowed", "Method not allowed"),
+            Kind::BodyTimeout => ("body-timeout", "The request body timed out"),
+            Kind::TagsFull => ("tags-full", "The limit on tags is reached"),
+            Kind::SeedsFull => ("seeds-full", "The limit on seeds is reached"),
+            Kind::BodyTooLarge => ("body-too-large", "The request body is too large"),
+            Kind::UnsupportedMediaType => ("unsupported-media-type", "Unsupported content type"),
             Kind::TooManyConnections => ("too-many-connections", "Too many connections"),
-            Kind::TooManyWaiting => ("too-many-waiting", "Too many requests wait"),
+            Kind::TooManyWaiting => ("too-many-waiting", "Too many requests are waiting"),
             Kind::Stopping => ("stopping", "The agent is stopping"),
             Kind::NoCoordinator => ("no-coordinator", "There is no coordinator"),
-            Kind::Unanswered => ("unanswered", "The coordinator did not answer"),
-            Kind::ViewNotReached => ("view-not-reached", "The view is not known here yet"),
+            Kind::Unanswered => ("unanswered", "The coordinator did not respond"),
+            Kind::ViewNotReached => ("view-not-reached", "The view has not arrived yet"),
             Kind::IncarnationNotReached => (
                 "incarnation-not-reached",
-                "That incarnation is not known here yet",
+                "The incarnation has not arrived yet",
             ),
-            Kind::StillAlive => ("still-alive", "The member answers"),
+            Kind::StillAlive => ("still-alive", "The member is still responding"),
             Kind::IsCoordinator => ("is-coordinator", "The member is the coordinator"),
             Kind::NoHistory => ("no-history", "There is nothing to recover"),
             Kind::QuorumHeld => ("quorum-held", "The quorum is not lost"),
-            Kind::NoSuchSurvivor => ("no-such-survivor", "A named survivor does not answer"),
-            Kind::UnnamedSurvivor => ("unnamed-survivor", "A member that answers is not named"),
-            Kind::Behind => ("behind", "Another member knows more"),
+            Kind::NoSuchSurvivor => ("no-such-survivor", "A listed survivor is not responding"),
+            Kind::UnnamedSurvivor => ("unnamed-survivor", "A responding member is not listed"),
+            Kind::Behind => ("behind", "Another member has a later view"),
             Kind::NonVoting => ("non-voting", "This member never votes"),
             Kind::NoKeys => ("no-keys", "This member has no key"),
             Kind::NoSuchKey => ("no-such-key", "No such key"),
-            Kind::KeyNeeded => ("key-needed", "The key is needed"),
-            Kind::KeyLacking => ("key-lacking", "Not everybody has the key"),
-            Kind::KeysFull => ("keys-full", "No room for this key"),
-            Kind::KeysBusy => ("keys-busy", "Keys are being changed"),
-            Kind::KeysNotKept => ("keys-not-kept", "The keys could not be kept"),
-            Kind::NoSuchCall => ("no-such-call", "The call is not offered here now"),
-            Kind::CallNotBegun => ("call-not-begun", "The call has not begun"),
-            Kind::TooFewCopies => ("too-few-copies", "Too few members hold the ledger"),
+            Kind::KeyNeeded => ("key-needed", "The key may still be in use"),
+            Kind::KeyLacking => ("key-lacking", "Some members lack the key"),
+            Kind::KeysFull => ("keys-full", "The keyring is full"),
+            Kind::KeysBusy => ("keys-busy", "Another key change is in progress"),
+            Kind::KeysNotKept => ("keys-not-kept", "The keys could not be saved"),
+            Kind::NoSuchCall => ("no-such-call", "The call is not available"),
+            Kind::CallNotBegun => ("call-not-begun", "The call has not started"),
+            Kind::TooFewCopies => ("too-few-copies", "Too few members stored the ledger"),
             Kind::Closed => ("closed", "The ledger is closed"),
-            Kind::LedgersFull => ("ledgers-full", "No room for this ledger"),
-            Kind::WhichLedger => ("which-ledger", "It is in doubt which ledger is meant"),
+            Kind::LedgersFull => ("ledgers-full", "The limit on ledgers is reached"),
+            Kind::WhichLedger => ("which-ledger", "The ledger is ambiguous"),
             Kind::NoSuchLedger => ("no-such-ledger", "No such ledger"),
             Kind::Lost => ("lost", "The ledger is lost"),
-            Kind::HolderSilent => ("holder-silent", "A member does not answer"),
-            Kind::LockHeld => ("lock-held", "Somebody else has the lock"),
-            Kind::StaleToken => ("stale-token", "The token counts no more"),
-            Kind::LockFree => ("lock-free", "Nobody holds the lock"),
-            Kind::LocksFull => ("locks-full", "Too many want locks"),
-            Kind::EarlierRelease => ("earlier-release", "A member is too old for this"),
+            Kind::HolderSilent => ("holder-silent", "A member is not responding"),
+            Kind::LockHeld => ("lock-held", "Another client holds the lock"),
+            Kind::StaleToken => ("stale-token", "The fencing token is stale"),
+            Kind::LockFree => ("lock-free", "The lock is not held"),
+            Kind::LocksFull => ("locks-full", "Too many locks or waiters"),
+            Kind::EarlierRelease => ("earlier-release", "A member runs an earlier release"),
             Kind::SettingsRefused => ("settings-refused", "The settings are invalid"),
         }
     }
@@ -354,7 +346,7 @@ impl From<CommandError> for Problem {
             CommandError::App(error) => from_app_error(&error),
             CommandError::Seed(error) => from_seed_error(&error),
             CommandError::NoSuchTag(_) => {
-                let detail = format!("{text}: GET /v1/status and its member show which it has");
+                let detail = format!("{text}; GET /v1/members/NAME shows a member's tags");
                 Problem::new(Kind::NoSuchTag, detail)
             }
             CommandError::Ask(error) => Problem::new(kind_of_ask(&error), text),
@@ -390,7 +382,7 @@ fn from_app_error(error: &AppError) -> Problem {
         AppError::Name | AppError::Note => Problem::invalid(text),
         AppError::Attached(_) => Problem::new(Kind::AppAttached, text),
         AppError::NotAttached(_) => {
-            let detail = format!("{text} here: GET /v1/apps lists those that are");
+            let detail = format!("{text} here; GET /v1/apps lists this member's apps");
             Problem::new(Kind::NoSuchApp, detail)
         }
         AppError::TooMany | AppError::TooLarge => {
@@ -474,12 +466,13 @@ fn kind_of_recover(error: &RecoverError) -> Kind {
     }
 }
 
-/// Only the first three come from a command: the others are what a later try may meet.
+/// A command returns only `Stopped`, `TooMany` or `Malformed`. The others come from later attempts
+/// to join.
 fn from_seed_error(error: &SeedError) -> Problem {
     match error {
         SeedError::Stopped => Problem::new(Kind::Stopping, error.to_string()),
         SeedError::TooMany => {
-            let detail = format!("{error}: those that it has are in GET /v1/status");
+            let detail = format!("{error}; GET /v1/status lists the current seeds");
             Problem::new(Kind::SeedsFull, detail)
         }
         SeedError::Malformed(_)

@@ -1,15 +1,14 @@
-//! The parts of a URL: percent-decoding and query parameters.
+//! Percent-decoding of paths and query strings.
 
-/// A text with `%` that is not followed by two hexadecimal digits, or that is no UTF-8 when
-/// decoded. The caller is at fault.
+/// The client sent a `%` without two hexadecimal digits, or bytes that are not valid UTF-8.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "a percent sign is followed by two hexadecimal digits (%25 is the sign itself), and all \
-     together are UTF-8"
+    "each percent sign must be followed by two hexadecimal digits (use %25 for the sign itself), \
+     and the decoded bytes must be valid UTF-8"
 )]
 pub(super) struct DecodeError;
 
-/// A segment of a path as text. Decoding comes after the path was divided: a name may hold `%2F`.
+/// Decodes one path segment. The path must be split first, because a name can contain `%2F`.
 pub(super) fn decode(text: &str) -> Result<String, DecodeError> {
     let mut bytes = text.bytes();
     let mut decoded = Vec::with_capacity(text.len());
@@ -26,7 +25,7 @@ pub(super) fn decode(text: &str) -> Result<String, DecodeError> {
     String::from_utf8(decoded).map_err(|_| DecodeError)
 }
 
-/// The parameters in the order given, decoded as HTML forms are: `+` is a space.
+/// Returns the parameters in order, decoded as in HTML forms, where `+` is a space.
 pub(super) fn parameters(query: &str) -> Result<Vec<(String, String)>, DecodeError> {
     let part = |text: &str| decode(&text.replace('+', " "));
     query

@@ -1,4 +1,4 @@
-//! The routes: from a request to its answer.
+//! The routing table, and the dispatch of requests to their handlers.
 
 mod agreed;
 mod apps;
@@ -35,12 +35,11 @@ use super::stream::{Answer, Stopping};
 use crate::access::Access;
 use crate::agent::{Command, CommandError, Handle, Outcome};
 
-/// The description of this API, also served by it.
+/// The OpenAPI description, served at `/v1/openapi.json`.
 const DESCRIPTION: &str = include_str!("openapi.json");
 
 const READ: &str = "GET, HEAD";
 
-/// What a path leads to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Endpoint {
     Status,
@@ -78,13 +77,13 @@ pub(super) enum Endpoint {
 }
 
 impl Endpoint {
-    /// Whether only those may read it who may also change things.
+    /// Whether reading the endpoint requires write access.
     fn is_secret(self) -> bool {
         [Endpoint::Keys, Endpoint::Ledgers, Endpoint::Ledger].contains(&self)
     }
 }
 
-/// Every route: its path, where `{}` stands for one segment, and its methods.
+/// The path, endpoint and methods of every route. `{name}` matches one path segment.
 pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
@@ -128,7 +127,7 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
     ("/readyz", Endpoint::Readyz, READ),
 ];
 
-/// What the routes of all doors work with.
+/// The state that both listeners share.
 pub(super) struct Shared {
     pub(super) handle: Handle,
     pub(super) access: Access,
@@ -137,17 +136,17 @@ pub(super) struct Shared {
     pub(super) doors: Doors,
 }
 
-/// What the routes work with that are behind one door.
+/// The state of one listener's request handlers.
 pub(super) struct Context {
     pub(super) shared: Rc<Shared>,
     pub(super) door: DoorName,
-    /// Names by which it may be asked.
+    /// The host names that are allowed in the `Host` header.
     pub(super) hosts: Vec<String>,
     pub(super) keep_alive: Duration,
     pub(super) body_timeout: Duration,
-    /// Requests that wait for something now.
+    /// The number of requests that are currently waiting.
     pub(super) waiting: Rc<Cell<usize>>,
-    /// How many may.
+    /// The limit on `waiting`.
     pub(super) waiting_most: usize,
 }
 
@@ -203,7 +202,7 @@ impl Context {
         }
     }
 
-    /// Answers one request of `caller`; a problem is an answer too.
+    /// Handles one request. An error becomes a problem document.
     pub(super) async fn answer<B>(&self, caller: &Caller, request: Request<B>) -> Response<Answer>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
@@ -241,7 +240,7 @@ impl Context {
         let argument = arguments.next().unwrap_or_default();
         let second = arguments.next().unwrap_or_default();
         let query = parameters(head.uri.query().unwrap_or_default())
-            .map_err(|error| Problem::invalid(format!("the query is no text: {error}")))?;
+            .map_err(|error| Problem::invalid(format!("invalid query: {error}")))?;
         if is_change(&head.method) {
             caller.admit_change(&self.access)?;
         } else if endpoint.is_secret() {
@@ -368,14 +367,15 @@ impl Context {
 
     async fn command(&self, command: Command) -> Result<Outcome> {
         match self.handle.command(command).await {
-            // The core does not say why, and how to go on depends on it.
+            // The core's error does not say why there is no coordinator, and the advice depends on
+            // that.
             Err(CommandError::Ask(AskError::NoCoordinator)) => Err(self.no_coordinator(None)),
             other => Ok(other?),
         }
     }
 }
 
-/// A browser neither shows these answers on pages of other sites nor guesses what they are.
+/// Tells browsers not to load the response into other sites, or to guess its content type.
 fn close_to_other_sites(headers: &mut HeaderMap) {
     headers.insert(
         "cross-origin-resource-policy",
@@ -388,7 +388,7 @@ fn is_change(method: &Method) -> bool {
     *method != Method::GET && *method != Method::HEAD
 }
 
-/// The endpoint of a path, with the segments that stand for its parameters.
+/// Returns the endpoint for a path, and the decoded path parameters.
 fn find(path: &str, method: &Method) -> Result<(Endpoint, Vec<String>)> {
     let Some((endpoint, methods, arguments)) =
         ROUTES.iter().find_map(|(pattern, endpoint, methods)| {
@@ -396,23 +396,25 @@ fn find(path: &str, method: &Method) -> Result<(Endpoint, Vec<String>)> {
         })
     else {
         let paths: Vec<&str> = ROUTES.iter().map(|(pattern, ..)| *pattern).collect();
-        let detail = format!("there is no {path:?} here, there are {}", paths.join(", "));
+        let detail = format!("unknown path {path:?}; the paths are {}", paths.join(", "));
         return Err(Problem::new(Kind::NoSuchRoute, detail));
     };
     if !methods
         .split(", ")
         .any(|allowed| allowed == method.as_str())
     {
-        let detail = format!("{path} takes {methods}, not {method}");
+        let detail = format!("{path} supports {methods}, not {method}");
         return Err(Problem::new(Kind::MethodNotAllowed(methods), detail));
     }
     let decoded = arguments.into_iter().map(|argument| {
-        decode(argument).map_err(|error| Problem::invalid(format!("{path:?} is no text: {error}")))
+        decode(argument)
+            .map_err(|error| Problem::invalid(format!("invalid path {path:?}: {error}")))
     });
     Ok((endpoint, decoded.collect::<Result<Vec<String>>>()?))
 }
 
-/// The segments that stand for the parameters of `pattern`; `None` when the path is another one.
+/// Returns the segments that match the parameters of `pattern`, or `None` if the path does not
+/// match.
 fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     let mut given = path.split('/');
     let mut arguments = Vec::new();
@@ -429,7 +431,7 @@ fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
 
 fn unknown_parameter(key: &str, known: &str) -> Problem {
     Problem::invalid(format!(
-        "there is no parameter {key:?} here, there are {known}"
+        "unknown parameter {key:?}; this route accepts {known}"
     ))
 }
 
@@ -437,14 +439,14 @@ fn no_parameters(query: &[(String, String)]) -> Result<()> {
     match query.first() {
         None => Ok(()),
         Some((key, _)) => {
-            let detail = format!("this path takes no parameters: leave out {key:?}");
+            let detail = format!("this route takes no parameters; remove {key:?}");
             Err(Problem::invalid(detail))
         }
     }
 }
 
 fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<Answer>> {
-    let text = serde_json::to_vec(document).expect("the shapes have only text as keys");
+    let text = serde_json::to_vec(document).expect("all map keys are strings");
     Ok(whole(code, "application/json", text.into()))
 }
 

@@ -1,4 +1,4 @@
-//! Accepts connections and keeps them within their bounds.
+//! Accepts connections, and enforces the limits on them.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -29,43 +29,44 @@ use super::stream::Answer;
 use super::timer::SmolTimer;
 use crate::agent::AcceptErrorLog;
 
-/// How much the server takes on. Each bound has a test.
+/// The server's limits. Each has a test.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
-    /// Connections for short requests, and as many for streams of events. One more is refused,
-    /// unless it asks for a path of [`VITAL`].
+    /// The limit on connections for short requests, and separately on event streams. Further
+    /// requests are rejected, unless their path is in [`VITAL`].
     pub(super) connections: usize,
     /// Connections that hold a lock, an attachment, an inbox or a call.
     pub(super) sessions: usize,
-    /// Connections beyond that being answered at one time; more wait in the kernel's queue.
+    /// Connections over the limit that are handled at the same time. Others wait in the listen
+    /// backlog.
     pub(super) refusals: usize,
-    /// How long a connection may be idle, and how long the head of a request may take.
+    /// How long a connection may be idle, and how long it may take to send the request headers.
     pub(super) head_timeout: Duration,
-    /// How long the body of a request may take.
+    /// How long a client may take to send the request body.
     pub(super) body_timeout: Duration,
-    /// Silence on a stream of events after which a sign of life goes out.
+    /// How long a stream may be idle before a keep-alive is sent.
     pub(super) keep_alive: Duration,
-    /// Requests that may wait at one time for what is yet to happen; the other connections stay for
-    /// those that do not.
+    /// The limit on requests that wait for a future state. It leaves connections for the requests
+    /// that do not wait.
     pub(super) waiting: usize,
-    /// How long answers under way may take once the server stops.
+    /// How long responses in progress may take to finish when the server stops.
     pub(super) stop_timeout: Duration,
 }
 
-/// Largest head of a request in bytes, and what is written ahead of a slow client.
+/// The size limit of the request line and headers, and of the write buffer for a slow client.
 const HEAD_BYTES: usize = 16 * 1024;
 
-/// Most header fields of a request.
+/// The limit on the number of request headers.
 const HEADERS: usize = 64;
 
-/// What is answered however many connections are open. Whoever restarts agents that do not answer
-/// must not do so because others read.
+/// The paths that are served even over the connection limit, so that many readers cannot make a
+/// health check fail and cause a restart.
 const VITAL: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics"];
 
-/// How long a connection beyond the bound is talked to.
+/// How long a connection over the limit is kept open.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Pause after the system could not give another connection, for want of descriptors or memory.
+/// The delay after `accept` fails for lack of file descriptors or memory.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 impl Default for Bounds {
@@ -83,7 +84,7 @@ impl Default for Bounds {
     }
 }
 
-/// Half of the descriptors stay for short requests and for the protocol.
+/// Leaves half of the file descriptors for short requests and the cluster protocol.
 fn sessions() -> usize {
     let half = getrlimit(Resource::Nofile).current.map(|files| files / 2);
     let half = half.and_then(|half| usize::try_from(half).ok());
@@ -96,7 +97,7 @@ impl Bounds {
     }
 }
 
-/// Serves until `stop` is ready, then finishes what is under way.
+/// Serves until `stop` completes, and then finishes the responses in progress.
 pub(super) async fn run(
     socket: Listener,
     http: Option<HttpListener>,
@@ -107,7 +108,7 @@ pub(super) async fn run(
     let (handle, stopping) = (shared.handle.clone(), shared.stopping.clone());
     let shared = Rc::new(shared);
     let executor = LocalExecutor::new();
-    // Closed when the server stops; the other one when the last connection ended.
+    // The first channel closes when the server stops, and the second when the last connection ends.
     let (stop_sender, stopped) = bounded(1);
     let (alive, ended) = bounded::<Infallible>(1);
     let server = |name, hosts, bounds| {
@@ -139,7 +140,7 @@ pub(super) async fn run(
 }
 
 impl Bounds {
-    /// Fewer over the network: whoever reaches the TCP address must leave the local clients room.
+    /// The TCP listener has lower limits, so that remote clients leave resources for local ones.
     fn of_http(self) -> Bounds {
         Bounds {
             connections: self.connections.div_ceil(4),
@@ -149,9 +150,9 @@ impl Bounds {
     }
 }
 
-/// Runs `main` and one task of the executor after the other, and lets the rest of the thread run
-/// between any two of them. `LocalExecutor::run` would take 200 steps before it does: time enough
-/// to render megabytes for greedy clients while the protocol waits.
+/// Runs `main` and the executor's tasks, yielding to the rest of the thread after each task.
+/// `LocalExecutor::run` yields only after 200 steps, which is enough to serialize megabytes for
+/// busy clients while the protocol waits.
 pub async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output = T>) -> T {
     let tasks = async {
         loop {
@@ -162,7 +163,7 @@ pub async fn in_turns<T>(executor: &LocalExecutor<'_>, main: impl Future<Output 
     or(main, tasks).await
 }
 
-/// One door and what lies behind it.
+/// The server for one listener.
 struct Server {
     context: Rc<Context>,
     bounds: Bounds,
@@ -196,7 +197,7 @@ impl Server {
         }
     }
 
-    /// Accepts for ever.
+    /// Accepts connections forever.
     async fn accept<'a, D: Door>(&self, executor: &LocalExecutor<'a>, door: &D) {
         let slots = self.bounds.slots();
         let mut watch = AcceptErrorLog::default();
@@ -214,7 +215,7 @@ impl Server {
             };
             let (stopped, alive) = (self.stopped.clone(), self.alive.clone());
             let (context, bounds) = (self.context.clone(), self.bounds);
-            // If there is no room, its request may still find some.
+            // If this pool is full, the request may still fit into another.
             let _ = slot.claim(Usage::Short);
             let task = async move {
                 serve::<D>(stream, slot, context, bounds, stopped).await;
@@ -225,7 +226,7 @@ impl Server {
     }
 }
 
-/// Whether only that client is gone, and the next one can be accepted at once.
+/// Whether the error concerns only one client, so the next can be accepted immediately.
 fn gave_up(error: &io::Error) -> bool {
     let of_client = [
         io::ErrorKind::ConnectionAborted,
@@ -235,7 +236,7 @@ fn gave_up(error: &io::Error) -> bool {
     of_client.contains(&error.kind())
 }
 
-/// Serves one connection to its end.
+/// Serves one connection until it closes.
 pub(super) async fn serve<D: Door>(
     stream: D::Stream,
     slot: Slot,
@@ -245,9 +246,9 @@ pub(super) async fn serve<D: Door>(
 ) {
     let caller = match D::caller(&stream) {
         Ok(caller) => caller,
-        // Whoever connected over the network may be gone again.
+        // A TCP client may have disconnected already.
         Err(error) => {
-            tracing::debug!(%error, "a connection whose other end is unknown is closed");
+            tracing::debug!(%error, "closing a connection whose client cannot be identified");
             return;
         }
     };
@@ -296,11 +297,11 @@ pub(super) async fn serve<D: Door>(
     if let Err(error) = result {
         let pid = caller.peer().map(|peer| peer.pid);
         let from = caller.from().map(tracing::field::display);
-        tracing::debug!(%error, pid, from, "a connection broke");
+        tracing::debug!(%error, pid, from, "a connection failed");
     }
 }
 
-/// Counts a connection as open while it is held.
+/// Counts a connection as open until it is dropped.
 struct Open<'a>(&'a Context);
 
 impl Open<'_> {
@@ -318,7 +319,7 @@ impl Drop for Open<'_> {
     }
 }
 
-/// Beyond the limit only the paths of [`VITAL`] are answered, and the connection is closed.
+/// Over the limit, serves only the paths in [`VITAL`], and then closes the connection.
 async fn answer(
     context: &Context,
     caller: &Caller,

@@ -9,11 +9,11 @@ use smol::lock::{Semaphore, SemaphoreGuardArc};
 /// What a connection is used for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Usage {
-    /// A request that is answered and done, or none yet.
+    /// A request that completes quickly, or a connection that has not sent one yet.
     Short,
-    /// A stream of events, which every reader may open.
+    /// An event stream, which needs only read access.
     Events,
-    /// A lock, an attachment, an inbox or a call, which needs the right to make changes.
+    /// A lock, an attachment, an inbox or a call, which needs write access.
     Session,
 }
 
@@ -34,10 +34,10 @@ pub(super) struct Slots {
     overflow: Arc<Semaphore>,
 }
 
-/// The place of one connection.
+/// One connection's share of the limits.
 pub(super) struct Slot {
     slots: Rc<Slots>,
-    /// Without a usage it is a place in the overflow.
+    /// Without a usage, the permit belongs to the overflow pool.
     held: RefCell<(Option<Usage>, SemaphoreGuardArc)>,
 }
 

@@ -1,4 +1,5 @@
-//! The socket file: made so that two agents never share one path and no live socket is ever lost.
+//! Creates the socket file, so that two agents never share a path and a socket in use is never
+//! deleted.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,96 +21,99 @@ use smol::Async;
 use crate::access::{Access, Peer, UnknownName, group_id};
 use crate::settings::PATH_BYTES;
 
-/// Connections that may wait to be accepted.
+/// The length of the listen backlog.
 const BACKLOG: i32 = 128;
 
-/// How long another starter may take to look at the same folder.
+/// How long to wait for another starting agent to unlock the directory.
 const LOCK_WAIT: Duration = Duration::from_secs(2);
 
-/// The bound socket. Dropping it removes the file, if it still is ours.
+/// The API's UNIX socket. Dropping it removes the socket file, unless that has been replaced.
 #[derive(Debug)]
 pub struct Listener {
-    // Dropped first: while we still listen nobody takes the file for stale and replaces it.
+    // Dropped first: while the socket still listens, no other agent treats the file as stale and
+    // replaces it.
     _file: SocketFile,
     pub(super) inner: Async<ProcessLocal<UnixListener>>,
 }
 
-/// Why there is no socket. Unless said otherwise nothing was changed.
+/// The socket could not be created. Nothing was changed, unless the variant says otherwise.
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
-    /// The path does not fit the kernel's address of a socket.
+    /// The path is too long for a UNIX socket address.
     #[error(
-        "socket path {path:?} has {bytes} bytes, at most {PATH_BYTES} are possible: choose a shorter \
-         one with --socket"
+        "socket path {path:?} is {bytes} bytes long, but the limit is {PATH_BYTES}; choose a \
+         shorter one with --socket"
     )]
     TooLong {
-        /// The path.
+        /// The socket's path.
         path: PathBuf,
-        /// Its length.
+        /// The path's length in bytes.
         bytes: usize,
     },
-    /// The folder of the socket cannot be used.
+    /// The socket's directory cannot be opened.
     #[error(
-        "the folder {folder:?} of the socket cannot be opened: {error}; make it, or choose another path with --socket"
+        "cannot open the socket's directory {folder:?}: {error}; create it, or choose another \
+         path with --socket"
     )]
     Folder {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
-    /// Another starter holds the lock of the folder and does not let go.
+    /// Another process has locked the socket's directory, and did not unlock it in time.
     #[error(
-        "another process holds a lock on the folder {folder:?} of the socket: see who with `fuser -v {folder:?}`, or choose another path with --socket"
+        "another process has locked the socket's directory {folder:?}; find it with `fuser -v \
+         {folder:?}`, or choose another path with --socket"
     )]
     Locked {
-        /// The folder.
+        /// The directory.
         folder: PathBuf,
     },
-    /// A live process listens there.
+    /// A running process is listening on the path.
     #[error(
-        "socket {path:?} is in use by {holder}: stop that one first, or choose another path with --socket"
+        "socket {path:?} is in use by {holder}; stop that process, or choose another path with \
+         --socket"
     )]
     InUse {
-        /// The path.
+        /// The socket's path.
         path: PathBuf,
-        /// Who holds it, as far as can be seen.
+        /// A description of that process.
         holder: String,
     },
-    /// Something else is in the way. It is never deleted.
+    /// The path exists and is not a socket. It is never deleted.
     #[error(
         "{path:?} exists and is {what}, not a socket: move it away, or choose another path with --socket"
     )]
     NotASocket {
-        /// The path.
+        /// The socket's path.
         path: PathBuf,
-        /// What it is.
+        /// A description of the file type.
         what: &'static str,
     },
-    /// A user or group of the settings does not exist.
+    /// A user or group in the settings does not exist.
     #[error(transparent)]
     UnknownName(#[from] UnknownName),
-    /// The system refused a step. A file of ours that was made is removed again.
+    /// A system call failed. If the socket file had been created, it is removed.
     #[error("socket {path:?}: cannot {step}: {error}")]
     System {
-        /// The path.
+        /// The socket's path.
         path: PathBuf,
-        /// The step.
+        /// The operation that failed.
         step: &'static str,
-        /// What the system says.
+        /// The operating system's error.
         error: io::Error,
     },
 }
 
-/// Makes the socket file and listens on it. A stale file is replaced; one in use is an error that
-/// names its holder; what is no socket is left alone.
+/// Creates the socket file and listens on it. A stale socket is replaced. A socket in use causes an
+/// error that names the listening process, and any other kind of file is left unchanged.
 ///
-/// Two starters must not both find the same file stale and the later one delete the socket that the
-/// earlier one just made: the whole step is done under a lock (`flock`) of the *folder*. A lock
-/// file of its own would have to stay for ever, since removing one brings the race back, and
-/// renaming a socket over the path lets the later one win over a live one. The kernel refuses
-/// connections until
-/// `listen`, so that mode and group are set before anybody gets in.
+/// The whole operation runs under an `flock` of the *directory*. Otherwise two starting agents
+/// could both find the file stale, and the second would delete the first one's new socket. A
+/// separate lock file could never be removed without bringing the race back, and renaming a socket
+/// onto the path would replace one that is in use. The kernel refuses connections until `listen`,
+/// so the mode and group are set before any client can connect.
 pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     access.check()?;
     let bytes = path.as_os_str().as_bytes().len();
@@ -123,21 +127,21 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
     clear(path)?;
     let system = |step| move |error: io::Error| system(path, step, error);
     let socket = ProcessLocal::open(|| unbound().map(UnixListener::from));
-    let socket = socket.map_err(system("make a socket"))?;
-    // Nobody gets more than the mode allows, not even between the next calls.
+    let socket = socket.map_err(system("create a socket"))?;
+    // Start with a private mode, so that the file is never more open than configured.
     rustix::fs::fchmod(&socket, Mode::RUSR | Mode::WUSR)
         .map_err(|error| system("set its mode")(error.into()))?;
     let address =
         SocketAddrUnix::new(path).map_err(|error| system("use this path")(error.into()))?;
     net::bind(&socket, &address).map_err(|error| system("bind")(error.into()))?;
-    let file = SocketFile::new(path).map_err(system("find it again"))?;
+    let file = SocketFile::new(path).map_err(system("stat the new file"))?;
     open_to(path, access)?;
     net::listen(&socket, BACKLOG).map_err(|error| system("listen")(error.into()))?;
-    let inner = Async::new(socket).map_err(system("watch it"))?;
+    let inner = Async::new(socket).map_err(system("register it for polling"))?;
     Ok(Listener { _file: file, inner })
 }
 
-/// Opens and locks the folder of `path`, so that one starter at a time looks at its sockets.
+/// Opens and locks the directory of `path`, so that only one starting agent at a time inspects it.
 fn lock_folder(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
     let folder = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
@@ -165,16 +169,16 @@ fn lock_folder(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
     }
 }
 
-/// Makes sure that nothing is at `path`: removes a socket on which nobody listens.
+/// Ensures that `path` does not exist, by removing a stale socket.
 fn clear(path: &Path) -> Result<(), SocketError> {
     let kind = match fs::symlink_metadata(path) {
         Ok(metadata) => metadata.file_type(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
-        Err(error) => return Err(system(path, "look at it", error)),
+        Err(error) => return Err(system(path, "stat the file", error)),
     };
     if !kind.is_socket() {
         let what = if kind.is_dir() {
-            "a folder"
+            "a directory"
         } else if kind.is_symlink() {
             "a symbolic link"
         } else {
@@ -191,25 +195,21 @@ fn clear(path: &Path) -> Result<(), SocketError> {
             holder,
         })
     };
-    let probe = unbound().map_err(|error| system(path, "make a socket", error))?;
+    let probe = unbound().map_err(|error| system(path, "create a socket", error))?;
     let address = SocketAddrUnix::new(path).map_err(|e| system(path, "use this path", e.into()))?;
     match net::connect(&probe, &address) {
         Ok(()) => in_use(holder(&probe)),
         Err(Errno::CONNREFUSED) => {
             fs::remove_file(path).map_err(|error| system(path, "remove the stale file", error))
         }
-        // Its queue is full: somebody listens, however slowly.
-        Err(Errno::AGAIN) => in_use("a process that does not accept connections now".to_owned()),
-        Err(Errno::PROTOTYPE) => in_use("a process that speaks another protocol".to_owned()),
-        Err(error) => Err(system(
-            path,
-            "find out whether somebody listens on it",
-            error.into(),
-        )),
+        // The backlog is full, so a process is listening.
+        Err(Errno::AGAIN) => in_use("a process that is not accepting connections".to_owned()),
+        Err(Errno::PROTOTYPE) => in_use("a process that uses another socket type".to_owned()),
+        Err(error) => Err(system(path, "check whether it is in use", error.into())),
     }
 }
 
-/// Who listens at the other end of a fresh connection.
+/// Describes the process at the other end of a new connection.
 fn holder(connection: &OwnedFd) -> String {
     match Peer::of(connection) {
         Ok(Peer { pid, .. }) if pid <= 0 => "a process in another PID namespace".to_owned(),
@@ -221,12 +221,13 @@ fn holder(connection: &OwnedFd) -> String {
     }
 }
 
-/// Sets group and mode of the fresh file. The group first: who may open it must not be widened
-/// before it is the right one.
+/// Sets the group and mode of the new file. The group comes first, so that the mode never grants
+/// access to the wrong group.
 fn open_to(path: &Path, access: &Access) -> Result<(), SocketError> {
     if let Some(group) = &access.group {
         let id = rustix::process::Gid::from_raw(group_id(group)?);
-        let step = "give it to the group of `socket_group` (the agent must be a member of it)";
+        let step =
+            "change its group to `socket_group` (the agent's user must belong to that group)";
         rustix::fs::chown(path, None, Some(id)).map_err(|e| system(path, step, e.into()))?;
     }
     let mode = fs::Permissions::from_mode(access.mode & 0o777);
@@ -251,8 +252,8 @@ fn system(path: &Path, step: &'static str, error: io::Error) -> SocketError {
     }
 }
 
-/// The file of a bound socket, removed when dropped unless another file took its place. The kernel
-/// keeps the number of the file from being used again as long as the socket is open.
+/// The file of a bound socket. It is removed on drop, unless another file has replaced it. The
+/// kernel does not reuse the inode number while the socket is open.
 #[derive(Debug)]
 struct SocketFile {
     path: PathBuf,
@@ -263,7 +264,7 @@ struct SocketFile {
 impl SocketFile {
     fn new(path: &Path) -> io::Result<SocketFile> {
         let metadata = fs::symlink_metadata(path)?;
-        // The process may change its folder before the file is removed.
+        // The working directory may change before the file is removed.
         let path = path::absolute(path)?;
         let (device, inode) = (metadata.dev(), metadata.ino());
         Ok(SocketFile {
@@ -279,7 +280,7 @@ impl Drop for SocketFile {
         let ours = fs::symlink_metadata(&self.path)
             .is_ok_and(|found| (found.dev(), found.ino()) == (self.device, self.inode));
         if ours {
-            // A file that stays is stale: the next start replaces it.
+            // If this fails, the next start replaces the stale file.
             let _ = fs::remove_file(&self.path);
         }
     }

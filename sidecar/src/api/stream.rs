@@ -1,5 +1,5 @@
-//! Bodies of answers: whole, a list rendered in pieces, the endless stream of events, or what lasts
-//! as long as an app.
+//! Response bodies: complete ones, chunked member lists, the event stream, and the streams for
+//! apps, calls and locks.
 
 use std::cell::Cell;
 use std::convert::Infallible;
@@ -20,13 +20,13 @@ use crate::agent::events::{Gap, ReaderId, Types};
 use crate::agent::{Handle, Watching};
 use crate::shapes::Cursor;
 
-/// How long a client waits before it connects again, in milliseconds: the field `retry`.
+/// The `retry` field: how long a client waits before it reconnects, in milliseconds.
 const RETRY_MS: u32 = 1000;
 
-/// Set once the server stops: streams end when they are up to date.
+/// Set when the server stops. Streams then end once they have sent everything.
 pub(super) type Stopping = Rc<Cell<bool>>;
 
-/// The body of an answer.
+/// The body of a response.
 pub(super) enum Answer {
     Whole(Full<Bytes>),
     Pieces(Pieces),
@@ -82,14 +82,14 @@ impl Body for Answer {
     }
 }
 
-/// Lets the rest of the thread run between two pieces, however fast the client reads.
+/// Yields to the rest of the thread between chunks, however fast the client reads.
 #[derive(Debug, Default)]
 struct Turns {
     taken: bool,
 }
 
 impl Turns {
-    /// Ready every other time.
+    /// Returns `Ready` on every second call.
     fn poll_next(&mut self, context: &Context<'_>) -> Poll<()> {
         self.taken = !self.taken;
         if self.taken {
@@ -100,7 +100,7 @@ impl Turns {
     }
 }
 
-/// A list of members as a body.
+/// A member list as a chunked body.
 pub(super) struct Pieces {
     first: Option<Vec<u8>>,
     listing: Listing,
@@ -108,7 +108,7 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    /// `first` was rendered already.
+    /// `first` is the chunk that the route has already serialized.
     pub(super) fn new(first: Vec<u8>, listing: Listing) -> Pieces {
         Pieces {
             first: Some(first),
@@ -123,8 +123,8 @@ impl Pieces {
     }
 }
 
-/// One client's stream of events. It holds its place and renders one piece at a time, when the
-/// client has room for it: what it has not read yet stays in the log that all streams share.
+/// One client's event stream. It stores only its position, and produces a chunk when the client can
+/// accept it. Unread events stay in the log that all streams share.
 pub(super) struct EventStream {
     handle: Handle,
     reader: ReaderId,
@@ -135,21 +135,21 @@ pub(super) struct EventStream {
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
-    /// Where changes of locks are wanted.
+    /// Keeps lock events coming, if the client requested them.
     _watching: Option<Watching>,
 }
 
 enum Place {
-    /// After this event.
+    /// After the event with this sequence number.
     After(u64),
-    /// Lost: a snapshot is due.
+    /// Events were missed, so a snapshot must be sent.
     Lost(Gap),
-    /// Within a snapshot, after whose end the stream continues after this event.
+    /// Sending a snapshot, after which the stream continues after this sequence number.
     Snapshot(Listing, u64),
 }
 
 impl EventStream {
-    /// A stream that continues after `since`, or starts with what comes next.
+    /// Creates a stream that resumes after `since`, or starts with the next event.
     pub(super) fn new(
         handle: &Handle,
         since: Option<Cursor>,
@@ -196,7 +196,7 @@ impl EventStream {
         self.poll_idle(context)
     }
 
-    /// What the client gets next; none when nothing it wants is known yet.
+    /// Returns the next chunk, or `None` if there is no matching event yet.
     fn next_chunk(&mut self) -> Option<Vec<u8>> {
         loop {
             match &mut self.place {
@@ -226,9 +226,8 @@ impl EventStream {
         }
     }
 
-    /// Waits for the next event, and shows now and then that the stream lives. The keep-alive
-    /// carries the cursor: after a long time without an event of the wanted types it still is
-    /// recent.
+    /// Waits for the next event, and sends keep-alives meanwhile. They carry the cursor, so it
+    /// stays recent even if no event matches the filter for a long time.
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
         let mut log = self.handle.log().borrow_mut();
         let last = log.cursor();
@@ -236,7 +235,7 @@ impl EventStream {
             unreachable!("a stream that lost its place has a snapshot to send");
         };
         if seq < last.seq {
-            // More to look at, none of it wanted so far: in the next turn.
+            // No event has matched so far, but more remain. Continue after yielding.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

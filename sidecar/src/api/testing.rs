@@ -1,5 +1,5 @@
-//! A small cluster in memory behind a real socket: one node has the local socket, the others are
-//! its peers. Stands in for the agent's loop.
+//! A small in-memory cluster for tests, which replaces the agent's loop. Member 0 serves the API on
+//! a real socket, and the others are its peers.
 
 pub(crate) mod client;
 pub(crate) mod openapi;
@@ -30,10 +30,10 @@ use crate::agent::{Command, CommandError, Handle, Outcome, Request, outcome};
 use crate::clock::Clock;
 use crate::shapes::{self, Event};
 
-/// The instance of the member with the socket: the origin of its cursors.
+/// The instance of member 0, which is also the origin of its cursors.
 pub(crate) const ORIGIN: u64 = 1_767_322_645_123_456;
 
-/// A member with a local socket, and its peers.
+/// A member that serves the API, and its peers.
 pub(crate) struct World {
     pub(crate) handle: Handle,
     pub(crate) path: PathBuf,
@@ -43,16 +43,16 @@ pub(crate) struct World {
     net: RefCell<Net>,
     requests: Receiver<Request>,
     asked: RefCell<VecDeque<Request>>,
-    /// Who waits to hear who has which key.
+    /// The requests that are waiting for the result of a key command.
     keying: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
     _folder: TempDir,
 }
 
 #[derive(Default)]
 struct Net {
-    /// Peers; the member with the socket is number 0 and not among them.
+    /// The members other than member 0.
     peers: Vec<Node>,
-    /// Streams by the end at hand, with the other end.
+    /// Maps each end of a stream to its other end.
     links: BTreeMap<(usize, StreamId), (usize, StreamId)>,
     deliveries: VecDeque<Delivery>,
     stopped: bool,
@@ -70,12 +70,12 @@ enum Delivery {
     },
 }
 
-/// A key that is known by its number.
+/// A deterministic key for this number.
 pub(crate) fn key(number: u8) -> Key {
     Key::new([number; 32])
 }
 
-/// Where member `number` listens.
+/// The address of member `number`.
 pub(crate) fn addr(number: usize) -> SocketAddr {
     let port = 7000 + u16::try_from(number).expect("few members");
     SocketAddr::from((Ipv4Addr::LOCALHOST, port))
@@ -93,12 +93,12 @@ fn node(number: usize, tags: &[(&str, &str)], memory: Memory, now: Time) -> Node
 }
 
 impl World {
-    /// A member `n0` alone, whose log keeps `capacity` events.
+    /// Creates a single member `n0`, whose log keeps `capacity` events.
     pub(crate) fn new(capacity: usize) -> World {
         World::with(capacity, Memory::never_votes())
     }
 
-    /// The same that votes, and so decides.
+    /// Like [`World::new`], but `n0` is a voter and has become the coordinator.
     pub(crate) fn deciding(capacity: usize) -> World {
         let key = VoterKey::from_seed(&[7; 32]);
         let world = World::with(capacity, Memory::volatile(key));
@@ -136,7 +136,7 @@ impl World {
         world
     }
 
-    /// Serves a TCP address too, from the next run on.
+    /// Also serves a TCP listener in the next run.
     pub(crate) fn open_http(&self, hosts: &[&str]) -> SocketAddr {
         let hosts: Vec<String> = hosts.iter().map(ToString::to_string).collect();
         let listener = bind_http((Ipv4Addr::LOCALHOST, 0).into(), &hosts).expect("a free port");
@@ -145,7 +145,7 @@ impl World {
         addr
     }
 
-    /// Adds the next member, `n1` and so on, which joins through `n0`.
+    /// Adds the next member (`n1`, `n2` and so on), which joins through `n0`.
     pub(crate) fn add_peer(&self, tags: &[(&str, &str)]) {
         let now = self.handle.clock().now();
         let number = self.net.borrow().peers.len() + 1;
@@ -160,7 +160,7 @@ impl World {
         self.settle();
     }
 
-    /// Gives these keys to the member with the socket (0) or to a peer; they are known by numbers.
+    /// Sets the keyring of member `number`. Keys are given by their numbers for [`key`].
     pub(crate) fn set_keys(&self, number: usize, keys: &[u8], plaintext: Plaintext) {
         let keys = keys.iter().map(|number| (key(*number), None)).collect();
         let ring = Keyring::new(1, keys).expect("a ring");
@@ -170,7 +170,7 @@ impl World {
         self.settle();
     }
 
-    /// Has a peer say goodbye, which waits for what it has just said of its apps.
+    /// Makes a peer leave. It first waits until its latest app updates have been sent.
     pub(crate) fn peer_leaves(&self, number: usize) {
         let name = format!("n{number}");
         let has_left = |node: &Node| {
@@ -189,7 +189,7 @@ impl World {
         }
     }
 
-    /// An app begins to live beside a peer.
+    /// Attaches an app to a peer.
     pub(crate) fn peer_attaches(&self, number: usize, app: &str) {
         let attached = self.call(number, |node, now| node.attach(app, now));
         attached.expect("there is room");
@@ -197,7 +197,7 @@ impl World {
         self.settle();
     }
 
-    /// Publishes `count` events that happened to nobody but `n0`.
+    /// Publishes `count` synthetic events about `n0`.
     pub(crate) fn publish(&self, count: usize) {
         let event = self.some_event();
         for _ in 0..count {
@@ -218,13 +218,13 @@ impl World {
         shapes::event(&event, clock)
     }
 
-    /// Serves the socket and carries out commands while `client` runs, all on this thread.
+    /// Serves the socket and executes commands while `client` runs, all on this thread.
     pub(crate) fn run<T>(&self, client: impl AsyncFnOnce(&LocalExecutor<'_>) -> T) -> T {
         let (_keep, stop) = bounded::<()>(1);
         self.run_until(client, stop)
     }
 
-    /// The same; the server stops when `stop` is closed or gets something.
+    /// Like [`World::run`], but stops the server when `stop` is closed or receives a message.
     pub(crate) fn run_until<T>(
         &self,
         client: impl AsyncFnOnce(&LocalExecutor<'_>) -> T,
@@ -246,7 +246,7 @@ impl World {
         smol::block_on(executor.run(or(or(client, server), commands)))
     }
 
-    /// What the agent's loop does with commands.
+    /// Executes commands as the agent's loop does.
     async fn carry_out<T>(&self) -> T {
         while let Ok(request) = self.requests.recv().await {
             if is_question(&request.command) {
@@ -280,13 +280,13 @@ impl World {
             }
             let result = self.apply(request.command);
             self.settle();
-            // Nobody waits any longer when the client went away.
+            // The send fails if the client has disconnected.
             let _ = request.answer.try_send(result);
         }
         std::future::pending().await
     }
 
-    /// What it does with apps that nobody holds any more.
+    /// Cleans up after dropped requests as the agent's loop does.
     async fn lose<T>(&self) -> T {
         let lost = self.handle.lost();
         while let Ok(lost) = lost.recv().await {
@@ -321,7 +321,7 @@ impl World {
             Command::Leave => {
                 self.call(0, |node, now| node.leave(now));
                 self.settle();
-                // It waits for what it has just said of its apps.
+                // Leaving waits until the latest app updates have been sent.
                 let began = self.handle.clock().now();
                 while !self.net.borrow().stopped {
                     let waited = self.handle.clock().now().since(began);
@@ -331,7 +331,7 @@ impl World {
                     self.settle();
                 }
             }
-            // Nobody votes here.
+            // There are no other voters to query.
             Command::Protocols => {}
             Command::ConfirmView
             | Command::Remove { .. }
@@ -346,7 +346,7 @@ impl World {
         Ok(Outcome::Done)
     }
 
-    /// The next question to the coordinator, once one came; the test answers it.
+    /// Waits for the next request to the coordinator, which the test must answer.
     pub(crate) async fn question(&self) -> Request {
         within("a question", async {
             loop {
@@ -359,8 +359,8 @@ impl World {
         .await
     }
 
-    /// What came of a request that asks the coordinator, which gives this answer; and what it was
-    /// asked.
+    /// Runs a request, and replies with `answer` in place of the coordinator. Returns the response
+    /// and the command that the request produced.
     pub(crate) async fn answered(
         &self,
         request: impl Future<Output = Reply>,
@@ -377,7 +377,7 @@ impl World {
         zip(request, coordinator).await
     }
 
-    /// Calls member `number` and drains it.
+    /// Calls `f` on member `number`, and then drains its outputs.
     fn call<T>(&self, number: usize, f: impl FnOnce(&mut Node, Time) -> T) -> T {
         let now = self.handle.clock().now();
         let result = match number.checked_sub(1) {
@@ -422,7 +422,7 @@ impl World {
         }
     }
 
-    /// Delivers until nothing is under way.
+    /// Delivers messages until none is in flight.
     fn settle(&self) {
         loop {
             let Some(delivery) = self.net.borrow_mut().deliveries.pop_front() else {
@@ -497,7 +497,7 @@ impl World {
     }
 }
 
-/// Whether others answer it: here the test does.
+/// Whether other members would answer the command. Here the test does.
 fn is_question(command: &Command) -> bool {
     match command {
         Command::ConfirmView
@@ -516,7 +516,7 @@ fn is_question(command: &Command) -> bool {
     }
 }
 
-/// A switch that stops a server.
+/// A channel that stops a server.
 pub(crate) fn stopper() -> (Sender<()>, Receiver<()>) {
     bounded(1)
 }

@@ -1,4 +1,4 @@
-//! The local socket as its clients see it: a real UNIX socket, and a small cluster behind it.
+//! Tests of the API through a real UNIX socket, backed by a small in-memory cluster.
 
 mod agreed;
 mod apps;

@@ -1,4 +1,4 @@
-//! Timeouts for hyper on smol's timers.
+//! Implements hyper's timer interface with smol's timers.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use hyper::rt::{Sleep, Timer};
 
-/// Hyper's source of timers.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct SmolTimer;
 

@@ -8,7 +8,7 @@ use muster_client::{Attempt, Error};
 
 /// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
 /// text in `api` exactly, and must come before any shorter phrase that it contains.
-const REPLACEMENTS: [(&str, &str); 10] = [
+const REPLACEMENTS: [(&str, &str); 11] = [
     (
         "`GET /v1/coordinator?wait=true`",
         "`muster coordinator --wait`",
@@ -18,8 +18,13 @@ const REPLACEMENTS: [(&str, &str); 10] = [
     ("`consistent`", "`--consistent`"),
     ("DELETE /v1/tags/KEY", "`muster tag remove KEY`"),
     (
+        "GET /v1/members/NAME shows a member's tags",
+        "`muster tag list` shows its tags",
+    ),
+    // The same advice from an agent of release 0.2.
+    (
         "GET /v1/status and its member show which it has",
-        "`muster tag list` shows which it has",
+        "`muster tag list` shows its tags",
     ),
     (
         "DELETE /v1/keys/ID?grace=0s",

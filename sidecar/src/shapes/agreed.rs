@@ -1,4 +1,4 @@
-//! The agreed state: who decides, what was decided and why.
+//! Converts the agreed state: the coordinator, the lineage and the evidence for verdicts.
 
 use std::time::{Duration, SystemTime};
 
@@ -9,7 +9,7 @@ use muster_swim::{
 use super::{Case, Coordinator, Evidence, Hearing, Suspicion, Testimony, millis, rfc3339};
 use crate::clock::Clock;
 
-/// The coordinator, while there is one; `me` is the member asked.
+/// Describes the coordinator, if there is one. `me` is the local member.
 pub fn coordinator(agreement: &Agreement, me: &Name) -> Option<Coordinator> {
     let name = agreement.coordinator.as_ref()?;
     Some(Coordinator {
@@ -21,12 +21,12 @@ pub fn coordinator(agreement: &Agreement, me: &Name) -> Option<Coordinator> {
     })
 }
 
-/// A history's word: the digits of the family, then how often its quorum was rebuilt.
+/// Formats a lineage in hexadecimal: the cluster's random ID, then the number of recoveries.
 pub fn lineage_word(lineage: Lineage) -> String {
     format!("{:016x}{:04x}", lineage.family, lineage.generation)
 }
 
-/// What is known against a member, if anything is.
+/// Collects the evidence against a member, or returns `None` if there is none.
 pub fn evidence(
     name: &str,
     member: Option<&MemberInfo>,
@@ -67,7 +67,7 @@ fn hearing(case: &OpenCase, clock: &Clock) -> Hearing {
     }
 }
 
-/// A word in a case whose first report came at `begun`.
+/// Converts an observer's report. `begun` is the time of the case's first report.
 fn testimony(word: &muster_swim::Testimony, begun: SystemTime) -> Testimony {
     let after = Duration::from_millis(word.after_ms.into());
     let (finding, silence) = match word.finding {

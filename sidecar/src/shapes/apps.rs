@@ -1,4 +1,4 @@
-//! Apps: how they are, how they ended, and what is said of them.
+//! Converts apps, their health and their exit statuses.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use muster_swim::{AppHealth, AppState, Ending, MemberInfo, State};
 
 use super::{App, Ended, Health, SignalWord, Word};
 
-/// Names of signals by their numbers, from 1, as most machines with Linux number them.
+/// The names of signals 1 to 31, as Linux numbers them on most architectures.
 const SIGNALS: [&str; 31] = [
     "SIGHUP",
     "SIGINT",
@@ -41,10 +41,10 @@ const SIGNALS: [&str; 31] = [
     "SIGSYS",
 ];
 
-/// Highest number of a signal.
+/// The highest signal number.
 const LAST_SIGNAL: u8 = 64;
 
-/// An app as the core has it.
+/// Converts an app's record.
 pub fn app(app: &muster_swim::App) -> App {
     let attachment = app.attachment.0;
     match &app.state {
@@ -66,7 +66,7 @@ pub fn app(app: &muster_swim::App) -> App {
     }
 }
 
-/// The apps of a member: what ran beside a life that is over runs no more.
+/// Converts a member's apps. If the member has died or left, all of them are shown as down.
 pub fn apps_of(info: &MemberInfo) -> BTreeMap<String, App> {
     let ended = match info.state {
         State::Dead => Some("member-dead"),
@@ -87,7 +87,7 @@ pub fn apps_of(info: &MemberInfo) -> BTreeMap<String, App> {
         .collect()
 }
 
-/// The exit status, where there is one.
+/// The exit status, if the app exited.
 pub(super) fn status_of(ending: Ending) -> Option<u8> {
     match ending {
         Ending::Exited { status } => Some(status),
@@ -95,7 +95,7 @@ pub(super) fn status_of(ending: Ending) -> Option<u8> {
     }
 }
 
-/// The signal, where there is one.
+/// The signal's name, if a signal terminated the app.
 pub(super) fn signal_of(ending: Ending) -> Option<Word> {
     match ending {
         Ending::Signalled { signal } => Some(signal_name(signal)),
@@ -103,7 +103,7 @@ pub(super) fn signal_of(ending: Ending) -> Option<Word> {
     }
 }
 
-/// The name of a signal; one without is `SIG` and its number.
+/// The name of a signal, or `SIG` and its number if it has none.
 fn signal_name(number: u8) -> Word {
     let place = usize::from(number).checked_sub(1);
     match place.and_then(|place| SIGNALS.get(place)) {
@@ -112,12 +112,11 @@ fn signal_name(number: u8) -> Word {
     }
 }
 
-/// The number of a signal by its name.
 fn signal_number(name: &str) -> Option<u8> {
     (1..=LAST_SIGNAL).find(|number| signal_name(*number) == name)
 }
 
-/// How an app ended, as the core says it; else what is wrong with what was said.
+/// Converts a client's report of how an app ended. The error is a message for the client.
 pub fn ending(ended: &Ended) -> Result<Ending, String> {
     let signal = match &ended.signal {
         None => None,
@@ -129,13 +128,13 @@ pub fn ending(ended: &Ended) -> Result<Ending, String> {
         (Some(status), None) => Ok(Ending::Exited { status }),
         (None, Some((signal @ 1..=LAST_SIGNAL, _))) => Ok(Ending::Signalled { signal }),
         (None, Some((_, given))) => Err(format!(
-            "{given:?} is no signal: give a name such as SIGKILL, or a number up to 64"
+            "invalid signal {given:?}; use a name such as SIGKILL, or a number from 1 to 64"
         )),
         (Some(_), Some(_)) => Err("give `status` or `signal`, not both".to_owned()),
     }
 }
 
-/// The health that an app reports, as the core has it; none where the word is no health.
+/// Converts a client's health report, or returns `None` for an unknown health value.
 pub fn health(said: &Health) -> Option<AppHealth> {
     let mut all = AppHealth::ALL.into_iter();
     all.find(|health| health.as_str() == said.health)

@@ -1,4 +1,4 @@
-//! Events: what happened, and what belongs to it.
+//! Converts events.
 
 use muster_swim::{
     AppDownCause, DeadCause, EventKind, Evidence, Finding, RemovedCause, UnreachableCause,
@@ -7,7 +7,7 @@ use muster_swim::{
 use super::{App, Details, Event, Grounds, apps, member, rfc3339};
 use crate::clock::Clock;
 
-/// The event, still without a cursor.
+/// Converts an event. The cursor stays empty until the event is published.
 pub fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
     Event {
         cursor: String::new(),
@@ -20,7 +20,7 @@ pub fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
     }
 }
 
-/// What belongs to the type of an event.
+/// The fields that depend on the event's type.
 fn details(kind: &EventKind) -> Details {
     let none = Details::default();
     match kind {
@@ -153,7 +153,7 @@ fn grounds(evidence: &Evidence) -> Grounds {
             Finding::NoTestimony => &mut grounds.no_testimony,
         };
         let name = testimony.by.to_string();
-        // Whoever accused it first may have been asked again.
+        // An accuser can appear twice, because the coordinator may also have asked it.
         if !list.contains(&name) {
             list.push(name);
         }

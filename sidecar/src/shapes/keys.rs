@@ -1,4 +1,4 @@
-//! The keys of the cluster: which there are, who has which, and never a key.
+//! Describes the cluster's keys by ID. The result never contains a key itself.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use muster_swim::{HeldKeys, KeyHolder, KeyInfo, Node, Plaintext};
 use super::{Key, KeyMember, Keys, rfc3339};
 use crate::clock::Clock;
 
-/// What this node and `holders` have.
+/// Combines this node's keyring with the keys that `holders` reported.
 pub fn keys(node: &Node, holders: &[KeyHolder], clock: &Clock) -> Keys {
     let ring = node.keyring();
     let plaintext = match ring {

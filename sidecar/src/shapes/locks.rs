@@ -1,4 +1,4 @@
-//! Locks as JSON.
+//! Converts locks and their updates.
 
 use std::time::{Duration, SystemTime};
 
@@ -7,7 +7,7 @@ use muster_swim::{LockChange, LockError, LockInfo, LockNews, LostCause, Node, Pa
 use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, member, rfc3339};
 use crate::clock::Clock;
 
-/// What a program that wants a lock is told.
+/// Converts an update for a lock's holder or waiter. Returns `None` for an update to watchers.
 pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
     let line = |state: &'static str| LockLine {
         state: state.into(),
@@ -51,19 +51,21 @@ pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
     Some(line)
 }
 
-/// Why a lock is lost, in a sentence.
+/// The `detail` for a lost lock.
 fn why(cause: LostCause) -> &'static str {
     match cause {
-        LostCause::Freed => "it was given back",
-        LostCause::Unread => "nobody read that it was renewed: the program was stopped, or busy",
+        LostCause::Freed => "it was released",
+        LostCause::Unread => {
+            "the client stopped reading its renewals, because it was suspended or busy"
+        }
         LostCause::NotRenewed => "no coordinator renewed it in time",
-        LostCause::Taken => "somebody took it away",
-        LostCause::Unknown => "the coordinator does not know of it any more",
+        LostCause::Taken => "it was revoked",
+        LostCause::Unknown => "the coordinator no longer has a record of it",
         LostCause::Leaving => "the member is leaving",
     }
 }
 
-/// The word for it.
+/// The `reason` for a refused lock.
 fn reason(error: &LockError) -> &'static str {
     match error {
         LockError::Held { .. } => "held",
@@ -78,9 +80,9 @@ fn reason(error: &LockError) -> &'static str {
     }
 }
 
-/// A lock, for those who look.
+/// Converts an entry of the lock table.
 pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
-    // It may have been before this agent's start.
+    // These times can precede the agent's start, so they are computed on the wall clock.
     let now = clock.wall(clock.now());
     let ago = |millis: u64| {
         let then = now.checked_sub(Duration::from_millis(millis));
@@ -112,7 +114,7 @@ pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
     }
 }
 
-/// The event that a lock has another holder, or none.
+/// Builds a `lock-held` or `lock-free` event.
 pub fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
     let info = node.member(change.member.as_str());
     let agreement = node.agreement(clock.now());

@@ -25,7 +25,7 @@ fn testimony(by: &str, asked: bool, finding: Finding, after_ms: u32) -> muster_s
     }
 }
 
-/// Three that do not reach it, one that does, one that says nothing.
+/// Evidence from two observers that failed, one that succeeded and one that did not report.
 fn evidence(reason: Reason) -> Arc<CaseEvidence> {
     let unreached = Finding::Unreached(Silence::CutOff);
     Arc::new(CaseEvidence {
@@ -62,7 +62,7 @@ fn times_are_rfc_3339_and_never_panic() {
     assert_eq!(at(second * u32::MAX * 100), "9999-12-31T23:59:59.999Z");
 }
 
-/// The end of an app, and what is told of it.
+/// An `app-down` event and its expected JSON fields.
 fn app_down(cause: AppDownCause, mut how: Value) -> (EventKind, &'static str, Value) {
     let fields = how.as_object_mut().expect("fields");
     fields.insert("app".to_owned(), json!("web"));

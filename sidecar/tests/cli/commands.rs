@@ -160,7 +160,7 @@ fn errors_name_commands_and_flags_instead_of_routes() {
         "{text}"
     );
     let text = refused(&alone, &["coordinator", "--wait", "--timeout", "50ms"]);
-    assert!(text.contains("none came within 50ms"), "{text}");
+    assert!(text.contains("none was elected within 50ms"), "{text}");
     assert!(!text.contains("/v1/"), "{text}");
 }
 

@@ -17,7 +17,7 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
     assert!(done.starts_with("Removed n4 in view "), "{done}");
     cluster.wait(SOON, "its status says what it waits for", |cluster| {
         let status = cluster.host(4).muster(&["status"])?;
-        let waits = status.contains("to be taken into the agreed view");
+        let waits = status.contains("for admission to the agreed view");
         waits.then_some(()).ok_or(status)
     });
     cluster.wait(SOON, "it is told and comes back as a new life", |cluster| {

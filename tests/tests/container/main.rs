@@ -275,7 +275,7 @@ fn on_a_folder_of_the_host_the_lists_say_who_reads_and_who_changes() {
     let ready = wait::until(SOON, || pod("1000:65532", &["status", "--quiet"]).map(drop));
     ready.expect("a user of the list reads");
     let unlisted = pod("2000:65532", &["members"]).expect_err("it is not on the list");
-    assert!(unlisted.contains("reading needs"), "{unlisted}");
+    assert!(unlisted.contains("read access requires"), "{unlisted}");
     let refused = pod("1000:65532", &["tag", "set", "a=1"]).expect_err("it may not change");
     assert!(refused.contains("user 1000, group 65532"), "{refused}");
     pod("4000:65532", &["tag", "set", "a=1"]).expect("this user is on the list");

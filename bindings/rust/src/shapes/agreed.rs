@@ -1,4 +1,4 @@
-//! The agreed state as JSON: who decides, what was decided and why.
+//! The agreed state: the coordinator, and the evidence for verdicts.
 
 use std::net::SocketAddr;
 
@@ -6,32 +6,34 @@ use serde::{Deserialize, Serialize};
 
 use super::Word;
 
-/// Answer of `GET /v1/coordinator`.
+/// The response of `GET /v1/coordinator`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// let coordinator = client.coordinator(None)?;
 /// if coordinator.is_self {
-///     println!("this member decides: write with fence {}", coordinator.epoch);
+///     println!("this member is the coordinator, with fencing token {}", coordinator.epoch);
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Coordinator {
-    /// Its name.
+    /// The coordinator's name.
     pub name: String,
-    /// Where it listens; null while that is not known here.
+    /// The coordinator's address, or `None` if this agent does not know it yet.
     pub addr: Option<SocketAddr>,
-    /// Its term: a fencing token.
+    /// The number of the coordinator's term. It only increases, and no two coordinators have the
+    /// same epoch, so it works as a fencing token.
     pub epoch: u64,
-    /// How long it decides without hearing from the voters, in milliseconds; only it knows.
+    /// The remaining time of the coordinator's lease in milliseconds. `None` unless the coordinator
+    /// itself served the request.
     pub lease_ms: Option<u64>,
-    /// Whether it is the member asked.
+    /// Whether this is the member that served the request.
     #[serde(rename = "self")]
     pub is_self: bool,
 }
 
-/// Answer of `DELETE /v1/members/{name}`.
+/// The response of `DELETE /v1/members/{name}`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -40,13 +42,13 @@ pub struct Coordinator {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Removed {
-    /// Whom.
+    /// The name of the removed member.
     pub name: String,
-    /// The view in which it is removed, which this member knows.
+    /// The view that removed the member. This agent already has it.
     pub view: u64,
 }
 
-/// Body of `POST /v1/recover`.
+/// The body of `POST /v1/recover`.
 ///
 /// ```
 /// use muster_client::shapes::Recover;
@@ -57,11 +59,11 @@ pub struct Removed {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recover {
-    /// The names of all members that answer, the one asked included.
+    /// The names of all members that still respond, including this one.
     pub survivors: Vec<String>,
 }
 
-/// Answer of `GET /v1/members/{name}/evidence`: what is known against a member.
+/// The response of `GET /v1/members/{name}/evidence`: the evidence against a member.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -71,18 +73,20 @@ pub struct Recover {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Evidence {
-    /// The member's name; it may be forgotten otherwise.
+    /// The member's name. It may no longer be in the member list.
     pub name: String,
-    /// What is held against it now, undecided.
+    /// This agent's current, undecided suspicion of the member, or `None`.
     pub suspicion: Option<Suspicion>,
-    /// What the coordinator heard about it and has not decided; null at all others.
+    /// The coordinator's open case about the member. `None` if there is none, or if this agent is
+    /// not the coordinator.
     #[serde(default)]
     pub hearing: Option<Hearing>,
-    /// The last cases about it that were decided, newest first.
+    /// The most recent decided cases about the member, newest first. They are kept even after the
+    /// member is no longer listed.
     pub cases: Vec<Case>,
 }
 
-/// What one sidecar holds against a member now.
+/// One agent's current suspicion of a member.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -95,32 +99,32 @@ pub struct Evidence {
 pub struct Suspicion {
     /// `suspect`, `degraded` or `unreachable`.
     pub state: Word,
-    /// Since when it has that state here; RFC 3339, UTC, milliseconds.
+    /// When this agent saw the member enter this state. RFC 3339, UTC, milliseconds.
     pub since: String,
-    /// Who suspects it, first accuser first, as far as known here.
+    /// The members known to suspect it, earliest first.
     pub accusers: Vec<String>,
 }
 
-/// A case that is not decided, or of a member that is degraded, as the coordinator has it.
+/// A case that is open on the coordinator, because it is undecided or the member is degraded.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// if let Some(hearing) = client.evidence("n3")?.hearing {
-///     println!("{} have told what they found", hearing.testimonies.len());
+///     println!("{} observers have reported", hearing.testimonies.len());
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hearing {
-    /// The life it is about.
+    /// The instance that the case is about.
     pub instance: u64,
-    /// Since when it is open; RFC 3339, UTC, milliseconds.
+    /// When the case was opened. RFC 3339, UTC, milliseconds.
     pub since: String,
-    /// Who found what, in the order in which it came.
+    /// The observers' reports, in order of arrival.
     pub testimonies: Vec<Testimony>,
 }
 
-/// The file of a case that was decided.
+/// A decided case: a removal, or a decision that a member is degraded.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -131,47 +135,49 @@ pub struct Hearing {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Case {
-    /// The life it was about.
+    /// The instance that the case was about.
     pub instance: u64,
-    /// The view that decided it.
+    /// The view that contains the decision.
     pub view: u64,
-    /// When the member asked learned of the decision; RFC 3339, UTC, milliseconds.
+    /// When this agent learned of the decision. RFC 3339, UTC, milliseconds.
     pub at: String,
-    /// Whether the member was removed; otherwise it was found degraded.
+    /// Whether the member was removed. If not, it was marked as degraded.
     pub removed: bool,
-    /// `unreached`, `disputed`, `degraded-too-long` or `operator`.
+    /// The reason for the decision: nearly all observers failed to reach the member (`unreached`),
+    /// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or
+    /// an operator requested it (`operator`).
     pub reason: Word,
-    /// The member at which an operator asked for it.
+    /// The member on which an operator requested the removal (reason `operator`).
     pub asked_at: Option<String>,
-    /// From the first report to the decision, in milliseconds.
+    /// Milliseconds from the first report to the decision.
     pub took_ms: u32,
-    /// Who found what, in the order in which it came.
+    /// The observers' reports, in order of arrival.
     pub testimonies: Vec<Testimony>,
 }
 
-/// One observer's word.
+/// One observer's report.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
-/// for word in client.evidence("n3")?.cases.iter().flat_map(|case| &case.testimonies) {
-///     println!("{}: {} ({:?})", word.by, word.finding, word.silence);
+/// for report in client.evidence("n3")?.cases.iter().flat_map(|case| &case.testimonies) {
+///     println!("{}: {} ({:?})", report.by, report.finding, report.silence);
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Testimony {
-    /// Who.
+    /// The observer's name.
     pub by: String,
-    /// Whether it was asked; otherwise it came by itself.
+    /// Whether the coordinator requested the report. If not, the observer sent it unprompted.
     pub asked: bool,
-    /// `reached`, `unreached` or `no-testimony`.
+    /// The result of the probe: `reached`, `unreached`, or `no-testimony` if none was reported.
     pub finding: Word,
-    /// What its probe met, when it did not reach the member.
+    /// How the probe failed, if it did not reach the member.
     pub silence: Option<Word>,
-    /// When, as far as the member asked can tell; RFC 3339, UTC, milliseconds.
+    /// The estimated time of the report. RFC 3339, UTC, milliseconds.
     pub at: String,
-    /// How long after the first report, in milliseconds.
+    /// Milliseconds after the first report.
     pub after_ms: u32,
-    /// How much it counted, in hundredths.
+    /// The report's weight, in hundredths.
     pub weight: u8,
 }

@@ -1,4 +1,4 @@
-//! Apps as JSON: how they are, how they ended, and what is said of them.
+//! Apps, their health and their exit statuses.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Word;
 
-/// The health that an app may report.
+/// The health values that an app can report.
 pub const HEALTHS: [&str; 3] = ["passing", "warning", "failing"];
 
-/// How an app can have ended: `ended` of an app, `cause` of `app-down`.
+/// The ways in which an app can end, as used in an app's `ended` and the `cause` of `app-down`.
 pub const ENDINGS: [&str; 8] = [
     "exited",
     "signalled",
@@ -22,7 +22,7 @@ pub const ENDINGS: [&str; 8] = [
     "member-replaced",
 ];
 
-/// One app of a member: its last attachment.
+/// The latest attachment of an app on a member.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -35,43 +35,43 @@ pub const ENDINGS: [&str; 8] = [
 pub struct App {
     /// `up` or `down`.
     pub state: Word,
-    /// Counts up with each attachment to one start of an agent.
+    /// The attachment number. It increases with each attachment during one run of the agent.
     pub attachment: u64,
-    /// While it is up: one of [`HEALTHS`].
+    /// The app's health, one of [`HEALTHS`]. Present while it is up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Word>,
-    /// While it is up: its own words to that, if it has any.
+    /// The app's health note, up to 128 bytes. Present while the app is up, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// While it is down: one of [`ENDINGS`].
+    /// How the app ended, one of [`ENDINGS`]. Present while it is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<Word>,
-    /// Its exit status (`exited`).
+    /// The app's exit status (`exited`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u8>,
-    /// The signal that ended it (`signalled`).
+    /// The signal that terminated the app (`signalled`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signal: Option<Word>,
 }
 
-/// Answer of `GET /v1/apps`: the apps of the member asked, by their names.
+/// The response of `GET /v1/apps`: the apps on the agent's member.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// let apps = client.apps()?;
-/// println!("{} apps beside {}", apps.apps.len(), apps.name);
+/// println!("{} apps on {}", apps.apps.len(), apps.name);
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Apps {
-    /// The member.
+    /// The member's name.
     pub name: String,
-    /// Those that run, and the last that ended.
+    /// The running and recently ended apps, by name. Up to 8.
     pub apps: BTreeMap<String, App>,
 }
 
-/// A line of the answer of `POST /v1/apps/{app}`: the first when the app is attached, the last when
-/// it ended.
+/// A line of the response to `POST /v1/apps/{app}`. The first is sent when the app is attached, and
+/// the last when it ends.
 ///
 /// ```
 /// use muster_client::shapes::AttachedLine;
@@ -83,16 +83,16 @@ pub struct Apps {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AttachedLine {
-    /// The member that it lives beside.
+    /// The member on which the app runs.
     pub member: String,
-    /// Its name.
+    /// The app's name.
     pub name: String,
-    /// How it is.
+    /// The app's state.
     #[serde(flatten)]
     pub app: App,
 }
 
-/// Body of `POST /v1/apps/{app}`.
+/// The body of `POST /v1/apps/{app}`.
 ///
 /// ```
 /// use muster_client::shapes::Attach;
@@ -104,12 +104,14 @@ pub struct AttachedLine {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Attach {
-    /// The process whose end is the app's, as the agent sees its number.
+    /// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
+    /// exits or the request ends.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
     pub pid: Option<i32>,
 }
 
-/// Body of `DELETE /v1/apps/{app}`: how it ended. Nothing at all: it says goodbye.
+/// The body of `DELETE /v1/apps/{app}`: how the app ended. Without a status or a signal, it is
+/// reported as `detached`.
 ///
 /// ```
 /// use muster_client::shapes::Ended;
@@ -121,18 +123,18 @@ pub struct Attach {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Ended {
-    /// Its exit status.
+    /// The app's exit status.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
     pub status: Option<u8>,
-    /// The signal that ended it, by name or number.
+    /// The signal that terminated the app, by name or number.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub signal: Option<SignalWord>,
-    /// Which attachment ended; else whichever runs.
+    /// The attachment that ended. The default is the current one.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
     pub attachment: Option<u64>,
 }
 
-/// A signal as it may be given.
+/// A signal, by number or by name.
 ///
 /// ```
 /// use muster_client::shapes::{Ended, SignalWord};
@@ -145,13 +147,13 @@ pub struct Ended {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum SignalWord {
-    /// By its number.
+    /// The signal's number.
     Number(#[serde(deserialize_with = "number")] u8),
-    /// By its name, such as `SIGKILL`.
+    /// The signal's name, such as `SIGKILL`.
     Name(String),
 }
 
-/// Body of `PUT /v1/apps/{app}/health`.
+/// The body of `PUT /v1/apps/{app}/health`.
 ///
 /// ```
 /// use muster_client::shapes::Health;
@@ -162,15 +164,15 @@ pub enum SignalWord {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Health {
-    /// One of [`HEALTHS`].
+    /// The app's health, one of [`HEALTHS`].
     pub health: Word,
-    /// A few words to it.
+    /// A free-form note. It is published as a single line, truncated to 128 bytes.
     #[serde(default)]
     pub note: String,
 }
 
-/// A whole number, also one that is written `3.0`: JSON has one kind of number, and there are
-/// programs that write every number so (JSON Schema 2020-12, section 4.2.3).
+/// Deserializes an integer, even if it is written as `3.0`. JSON has only one number type, and some
+/// programs write every number that way (JSON Schema 2020-12, section 4.2.3).
 fn whole<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
     D: Deserializer<'de>,
@@ -181,15 +183,17 @@ where
     };
     let exact = number.as_i128().or_else(|| {
         let real = number.as_f64().filter(|real| real.fract() == 0.0)?;
-        // So far every whole number is exact.
+        // An `f64` represents every integer below this bound exactly.
         (real.abs() < 9e15).then_some(real as i128)
     });
     match exact.and_then(|exact| T::try_from(exact).ok()) {
         Some(whole) => Ok(Some(whole)),
-        None => Err(D::Error::custom(format!("{number} is not in the range"))),
+        None => Err(D::Error::custom(format!(
+            "{number} is not an integer in the allowed range"
+        ))),
     }
 }
 
 fn number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u8, D::Error> {
-    whole(deserializer)?.ok_or_else(|| D::Error::custom("there is no number"))
+    whole(deserializer)?.ok_or_else(|| D::Error::custom("expected a number"))
 }

@@ -1,83 +1,83 @@
-//! Calls: what became of one, and what a consumer gets.
+//! Calls: their outcomes, and what a consumer receives.
 
 use base64ct::{Base64, Encoding};
 use serde::{Deserialize, Serialize};
 
 use super::Word;
 
-/// What became of a call at one member.
+/// The outcome of a call on one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Called {
-    /// Who was called.
+    /// The member that was called.
     pub member: String,
-    /// In which life, once that is known.
+    /// The member's instance, or `None` if it was not reached.
     pub instance: Option<u64>,
     /// `answered`, `told`, `not-done` or `unknown`.
     pub outcome: Word,
-    /// Why it was not done, or is not known.
+    /// The reason for `not-done` or `unknown`. More values may be added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<Word>,
-    /// What its consumer gave: 0 for success, as of a command.
+    /// The status that the consumer returned, 0 for success (`answered`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub status: Option<u8>,
-    /// What it said.
+    /// The answer, if it is valid UTF-8 (`answered`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer: Option<String>,
-    /// The same in base64, where it is no UTF-8.
+    /// The answer in base64, if it is not valid UTF-8 (`answered`).
     #[serde(skip_serializing_if = "Option::is_none")]
     pub answer_base64: Option<String>,
 }
 
 impl Called {
-    /// What it said, text or not; nothing where it did not answer.
+    /// Returns the answer as bytes. It is empty if the member did not answer.
     pub fn answer_bytes(&self) -> Vec<u8> {
         bytes_of(self.answer.as_deref(), self.answer_base64.as_deref())
     }
 }
 
-/// The last line of a call.
+/// The last line of the response to a call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CallSummary {
-    /// How many members were called.
+    /// The number of members that were called.
     pub asked: u64,
-    /// How many answered.
+    /// The number of members that answered.
     pub answered: u64,
-    /// How many will do it and were not to answer.
+    /// The number of members that received the call, if no answer was requested.
     #[serde(default)]
     pub told: u64,
-    /// At how many it never began.
+    /// The number of members on which the call never started.
     pub not_done: u64,
-    /// Of how many it is not known.
+    /// The number of members with an unknown outcome.
     pub unknown: u64,
 }
 
-/// A call as a consumer gets it.
+/// A call as its consumer receives it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Offered {
-    /// Its number at this agent: to begin it, and to answer.
+    /// The ID to use in the `begin` and `answer` requests.
     pub id: u64,
-    /// Who calls.
+    /// The calling member.
     pub from: String,
-    /// What for.
+    /// The call's topic.
     pub topic: String,
-    /// With what.
+    /// The call's body, if it is valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
-    /// The same in base64, where it is no UTF-8.
+    /// The call's body in base64, if it is not valid UTF-8.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub body_base64: Option<String>,
-    /// How much time is left at least, in milliseconds.
+    /// A lower bound on the time until the deadline, in milliseconds.
     pub left_ms: u64,
 }
 
 impl Offered {
-    /// With what, text or not.
+    /// Returns the call's body as bytes.
     pub fn bytes(&self) -> Vec<u8> {
         bytes_of(self.body.as_deref(), self.body_base64.as_deref())
     }
 }
 
-/// What an agent wrote in one way or the other.
+/// Decodes a value that the agent sent either as text or in base64.
 fn bytes_of(text: Option<&str>, base64: Option<&str>) -> Vec<u8> {
     let decoded = base64.and_then(|base64| Base64::decode_vec(base64).ok());
     decoded.unwrap_or_else(|| text.unwrap_or_default().into())

@@ -1,9 +1,9 @@
-//! Counters by their names: a newer agent has more of them.
+//! Counters, looked up by name because a newer agent may have more of them.
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// What an agent has counted since its start; all of them only grow.
+/// An agent's counters since it started. They never decrease.
 ///
 /// ```
 /// use muster_client::shapes::Counters;
@@ -11,7 +11,7 @@ use serde_json::Value;
 /// let stats: Counters = serde_json::from_str(r#"{"late":3,"dropped":{"malformed":7}}"#)?;
 /// assert_eq!(stats.get("late"), 3);
 /// assert_eq!(stats.get("dropped.malformed"), 7);
-/// assert_eq!(stats.get("of a later release"), 0);
+/// assert_eq!(stats.get("unknown_counter"), 0);
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,8 +19,8 @@ use serde_json::Value;
 pub struct Counters(Value);
 
 impl Counters {
-    /// A counter by its name; one of several in a group by both, joined by a dot. 0 where the agent
-    /// has none of that name.
+    /// Returns a counter by name, or 0 if the agent does not have it. Use `group.name` for a
+    /// counter in a group.
     pub fn get(&self, name: &str) -> u64 {
         let found = name
             .split('.')

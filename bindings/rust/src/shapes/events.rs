@@ -1,4 +1,4 @@
-//! Events as JSON, and the cursors that say how far one has read.
+//! Events, and the cursors that mark a position in an event stream.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Member, Word};
 
-/// The types of event that a stream can carry, as `type` in JSON and as filter: hints, verdicts,
-/// what is told of the cluster and of this member.
+/// The event types, as used in the `type` field and the `types` filter.
 pub const EVENT_TYPES: [&str; 19] = [
     "member-suspect",
     "member-unreachable",
@@ -32,16 +31,16 @@ pub const EVENT_TYPES: [&str; 19] = [
     RESET,
 ];
 
-/// The type of the event that announces a gap.
+/// The type of the event that reports a gap in the stream.
 pub const RESET: &str = "reset";
 
-/// Something that happened to a member: `data` of an event in `GET /v1/events`.
+/// The `data` of an event from `GET /v1/events`.
 ///
 /// ```no_run
 /// use muster_client::StreamData;
 ///
-/// for told in muster_client::Client::find(None)?.watch(None, &[])? {
-///     if let StreamData::Event(event) = told? {
+/// for item in muster_client::Client::find(None)?.watch(None, &[])? {
+///     if let StreamData::Event(event) = item? {
 ///         println!("{} {} {}", event.time, event.kind, event.member.name);
 ///     }
 /// }
@@ -49,100 +48,105 @@ pub const RESET: &str = "reset";
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Event {
-    /// Its place in the stream of this agent; empty until it is published.
+    /// The event's position in the agent's stream. It is empty until the event is published.
     pub cursor: String,
-    /// When this agent learnt of it; RFC 3339, UTC, milliseconds.
+    /// When this agent learned of the event. RFC 3339, UTC, milliseconds.
     pub time: String,
-    /// One of [`EVENT_TYPES`] but `reset`.
+    /// One of [`EVENT_TYPES`], except `reset`.
     #[serde(rename = "type")]
     pub kind: Word,
-    /// The agreed membership; 0 before there is one.
+    /// The latest view that this agent had, or 0 if there was none yet.
     pub view: u64,
-    /// The coordinator's term; 0 before there is one.
+    /// The number of the coordinator's term, or 0 if there is none yet.
     pub epoch: u64,
-    /// The member it is about, as it was right after; this one where it is about the quorum.
+    /// The member that the event is about, in its state just after the event. For
+    /// `coordinator-changed` it is the coordinator. For `quorum-lost` and `quorum-regained` it is
+    /// the local member.
     pub member: Member,
-    /// What belongs to the type; in JSON beside the other fields.
+    /// The fields that depend on the event's type. In JSON they are at the top level.
     #[serde(flatten)]
     pub details: Details,
 }
 
-/// What belongs to the type of an event; absent where it does not apply.
+/// The fields that depend on an event's type. Those that do not apply are `None`.
 ///
 /// ```no_run
 /// use muster_client::StreamData;
 ///
-/// for told in muster_client::Client::find(None)?.watch(None, &[])? {
-///     if let StreamData::Event(event) = told? {
-///         println!("{}, for {:?}", event.kind, event.details.cause);
+/// for item in muster_client::Client::find(None)?.watch(None, &[])? {
+///     if let StreamData::Event(event) = item? {
+///         println!("{}, cause {:?}", event.kind, event.details.cause);
 ///     }
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Details {
-    /// Who says so.
+    /// The member that reported it (`member-suspect`, and `member-unreachable` with cause `told`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// What our own probe met: `stalled`, `cut-off`, `refused` or `replaced`.
+    /// How this agent's own probe failed: `stalled`, `cut-off`, `refused` or `replaced`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub silence: Option<Word>,
-    /// Which app it is about.
+    /// The app's name (`app-up`, `app-down`, `app-health`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<String>,
-    /// Which attachment of it.
+    /// The app's attachment number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attachment: Option<u64>,
-    /// How the app is: of `app-up` and `app-health`.
+    /// The app's health (`app-up`, `app-health`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<Word>,
-    /// Its own words to that, if it has any.
+    /// The app's health note, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// With which status it exited.
+    /// The app's exit status (`app-down` with cause `exited`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u8>,
-    /// Which signal ended it.
+    /// The signal that terminated the app (`app-down` with cause `signalled`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signal: Option<Word>,
-    /// Why: of `member-unreachable` `timeout`, `told`, `superseded`, `goodbye` or `verdict`; of
-    /// `member-dead` `convicted`, `replaced` or `unknown`; of `self-removed` `verdict` or
-    /// `name-taken`; of `app-down` one of [`ENDINGS`](super::ENDINGS).
+    /// The cause of the event. For `member-unreachable` it is `timeout`, `told`, `superseded`,
+    /// `goodbye` or `verdict`. For `member-dead` it is `convicted`, `replaced` or `unknown`. For
+    /// `self-removed` it is `verdict` or `name-taken`. For `app-down` it is one of
+    /// [`ENDINGS`](super::ENDINGS).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Word>,
-    /// Who suspected the member, first accuser first.
+    /// The members that suspected the member, earliest first (cause `timeout`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accusers: Option<Vec<String>>,
-    /// The instance that took the member's name.
+    /// The instance that took the member's name (causes `superseded`, `replaced`, `member-replaced`
+    /// and `name-taken`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub instance: Option<u64>,
-    /// Where that instance listens.
+    /// The address of the instance that took the name (cause `name-taken`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addr: Option<SocketAddr>,
-    /// On what grounds the coordinator decided.
+    /// The evidence for the decision (`member-degraded`, and `member-dead` with cause `convicted`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grounds: Option<Grounds>,
-    /// The view in which this member was removed.
+    /// The view in which this member was removed (`self-removed` with cause `verdict`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub removed_in: Option<u64>,
-    /// Whether an operator rebuilt the quorum.
+    /// Whether an operator restored the quorum with `muster recover` (`quorum-regained`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered: Option<bool>,
-    /// Which lock it is about: then `member` is the one beside which its holder is, or was.
+    /// The lock's name (`lock-held`, `lock-free`). `member` is the member on which the lock is or
+    /// was held.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
-    /// The token of that holder.
+    /// The holder's fencing token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
 }
 
-/// The evidence of a case in short; `GET /v1/members/{name}/evidence` has all of it.
+/// A summary of the evidence for a decision. `GET /v1/members/{name}/evidence` returns all of it.
 ///
 /// ```no_run
 /// use muster_client::StreamData;
 ///
-/// for told in muster_client::Client::find(None)?.watch(None, &[])? {
-///     if let StreamData::Event(event) = told?
+/// for item in muster_client::Client::find(None)?.watch(None, &[])? {
+///     if let StreamData::Event(event) = item?
 ///         && let Some(grounds) = event.details.grounds
 ///     {
 ///         println!("{} did not reach it", grounds.unreached.join(", "));
@@ -152,51 +156,55 @@ pub struct Details {
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grounds {
-    /// `unreached`, `disputed`, `degraded-too-long` or `operator`.
+    /// The reason for the decision: nearly all observers failed to reach the member (`unreached`),
+    /// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or
+    /// an operator requested it (`operator`).
     pub reason: Word,
-    /// Who did not reach the member.
+    /// The observers that failed to reach the member.
     pub unreached: Vec<String>,
-    /// Who reached it.
+    /// The observers that reached the member.
     pub reached: Vec<String>,
-    /// Who was asked and did not tell.
+    /// The observers that were asked to probe the member, but sent no report.
     pub no_testimony: Vec<String>,
-    /// How long the case took, in milliseconds.
+    /// Milliseconds from the first report to the decision.
     pub took_ms: u32,
 }
 
-/// Announces a gap in the stream, with all members as they are now: `data` of the event `reset`.
+/// The `data` of a `reset` event, which reports a gap in the stream and contains the full current
+/// member list.
 ///
 /// ```no_run
 /// use muster_client::StreamData;
 ///
-/// for told in muster_client::Client::find(None)?.watch(None, &[])? {
-///     if let StreamData::Reset(reset) = told? {
-///         println!("begin anew ({}): {} members", reset.reason, reset.members.len());
+/// for item in muster_client::Client::find(None)?.watch(None, &[])? {
+///     if let StreamData::Reset(reset) = item? {
+///         println!("stream reset ({}): {} members", reset.reason, reset.members.len());
 ///     }
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reset {
-    /// The stream goes on right after this cursor.
+    /// The stream continues after this cursor.
     pub cursor: String,
-    /// When the snapshot was taken; RFC 3339, UTC, milliseconds.
+    /// When the snapshot was taken. RFC 3339, UTC, milliseconds.
     pub time: String,
     /// Always `reset`.
     #[serde(rename = "type")]
     pub kind: Word,
-    /// The agreed membership; 0 before there is one.
+    /// The number of the agreed view, or 0 if there is none yet.
     pub view: u64,
-    /// The coordinator's term; 0 before there is one.
+    /// The number of the coordinator's term, or 0 if there is none yet.
     pub epoch: u64,
-    /// `other-origin` (another agent or another start of this one), `too-old` (no longer kept) or
-    /// `unknown` (never given out).
+    /// Why the stream could not resume. The cursor is from another agent or another run of this one
+    /// (`other-origin`), the next event is no longer buffered (`too-old`), or the cursor was never
+    /// issued (`unknown`).
     pub reason: Word,
-    /// All members in the order of their names.
+    /// All members, sorted by name.
     pub members: Vec<Member>,
 }
 
-/// A place in one agent's stream of events: `ORIGIN.SEQ` in JSON and URLs.
+/// A position in one agent's event stream, written as `ORIGIN.SEQ` in JSON and URLs.
 ///
 /// ```
 /// use muster_client::shapes::Cursor;
@@ -208,9 +216,9 @@ pub struct Reset {
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Cursor {
-    /// Instance of the agent at its start.
+    /// The agent's instance at startup.
     pub origin: u64,
-    /// Number of the last event seen, from 1; 0 is before the first.
+    /// The sequence number of the last event seen. Events are numbered from 1, so 0 precedes all.
     pub seq: u64,
 }
 
@@ -220,7 +228,7 @@ impl fmt::Display for Cursor {
     }
 }
 
-/// A text that is no cursor. The caller is at fault.
+/// The text is not a valid cursor.
 ///
 /// ```
 /// assert!("yesterday".parse::<muster_client::shapes::Cursor>().is_err());
@@ -234,7 +242,7 @@ impl FromStr for Cursor {
 
     fn from_str(text: &str) -> Result<Cursor, CursorError> {
         let (origin, seq) = text.split_once('.').ok_or(CursorError)?;
-        // `parse` alone would take a sign.
+        // `parse` alone would accept a sign.
         let number = |digits: &str| {
             let plain = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
             plain

@@ -1,42 +1,45 @@
-//! The keys of the cluster as JSON: which there are, who has which, and never a key.
+//! The cluster's keys, by ID. These documents never contain a key itself.
 
 use serde::{Deserialize, Serialize};
 
 use super::Word;
 
-/// What a key can be in the ring of the member asked, as `state` in JSON.
+/// The values of a key's `state` in the agent's keyring.
 pub const KEY_STATES: [&str; 5] = ["primary", "new", "old", "retired", "elsewhere"];
 
-/// What is done about traffic that is not sealed, as `plaintext` in JSON.
+/// The values of `plaintext`, which says how a member treats unencrypted traffic.
 pub const PLAINTEXTS: [&str; 3] = ["send", "accept", "refuse"];
 
-/// Answer of the routes below `/v1/keys`: the ring of the member asked, and who has which key.
+/// The response of the routes under `/v1/keys`: the agent's keyring, and the members that have each
+/// key.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// let keys = client.keys()?;
-/// println!("sealed: {}, no answer from {:?}", keys.encrypted, keys.unanswered);
+/// println!("encrypted: {}, no answer from {:?}", keys.encrypted, keys.unanswered);
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Keys {
-    /// The member asked.
+    /// The member that served the request.
     pub name: String,
-    /// Whether what it sends is sealed and nothing else is taken.
+    /// Whether this member encrypts all its traffic and rejects unencrypted traffic.
     pub encrypted: bool,
-    /// One of [`PLAINTEXTS`].
+    /// How this member treats unencrypted traffic, one of [`PLAINTEXTS`].
     pub plaintext: Word,
-    /// How often its ring was changed; 0 without a key, and in a file that was never changed.
+    /// The number of changes to the keyring. It is 0 without a key, or if the key file was never
+    /// changed.
     pub generation: u64,
-    /// Its keys, the primary one first, then those that only others have.
+    /// This member's keys, starting with the primary key, followed by the keys that only other
+    /// members have.
     pub keys: Vec<Key>,
-    /// The members that answered, itself included, in order of their names.
+    /// The members that responded, including this one, sorted by name.
     pub members: Vec<KeyMember>,
-    /// Members that did not answer, or could not open the question, in order of their names.
+    /// The members that did not respond or could not decrypt the query, sorted by name.
     pub unanswered: Vec<String>,
 }
 
-/// A key, by what names it.
+/// A key, identified by its ID.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -47,33 +50,33 @@ pub struct Keys {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Key {
-    /// Sixteen hexadecimal digits, which tell nothing of the key.
+    /// The key's ID: 16 hexadecimal digits, which reveal nothing about the key.
     pub id: String,
-    /// One of [`KEY_STATES`].
+    /// The key's state, one of [`KEY_STATES`].
     pub state: Word,
-    /// When the member asked forgets it; RFC 3339. Only of a `retired` one.
+    /// When this member will delete a `retired` key. RFC 3339.
     pub until: Option<String>,
-    /// Who has it, in order of the names.
+    /// The members that have the key, sorted by name.
     pub held_by: Vec<String>,
-    /// Who seals with it, in order of the names.
+    /// The members that encrypt with the key, sorted by name.
     pub used_by: Vec<String>,
 }
 
-/// A member that said which keys it has.
+/// A member that reported its keys.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
 /// for member in client.keys()?.members.iter().filter(|member| member.plaintext != "refuse") {
-///     println!("{} takes what is not sealed", member.name);
+///     println!("{} accepts unencrypted traffic", member.name);
 /// }
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct KeyMember {
-    /// Its name.
+    /// The member's name.
     pub name: String,
-    /// How often its ring was changed.
+    /// The number of changes to the member's keyring.
     pub generation: u64,
-    /// One of [`PLAINTEXTS`].
+    /// How the member treats unencrypted traffic, one of [`PLAINTEXTS`].
     pub plaintext: Word,
 }

@@ -1,57 +1,57 @@
-//! Ledgers: what was written, and what was left behind.
+//! Ledgers: the results of writing, listing and reading them.
 
 use serde::{Deserialize, Serialize};
 
-/// The answer to a write: enough other members hold it.
+/// The response to a write, sent once enough other members have stored a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrittenLedger {
-    /// The life of the member that it belongs to.
+    /// The instance that the ledger belongs to.
     pub instance: u64,
-    /// The attachment of the app of the same name; 0: none runs.
+    /// The attachment of the app with the same name, or 0 if none is attached.
     pub attachment: u64,
-    /// Grows with each write of the member.
+    /// The ledger's version, which increases with each write by the member.
     pub version: u64,
-    /// How many other members hold it.
+    /// The number of other members that store a copy.
     pub copies: u64,
 }
 
-/// A ledger that was left behind.
+/// An orphaned ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftLedger {
-    /// Who wrote it.
+    /// The member that wrote the ledger.
     pub member: String,
-    /// In which life.
+    /// The instance that wrote the ledger.
     pub instance: u64,
-    /// For which attachment of the app of the same name; 0: for none.
+    /// The attachment of the app that owned the ledger, or 0 if there was none.
     pub attachment: u64,
-    /// Its name.
+    /// The ledger's name.
     pub name: String,
-    /// Its last version; 0 where it is lost.
+    /// The ledger's latest version, or 0 if it is lost.
     pub version: u64,
-    /// How long it is.
+    /// The ledger's size in bytes.
     pub bytes: u64,
-    /// How many members hold it; 0: it is lost.
+    /// The number of members that store a copy. 0 means that the ledger is lost.
     pub copies: u64,
 }
 
-/// Answer of `GET /v1/ledgers`.
+/// The response of `GET /v1/ledgers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LeftLedgers {
-    /// In the order of members, lives and names.
+    /// The orphaned ledgers, sorted by member, instance and name.
     pub ledgers: Vec<LeftLedger>,
-    /// Members that did not answer: they may know of more.
+    /// The members that did not respond. They may store ledgers that are missing from the list.
     pub silent: Vec<String>,
 }
 
-/// A ledger as it was written last.
+/// The latest version of a ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ledger {
-    /// The life that wrote it.
+    /// The instance that wrote the ledger.
     pub instance: u64,
-    /// The attachment of the app of the same name; 0: there was none.
+    /// The attachment of the app that owned the ledger, or 0 if there was none.
     pub attachment: u64,
-    /// Its version.
+    /// The ledger's version.
     pub version: u64,
-    /// What is in it.
+    /// The ledger's contents.
     pub body: Vec<u8>,
 }

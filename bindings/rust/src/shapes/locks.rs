@@ -1,10 +1,10 @@
-//! Locks: who has which, and what programs that want one are told.
+//! Locks, their holders, and the updates that a client receives for its lock request.
 
 use serde::{Deserialize, Serialize};
 
 use super::Word;
 
-/// A line of the answer to `POST /v1/locks/{name}`.
+/// A line of the response to `POST /v1/locks/{name}`.
 ///
 /// ```
 /// use muster_client::shapes::LockLine;
@@ -17,27 +17,28 @@ use super::Word;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct LockLine {
-    /// `waiting`, `held`, `lost` or `refused`; the last two are the last word.
+    /// `waiting`, `held`, `lost` or `refused`. The last two are final.
     pub state: Word,
-    /// How many wait before this one; absent while no coordinator answers.
+    /// The number of waiters ahead of this one (`waiting`). Absent while no coordinator responds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ahead: Option<u64>,
-    /// Beside which member its holder is, where another one has the lock.
+    /// The member on which the lock is held, if known (`waiting`, `refused`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub holder: Option<String>,
-    /// Larger than that of any earlier holder.
+    /// The fencing token, which is larger than that of any earlier holder (`held`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// Until when it is held, in seconds of `CLOCK_BOOTTIME`. It is renewed while this is read.
+    /// When the lease expires, in seconds of `CLOCK_BOOTTIME`. It is renewed while the client keeps
+    /// reading.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<f64>,
-    /// For how long it is renewed each time.
+    /// The duration of the lease after each renewal, in milliseconds (`held`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
-    /// Why it was lost or refused.
+    /// Why the lock was lost or refused (`lost`, `refused`). More values may be added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<Word>,
-    /// The same in a sentence.
+    /// A human-readable explanation of `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }
@@ -45,56 +46,58 @@ pub struct LockLine {
 /// A lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lock {
-    /// Its name.
+    /// The lock's name.
     pub name: String,
     /// `held` or `free`.
     pub state: Word,
-    /// Who has it.
+    /// The current holder, if any.
     pub holder: Option<LockHolder>,
-    /// The token of who has it.
+    /// The holder's fencing token.
     pub token: Option<u64>,
-    /// Since when; RFC 3339, UTC, milliseconds.
+    /// When the holder acquired the lock. RFC 3339, UTC, milliseconds.
     pub since: Option<String>,
-    /// What the holder publishes.
+    /// The value that the holder has published.
     pub value: String,
-    /// How many wait for it.
+    /// The number of waiters.
     pub waiting: u64,
-    /// Who had it before, last first. Only where one lock was asked for.
+    /// The earlier holders known to the coordinator, most recent first. Present only in the
+    /// response for a single lock.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub past: Vec<PastLock>,
-    /// Since when the coordinator knows who has it; of what was before it tells nothing.
+    /// The time since which the coordinator has tracked the lock. Earlier holders are unknown.
     pub known_since: String,
 }
 
-/// Who has a lock.
+/// The holder of a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockHolder {
-    /// Beside which member.
+    /// The member on which the lock is held.
     pub member: String,
-    /// The life in which the member's process began.
+    /// The instance that the member had when its agent first requested a lock.
     pub instance: u64,
-    /// For which app, where it said so.
+    /// The app that holds the lock, if the request named one.
     pub app: Option<String>,
 }
 
-/// Who had a lock.
+/// An earlier holder of a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PastLock {
-    /// Beside which member.
+    /// The member on which the lock was held.
     pub member: String,
-    /// With which token.
+    /// The holder's fencing token.
     pub token: u64,
-    /// Since when; RFC 3339, UTC, milliseconds.
+    /// When the holder acquired the lock. RFC 3339, UTC, milliseconds.
     pub since: String,
-    /// Until when; what was renewed no more (`not-renewed`): until its last renewal.
+    /// When the holder released or lost the lock. For `not-renewed`, this is the time of the last
+    /// renewal.
     pub until: String,
-    /// `freed`, `not-renewed` or `taken-away`.
+    /// Why the holder no longer has the lock: `freed`, `not-renewed` or `taken-away`.
     pub reason: Word,
 }
 
-/// Answer of `GET /v1/locks`.
+/// The response of `GET /v1/locks`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Locks {
-    /// Those that are held or waited for, in the order of their names.
+    /// The locks that have a holder or waiters, sorted by name.
     pub locks: Vec<Lock>,
 }

@@ -10,7 +10,7 @@ fn head(target: &str, fields: &[(&str, &str)]) -> Parts {
     request.body(()).expect("a request").into_parts().0
 }
 
-/// The kind of problem that a request meets, if it meets one.
+/// The kind of problem with which the request is rejected, if any.
 fn refusal(target: &str, fields: &[(&str, &str)]) -> Option<Kind> {
     let hosts = ["muster.example".to_owned()];
     let kinds = [Kind::WrongHost, Kind::CrossSite, Kind::InvalidRequest];
@@ -55,7 +55,7 @@ fn a_request_has_one_host() {
     let own = ("host", "127.0.0.1");
     assert_eq!(refusal("/", &[]), Some(Kind::InvalidRequest));
     assert_eq!(refusal("/", &[own, own]), Some(Kind::InvalidRequest));
-    // The line of a request to a proxy names a host too.
+    // An absolute URI in the request line also names a host.
     assert_eq!(refusal("http://[::1]:80/", &[own]), None);
     let evil = refusal("http://evil.example/", &[own]);
     assert_eq!(evil, Some(Kind::WrongHost));

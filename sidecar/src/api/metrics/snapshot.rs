@@ -1,4 +1,4 @@
-//! Everything that metrics read, taken at one moment.
+//! A consistent snapshot of the values that the metrics report.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
@@ -11,7 +11,6 @@ use crate::api::door::{DoorName, Traffic};
 use crate::api::routes::{Shared, why_not_ready};
 use crate::shapes::{EVENT_TYPES, RESET, STATES};
 
-/// One moment of the agent.
 #[derive(Debug)]
 pub(super) struct Snapshot {
     pub(super) cluster: String,
@@ -19,7 +18,7 @@ pub(super) struct Snapshot {
     pub(super) zone: String,
     pub(super) instance: u64,
     pub(super) incarnation: u32,
-    /// How many members have each state.
+    /// The number of members in each state.
     pub(super) states: BTreeMap<&'static str, u64>,
     pub(super) agreement: Agreement,
     pub(super) is_coordinator: bool,
@@ -27,7 +26,7 @@ pub(super) struct Snapshot {
     pub(super) is_ready: bool,
     pub(super) is_stuck: bool,
     pub(super) health: u8,
-    /// Smoothed round trips to all whose were measured, the shortest first.
+    /// The smoothed round-trip times to all measured members, in ascending order.
     pub(super) round_trips: Vec<Duration>,
     pub(super) buddies: usize,
     pub(super) links: Vec<(&'static str, usize)>,
@@ -48,7 +47,7 @@ pub(super) struct Snapshot {
     pub(super) most_descriptors: Option<u64>,
 }
 
-/// What came through a door so far.
+/// A snapshot of one listener's counters.
 #[derive(Debug)]
 pub(super) struct TrafficNow {
     pub(super) connections: usize,
@@ -87,7 +86,7 @@ impl Snapshot {
         })
     }
 
-    /// What the node knows.
+    /// Fills in the values that come from the node.
     fn of_node(node: &Node, now: Time) -> Snapshot {
         let me = node.me();
         let agreement = node.agreement(now);
@@ -139,14 +138,14 @@ impl Snapshot {
         }
     }
 
-    /// The round trip that so large a part of the measured ones does not exceed.
+    /// The given quantile, from 0 to 1, of the round-trip times.
     pub(super) fn round_trip(&self, part: f64) -> Option<Duration> {
         let last = self.round_trips.len().checked_sub(1)?;
         #[allow(
             clippy::cast_possible_truncation,
             clippy::cast_sign_loss,
             clippy::cast_precision_loss,
-            reason = "a part of a small whole number"
+            reason = "the result is an index into a short list"
         )]
         let at = (last as f64 * part).round() as usize;
         self.round_trips.get(at).copied()

@@ -30,7 +30,7 @@ macro_rules! metric {
     };
 }
 
-/// Every metric, in the order of the page.
+/// Every metric, in the order of the manual.
 pub(super) fn table() -> impl Iterator<Item = Metric> {
     let counters = Stats::COUNTERS.iter().map(|counter| Metric {
         name: counter.metric,
@@ -48,7 +48,7 @@ pub(super) fn table() -> impl Iterator<Item = Metric> {
         .chain(after.iter().cloned())
 }
 
-/// Those that are no counters of the node alone.
+/// The metrics other than the node's plain counters.
 static TABLE: &[Metric] = &[
     metric!(
         Info "muster_build"
@@ -57,27 +57,27 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Info "muster_member"
-        "Which member this is; joins these words to the other metrics of an agent",
+        "Identity of this member, for joining its labels to the agent's other metrics",
         |s| Samples::Info(vec![("cluster", s.cluster.clone()), ("name", s.name.clone()), ("zone", s.zone.clone())])
     ),
     metric!(
         Gauge "muster_instance"
-        "Present life of this member: a newer start has a larger number",
+        "Instance number of this member; a later start has a larger number",
         |s| whole(s.instance)
     ),
     metric!(
         Gauge "muster_incarnation"
-        "Version of this member within its life: grows with refuted suspicions and new tags",
+        "Incarnation of this member, which increases when it refutes a suspicion or changes its tags",
         |s| whole(u64::from(s.incarnation))
     ),
     metric!(
         Gauge "muster_members"
-        "Members by what this agent believes of them",
+        "Members by state, as this agent sees them",
         |s| each("state", s.states.iter().map(|(state, count)| (*state, *count)))
     ),
     metric!(
         Gauge "muster_view"
-        "Number of the last agreed membership that this agent knows",
+        "Number of the latest agreed view that this agent has",
         |s| whole(s.agreement.view.0)
     ),
     metric!(
@@ -87,27 +87,27 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_quorum"
-        "1 for the state of the quorum as seen from here, 0 for the others",
+        "1 for the current quorum state as this agent sees it, 0 for the other states",
         |s| each("state", QUORUMS.map(|quorum| (quorum.as_str(), flag(quorum == s.agreement.quorum))))
     ),
     metric!(
         Gauge "muster_coordinator_known"
-        "1 while this agent knows who decides",
+        "1 while this agent knows the current coordinator",
         |s| whole(flag(s.agreement.coordinator.is_some()))
     ),
     metric!(
         Gauge "muster_coordinator"
-        "1 while this member is the coordinator; the sum over all agents is to be 1",
+        "1 while this member is the coordinator; the sum over all agents should be 1",
         |s| whole(flag(s.is_coordinator))
     ),
     metric!(
         Gauge "muster_voter"
-        "1 while this member votes",
+        "1 while this member is a voter",
         |s| whole(flag(s.agreement.role == Role::Voter))
     ),
     metric!(
         Gauge "muster_voters"
-        "Members that vote, as this agent knows",
+        "Number of voters known to this agent",
         |s| count(s.agreement.voters.len())
     ),
     metric!(
@@ -117,27 +117,27 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_conflict"
-        "1 after another cluster of the same name was met, which is kept apart",
+        "1 if this agent has met another cluster with the same name; the two are not merged",
         |s| whole(flag(s.agreement.conflict.is_some()))
     ),
     metric!(
         Gauge "muster_ready"
-        "1 while GET /readyz is answered well: a member of a cluster that can decide",
+        "1 while GET /readyz succeeds: this member belongs to a cluster that has a quorum",
         |s| whole(flag(s.is_ready))
     ),
     metric!(
         Gauge "muster_stuck"
-        "1 while GET /healthz is answered badly: the loop is far behind its own deadline",
+        "1 while GET /healthz fails: the protocol loop is far behind schedule",
         |s| whole(flag(s.is_stuck))
     ),
     metric!(
         Gauge "muster_health_score"
-        "Local health: 0 is fine, 8 is worst; it stretches the timeouts of this member",
+        "Local health score, from 0 (healthy) to 8; a higher score lengthens this member's timeouts",
         |s| whole(u64::from(s.health))
     ),
     metric!(
         Gauge "muster_round_trips_measured"
-        "Members whose round-trip time is known here",
+        "Members whose round-trip time this agent has measured",
         |s| count(s.round_trips.len())
     ),
     metric!(
@@ -147,7 +147,7 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_round_trip_p90" in Seconds
-        "Smoothed round-trip time that nine of ten members do not exceed",
+        "90th percentile of the smoothed round-trip times to members",
         |s| seconds(s.round_trip(0.9))
     ),
     metric!(
@@ -157,17 +157,17 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_buddies"
-        "Members next to this one on its rings, each counted once",
+        "Distinct neighbours of this member on all rings",
         |s| count(s.buddies)
     ),
     metric!(
         Gauge "muster_links"
-        "Idle streams to buddies, and between voters",
+        "Idle TCP connections that monitor buddies and other voters, by state",
         |s| each("state", s.links.iter().map(|(state, links)| (*state, wide(*links))))
     ),
     metric!(
         Gauge "muster_apps"
-        "Apps that run beside this member",
+        "Apps that are running on this member",
         |s| count(s.apps)
     ),
     metric!(
@@ -177,17 +177,17 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_seeds_failing"
-        "Seeds whose last try failed",
+        "Seeds for which the last attempt failed",
         |s| count(s.failing_seeds)
     ),
     metric!(
         Counter "muster_probes"
-        "Rounds of probing; those are void in which this agent itself ran late",
+        "Probe rounds by outcome; a round is void if this agent itself ran late",
         |s| probes(&s.stats)
     ),
     metric!(
         Counter "muster_dropped"
-        "What was dropped or refused, by reason",
+        "Input that was dropped and work that was rejected, by reason",
         |s| each("reason", s.stats.dropped.each())
     ),
     metric!(
@@ -197,72 +197,72 @@ static TABLE: &[Metric] = &[
     ),
     metric!(
         Gauge "muster_events_kept"
-        "Events kept for clients that come back",
+        "Events buffered for clients that reconnect",
         |s| count(s.kept_events)
     ),
     metric!(
         Gauge "muster_events_kept" in Bytes
-        "Bytes of these events",
+        "Size of the buffered events",
         |s| count(s.kept_event_bytes)
     ),
     metric!(
         Gauge "muster_subscribers"
-        "Streams of events that are open",
+        "Open event streams",
         |s| count(s.subscribers)
     ),
     metric!(
         Gauge "muster_connections"
-        "Connections open to the local socket and to the TCP address",
+        "Open API connections, by listener: the UNIX socket or TCP",
         |s| doors(s, |door| wide(door.connections))
     ),
     metric!(
         Counter "muster_connections_refused"
-        "Connections refused because too many were open",
+        "API connections rejected because too many were open, by listener",
         |s| doors(s, |door| door.refused)
     ),
     metric!(
         Counter "muster_answers"
-        "Answers given on both doors, by their status",
+        "Alias of muster_http_responses_total",
         answers
     ),
     metric!(
         Gauge "muster_memory_failed"
-        "1 after saving failed: this member votes no more until it is restarted",
+        "Alias of muster_storage_failed, which is about the disk and not about RAM",
         |s| whole(flag(s.agreement.memory_failed))
     ),
     metric!(
         Histogram "muster_store_save" in Seconds
-        "Time that saves took until they were on the disk; only with a data directory",
+        "Duration of durable writes to the data directory; absent without one",
         |s| s.store.as_ref().map_or(Samples::None, |store| Samples::Histogram(store.saves.clone()))
     ),
     metric!(
         Gauge "muster_store" in Bytes
-        "Size of the file in the data directory; only with one",
+        "Size of the state file in the data directory; absent without one",
         |s| optional(s.store.as_ref().map(StoreMetrics::bytes))
     ),
     metric!(
         Gauge "process_start_time" in Seconds
-        "When the agent started, in seconds since 1970",
+        "Start time of the agent, in seconds since the Unix epoch",
         |s| Samples::One(s.start.as_secs_f64())
     ),
     metric!(
         Counter "process_cpu" in Seconds
-        "Processor time so far",
+        "User and system CPU time used",
         |s| Samples::One(s.processor_seconds)
     ),
     metric!(
         Gauge "process_resident_memory" in Bytes
-        "Memory in use",
+        "Resident memory size",
         |s| optional(s.resident_bytes)
     ),
     metric!(
         Gauge "process_open_fds"
-        "Descriptors that are open",
+        "Open file descriptors",
         |s| optional(s.open_descriptors)
     ),
     metric!(
         Gauge "process_max_fds"
-        "Descriptors that may be open",
+        "Limit on open file descriptors",
         |s| optional(s.most_descriptors)
     ),
 ];
@@ -275,7 +275,7 @@ fn wide(count: usize) -> u64 {
     u64::try_from(count).unwrap_or(u64::MAX)
 }
 
-/// Whole numbers are exact below 2^53, which takes centuries to count to.
+/// An `f64` represents integers exactly below 2^53, which a counter takes centuries to reach.
 #[allow(clippy::cast_precision_loss, reason = "see above")]
 pub(super) fn real(number: u64) -> f64 {
     number as f64

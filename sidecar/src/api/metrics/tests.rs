@@ -1,4 +1,4 @@
-//! The table, its page and what is scraped say the same.
+//! Checks that the table of metrics, the manual and the scraped text agree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -38,7 +38,7 @@ fn names_are_of_their_kind_and_unique() {
     }
 }
 
-/// The samples of a text: name with labels, and value.
+/// Parses the samples into a map from name and labels to value.
 fn samples(text: &str) -> BTreeMap<String, f64> {
     let lines = text.lines().filter(|line| !line.starts_with('#'));
     let sample = |line: &str| {
@@ -48,7 +48,7 @@ fn samples(text: &str) -> BTreeMap<String, f64> {
     lines.map(sample).collect()
 }
 
-/// The names of the families in a text.
+/// The names of the metric families in a scraped text.
 fn families(text: &str) -> BTreeSet<String> {
     let types = text.lines().filter_map(|line| line.strip_prefix("# TYPE "));
     types
@@ -57,7 +57,7 @@ fn families(text: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// Those that need a data directory.
+/// Whether the metric exists only with a data directory.
 fn needs_store(name: &str) -> bool {
     name.starts_with("muster_store")
 }
@@ -128,7 +128,7 @@ fn every_metric_is_scraped_in_both_texts() {
         assert!(missing.is_empty(), "{missing:?}");
         assert!(scraped.is_subset(&expected), "{scraped:?}");
         let names = |text: &str| -> BTreeSet<String> { samples(text).into_keys().collect() };
-        // OpenMetrics may say more of a histogram, and there is none here.
+        // The formats may differ for histograms, but there is none here.
         assert_eq!(names(&plain), names(&open));
     });
 }

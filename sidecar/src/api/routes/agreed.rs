@@ -1,5 +1,4 @@
-//! Routes about the agreed state: who decides, why something was decided, and what an operator may
-//! decide.
+//! Routes for the agreed state: the coordinator, the evidence for verdicts, and member removal.
 
 use std::time::Duration;
 
@@ -14,10 +13,10 @@ use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
 use crate::shapes;
 
-/// How long a coordinator is waited for when nothing else is said.
+/// The default time to wait for a coordinator.
 const COORDINATOR: Duration = Duration::from_secs(30);
 
-/// How long a removal may take: the core gives up earlier.
+/// An upper bound on the time for a removal. The core times out earlier.
 const REMOVAL: Duration = Duration::from_secs(60);
 
 impl Context {
@@ -41,7 +40,7 @@ impl Context {
                 self.wait(longest, self.until(look), late).await?
             }
             None => {
-                // A planned change is over in a moment. Nobody is refused for that.
+                // A planned handover takes only a moment, so wait for it instead of failing.
                 let now = self.handle.clock().now();
                 let late = || self.no_coordinator(None);
                 let left = self.handle.read(|node| node.handover_left(now));
@@ -52,7 +51,7 @@ impl Context {
         json(StatusCode::OK, &found)
     }
 
-    /// Why nobody decides, for one who waited so long for somebody, and what to do.
+    /// Builds the `no-coordinator` error. `waited` is how long the request waited for one.
     pub(super) fn no_coordinator(&self, waited: Option<Duration>) -> Problem {
         let now = self.handle.clock().now();
         let look = |node: &Node| (node.agreement(now), node.epoch_may_go_on());
@@ -80,8 +79,8 @@ impl Context {
             (_, Some(evidence)) => json(StatusCode::OK, &evidence),
             (Some(member), None) => {
                 let detail = format!(
-                    "nothing is known against {name:?}: it is {}, and no case about it is \
-                     remembered here",
+                    "there is no evidence against {name:?}: it is {}, and this agent has no \
+                     recent case about it",
                     member.state
                 );
                 Err(Problem::new(Kind::NoEvidence, detail))
@@ -113,7 +112,7 @@ impl Context {
     }
 }
 
-/// Why nobody decides, and what to do.
+/// Explains why there is no coordinator, and what to do.
 fn without_coordinator(
     agreement: &Agreement,
     paused: Option<bool>,
@@ -123,26 +122,27 @@ fn without_coordinator(
     let mut text = format!("there is no coordinator now (quorum: {quorum})");
     if let Some(waited) = waited {
         let waited = humantime::format_duration(waited);
-        text.push_str(&format!(", and none came within {waited}"));
+        text.push_str(&format!(", and none was elected within {waited}"));
     }
     text.push_str(&match agreement.quorum {
-        Quorum::Forming => ": this member is in no cluster that has formed; GET /v1/members \
-                            shows whom it has found"
+        Quorum::Forming => ": this member has not formed or joined a cluster yet; GET /v1/members \
+            lists the members that it has found"
             .to_owned(),
         Quorum::Held if paused == Some(true) => format!(
-            ": the last one (epoch {epoch}) pauses, and goes on or is replaced within 3 s as a rule"
+            ": the last one (epoch {epoch}) has paused, and usually resumes or is replaced within \
+             3 s"
         ),
         Quorum::Held => format!(
-            ": the last one (epoch {epoch}) does not decide any more, and another one is usually \
+            ": the term of the last one (epoch {epoch}) has ended, and a new one is usually \
              elected within 3 s"
         ),
         Quorum::Lost => {
             let voters: Vec<&str> = agreement.voters.iter().map(|name| name.as_str()).collect();
             format!(
-                ": most of those that vote ({}) do not answer here, or have lost the memory they \
-                 voted with; the last epoch is {epoch}; GET /v1/status shows more. Where others \
-                 have a coordinator, this host is cut off: mend its network. When the voters are \
-                 gone for good, `muster recover` rebuilds the quorum",
+                ": a majority of the voters ({}) is unreachable from here, or has lost its stored \
+                 state; the last epoch is {epoch}; see GET /v1/status for details. If other \
+                 members have a coordinator, this host is cut off: fix its network. If the voters \
+                 are lost permanently, `muster recover` restores the quorum",
                 voters.join(", ")
             )
         }

@@ -1,4 +1,4 @@
-//! Routes of the apps that live beside this member.
+//! Routes for the apps on this member.
 
 use hyper::body::{Body, Bytes};
 use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
@@ -15,17 +15,17 @@ use crate::api::process_watch::ProcessWatch;
 use crate::api::stream::Answer;
 use crate::shapes::{self, HEALTHS};
 
-/// Longest body of these routes but that of a report.
+/// The size limit of request bodies, except for health reports.
 const APP_BYTES: usize = 1024;
 
-/// Longest report: room for a whole stack trace as its note, of which the beginning is told.
+/// The size limit of a health report. Its note can be a whole stack trace, which is then truncated.
 const REPORT_BYTES: usize = 256 * 1024;
 
-/// The media type of an answer of lines.
+/// The media type of JSON lines.
 const LINES: &str = "application/x-ndjson";
 
 impl Context {
-    /// The apps of this member, of these names or all.
+    /// Lists this member's apps, optionally filtered by name.
     pub(super) fn apps(&self, query: &[(String, String)]) -> Result<Response<Answer>> {
         if let Some((key, _)) = query.iter().find(|(key, _)| key != "name") {
             return Err(unknown_parameter(key, "name"));
@@ -38,7 +38,7 @@ impl Context {
         json(StatusCode::OK, &shapes::Apps { name, apps })
     }
 
-    /// The app lives as long as the answer.
+    /// Attaches an app, which stays up while the response is open.
     pub(super) async fn attach<B>(
         &self,
         app: String,
@@ -71,7 +71,7 @@ impl Context {
             }
         };
         let Outcome::Attached(attached) = outcome else {
-            unreachable!("an app that was attached has an attachment")
+            unreachable!("an attach command returns an attachment")
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = AttachedBody::new(
@@ -89,7 +89,7 @@ impl Context {
         Ok(response)
     }
 
-    /// Its parent, or itself, says how it ended.
+    /// Ends an app with the status that it or its parent reports.
     pub(super) async fn end_app<B>(
         &self,
         app: String,
@@ -114,7 +114,7 @@ impl Context {
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    /// It says how it is.
+    /// Records an app's health.
     pub(super) async fn report_app<B>(
         &self,
         app: String,
@@ -128,7 +128,7 @@ impl Context {
         let said: shapes::Health = self.document(headers, body, REPORT_BYTES, example).await?;
         let Some(health) = shapes::health(&said) else {
             let (given, known) = (said.health, HEALTHS.join(", "));
-            let detail = format!("{given:?} is no health: choose among {known}");
+            let detail = format!("invalid health {given:?}; use one of {known}");
             return Err(Problem::invalid(detail));
         };
         let note = said.note;
@@ -138,15 +138,15 @@ impl Context {
     }
 }
 
-/// What tells of the end of a process, whoever started it.
+/// Starts monitoring a process, which need not be a child of the agent.
 fn process(pid: i32) -> Result<ProcessWatch> {
     let refused = |why: String| {
         Problem::invalid(format!(
-            "process {pid} cannot be watched: {why}. Give its number as the agent sees it, or \
-             leave `pid` out: then the app lives as long as this request"
+            "cannot monitor process {pid}: {why}. Give its ID in the agent's PID namespace, or \
+             omit `pid` to keep the app up while this request is open"
         ))
     };
     let known = Pid::from_raw(pid).filter(|_| pid > 0);
-    let known = known.ok_or_else(|| refused("that is no process".to_owned()))?;
+    let known = known.ok_or_else(|| refused("a process ID must be positive".to_owned()))?;
     ProcessWatch::new(known).map_err(|error| refused(error.to_string()))
 }

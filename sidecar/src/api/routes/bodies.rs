@@ -1,4 +1,4 @@
-//! Bodies of requests: their types, their lengths and what they say.
+//! Reads request bodies, and validates their content type, size and contents.
 
 use http_body_util::{BodyExt, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes};
@@ -12,14 +12,13 @@ use super::{Context, Result};
 use crate::api::problem::{Kind, Problem};
 use crate::shapes;
 
-/// Longest body of `POST /v1/join`: all seeds at their longest, and room for the JSON around them.
+/// The size limit for `POST /v1/join`: the most seeds of the greatest length, plus room for JSON.
 const JOIN_BYTES: usize = 2 * limits::SEEDS * limits::SEED_BYTES;
 
-/// Longest body of `POST /v1/recover`: the names of as many members as there can be, at half of
-/// their longest.
+/// The size limit for `POST /v1/recover`: the most members, with names of half the maximum length.
 const SURVIVORS_BYTES: usize = limits::MEMBERS * limits::NAME_BYTES / 2;
 
-/// Longest body with a key: its text, and an end of line.
+/// The size limit for a key, including a trailing newline.
 const KEY_BYTES: usize = 64;
 
 impl Context {
@@ -30,10 +29,10 @@ impl Context {
         expect_type(headers, &TEXT_TYPES)?;
         let bytes = self.read(body, limits::TAGS_BYTES).await?;
         String::from_utf8(bytes.into())
-            .map_err(|_| Problem::invalid("the value of a tag is text: send it as UTF-8"))
+            .map_err(|_| Problem::invalid("a tag's value must be valid UTF-8"))
     }
 
-    /// The text of a key, or nothing. What is wrong with it is never said with the text itself.
+    /// Reads a key, or an empty body. Errors never quote the body.
     pub(super) async fn secret<B>(&self, headers: &HeaderMap, body: B) -> Result<Zeroizing<String>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
@@ -41,7 +40,7 @@ impl Context {
         expect_type(headers, &TEXT_TYPES)?;
         let bytes = self.read(body, KEY_BYTES).await?;
         let text = std::str::from_utf8(&bytes).map(|text| Zeroizing::new(text.to_owned()));
-        text.map_err(|_| Problem::invalid("a key is text: 44 characters of base64"))
+        text.map_err(|_| Problem::invalid("a key must be 44 characters of base64"))
     }
 
     pub(super) async fn seeds<B>(&self, headers: &HeaderMap, body: B) -> Result<Vec<String>>
@@ -54,13 +53,13 @@ impl Context {
         if !(1..=limits::SEEDS).contains(&join.seeds.len()) {
             let most = limits::SEEDS;
             return Err(Problem::invalid(format!(
-                "name at least one seed and at most {most}, each as host:port"
+                "give at least one seed and at most {most}, each as host:port"
             )));
         }
         Ok(join.seeds)
     }
 
-    /// The whole body, if it comes in time and has at most `limit` bytes.
+    /// Reads the whole body, enforcing the body timeout and a size of at most `limit` bytes.
     pub(super) async fn read<B>(&self, body: B, limit: usize) -> Result<Bytes>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
@@ -68,7 +67,7 @@ impl Context {
         let too_large = || {
             Problem::new(
                 Kind::BodyTooLarge,
-                format!("the body may have at most {limit} bytes here"),
+                format!("the request body exceeds this route's limit of {limit} bytes"),
             )
         };
         if body.size_hint().lower() > limit as u64 {
@@ -82,7 +81,9 @@ impl Context {
         match smol::future::or(whole, late).await {
             Some(Ok(body)) => Ok(body.to_bytes()),
             Some(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-            Some(Err(error)) => Err(Problem::invalid(format!("the body broke off: {error}"))),
+            Some(Err(error)) => Err(Problem::invalid(format!(
+                "cannot read the request body: {error}"
+            ))),
             None => {
                 let detail = format!("send the whole body within {:?}", self.body_timeout);
                 Err(Problem::new(Kind::BodyTimeout, detail))
@@ -90,7 +91,7 @@ impl Context {
         }
     }
 
-    /// The names of all who answer.
+    /// Reads the names of the surviving members.
     pub(super) async fn survivors<B>(&self, headers: &HeaderMap, body: B) -> Result<Vec<Name>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
@@ -104,16 +105,19 @@ impl Context {
             )
             .await?;
         if recover.survivors.is_empty() {
-            return Err(Problem::invalid("name every member that answers"));
+            return Err(Problem::invalid(
+                "`survivors` must list every member that still responds",
+            ));
         }
         let name = |text: &String| {
-            let problem = |error| Problem::invalid(format!("{text:?} is no name: {error}"));
+            let problem =
+                |error| Problem::invalid(format!("invalid member name {text:?}: {error}"));
             Name::new(text).map_err(problem)
         };
         recover.survivors.iter().map(name).collect()
     }
 
-    /// The same; an empty body leaves all out.
+    /// Like [`Context::document`], but an empty body gives the default value.
     pub(super) async fn document_if_any<T, B>(
         &self,
         headers: &HeaderMap,
@@ -133,7 +137,7 @@ impl Context {
         parsed(&bytes, example)
     }
 
-    /// A body of JSON like the example.
+    /// Reads a JSON body. An error shows `example` as the expected form.
     pub(super) async fn document<T, B>(
         &self,
         headers: &HeaderMap,
@@ -151,14 +155,14 @@ impl Context {
     }
 }
 
-/// `curl -d VALUE` calls what it sends a form: the value is taken as it comes.
+/// `curl -d VALUE` sends the form content type, so it is accepted and treated as plain text.
 const TEXT_TYPES: [&str; 3] = [
     "text/plain",
     "application/octet-stream",
     "application/x-www-form-urlencoded",
 ];
 
-/// `curl -d '{...}'` calls what it sends a form, whatever it is.
+/// `curl -d '{...}'` sends the form content type, so it is accepted and treated as JSON.
 const JSON_TYPES: [&str; 2] = ["application/json", "application/x-www-form-urlencoded"];
 
 fn parsed<T: DeserializeOwned>(bytes: &[u8], example: &str) -> Result<T> {
@@ -167,7 +171,7 @@ fn parsed<T: DeserializeOwned>(bytes: &[u8], example: &str) -> Result<T> {
     })
 }
 
-/// Checks the type of a body; one that says nothing is taken for the right one.
+/// Checks the body's content type. A body without one is accepted.
 fn expect_type(headers: &HeaderMap, accepted: &[&str]) -> Result<()> {
     let Some(given) = headers.get(CONTENT_TYPE) else {
         return Ok(());
@@ -188,7 +192,7 @@ fn expect_type(headers: &HeaderMap, accepted: &[&str]) -> Result<()> {
         return Ok(());
     }
     let detail = format!(
-        "{given:?} is not taken here: send `Content-Type: {}` in UTF-8",
+        "unsupported content type {given:?}; send `Content-Type: {}` in UTF-8",
         accepted[0]
     );
     Err(Problem::new(Kind::UnsupportedMediaType, detail))

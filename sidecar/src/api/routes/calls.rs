@@ -1,4 +1,4 @@
-//! Routes of calls.
+//! Routes for calls.
 
 use std::time::Duration;
 
@@ -14,20 +14,19 @@ use crate::api::client_clock::ClientClock;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
 
-/// How long a call may take when nothing else is said.
+/// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// The longest that one may.
 const DEADLINE_MAX: Duration = Duration::from_secs(3600);
 
-/// Most calls that one consumer takes at a time.
+/// The limit on concurrent calls for one consumer.
 const AT_ONCE: usize = 64;
 
-/// The media type of an answer of lines.
+/// The media type of JSON lines.
 const LINES: &str = "application/x-ndjson";
 
 impl Context {
-    /// The answer has a line for each member, as it comes.
+    /// Starts a call, and streams one line per member as the outcomes arrive.
     pub(super) async fn call<B>(
         &self,
         (target, topic): (&str, &str),
@@ -69,7 +68,8 @@ impl Context {
         }
         if call.key.is_some() && call.instance.is_none() {
             return Err(Problem::invalid(
-                "a key is one of a life of the member: name that with `instance`, too",
+                "`key` requires `instance`, because an idempotency key applies to one instance of \
+                 the member",
             ));
         }
         call.deadline = call.deadline.saturating_sub(waited);
@@ -77,17 +77,18 @@ impl Context {
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
         let command = Command::Calls(CallCommand::Call(call));
         let Outcome::Calling(calling) = self.command(command).await? else {
-            unreachable!("a call that was begun is held")
+            unreachable!("a call command returns a guard")
         };
         let mut response = lines(Answer::Call(Box::new(CallBody::new(calling))));
-        // A wrong clock may be the cause. For a call that can begin, its outcome matters more.
+        // A wrong clock may have expired the call. If it can still start, its outcome matters more
+        // than a clock check.
         if is_expired {
             clock.stamp(response.headers_mut());
         }
         Ok(response)
     }
 
-    /// Calls as they come, as long as the answer is read.
+    /// Streams the calls of a topic while the response is open.
     pub(super) async fn inbox(
         &self,
         topic: &str,
@@ -104,27 +105,27 @@ impl Context {
             }
         }
         if !(1..=AT_ONCE).contains(&room) {
-            let detail = format!("`at_once` is 1 to {AT_ONCE}, not {room}");
+            let detail = format!("`at_once` must be 1 to {AT_ONCE}, not {room}");
             return Err(Problem::invalid(detail));
         }
         let command = Command::Calls(CallCommand::Attend { topic, room });
         let Outcome::Attending(attending) = self.command(command).await? else {
-            unreachable!("who takes calls is held")
+            unreachable!("an inbox command returns a guard")
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = InboxBody::new(attending, keep_alive, stopping);
         Ok(lines(Answer::Inbox(Box::new(body))))
     }
 
-    /// From now on it may have been done.
+    /// Marks a call as started. From now on, a failure makes its outcome `unknown`.
     pub(super) async fn begin_call(&self, id: &str) -> Result<Response<Answer>> {
-        let offer = OfferId(number("the id of a call", id)?);
+        let offer = OfferId(number("the call's ID", id)?);
         let command = Command::Calls(CallCommand::Begin(offer));
         self.command(command).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    /// It is done.
+    /// Passes a consumer's answer to the caller.
     pub(super) async fn answer_call<B>(
         &self,
         id: &str,
@@ -134,13 +135,13 @@ impl Context {
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
-        let (offer, mut status) = (OfferId(number("the id of a call", id)?), 0);
+        let (offer, mut status) = (OfferId(number("the call's ID", id)?), 0);
         for (key, value) in query {
             match key.as_str() {
                 "status" => {
                     let given = value.parse();
                     status = given.map_err(|_| {
-                        Problem::invalid(format!("`status` is 0 to 255, not {value:?}"))
+                        Problem::invalid(format!("`status` must be 0 to 255, not {value:?}"))
                     })?;
                 }
                 _ => return Err(unknown_parameter(key, "status")),
@@ -164,7 +165,7 @@ pub(super) fn lines(body: Answer) -> Response<Answer> {
     response
 }
 
-/// Whom a target stands for.
+/// Parses a call's target, except for `@lock.NAME`.
 fn target_of(text: &str) -> Result<Target> {
     let tag = |tag: &str| {
         let pair = tag.split_once('=');
@@ -183,36 +184,36 @@ fn target_of(text: &str) -> Result<Target> {
     };
     target.ok_or_else(|| {
         Problem::invalid(format!(
-            "{text:?} is no target: give the name of a member, @coordinator, @lock.NAME, \
+            "invalid target {text:?}; use a member's name, @coordinator, @lock.NAME, \
              @any.KEY=VALUE, @all or @all.KEY=VALUE"
         ))
     })
 }
 
 pub(super) fn name(what: &str, text: &str) -> Result<Name> {
-    let refused = |error| Problem::invalid(format!("{text:?} is no {what}: {error}"));
+    let refused = |error| Problem::invalid(format!("invalid {what} {text:?}: {error}"));
     Name::new(text).map_err(refused)
 }
 
 pub(super) fn number(what: &str, text: &str) -> Result<u64> {
-    let refused = |_| Problem::invalid(format!("{what} is a whole number, not {text:?}"));
+    let refused = |_| Problem::invalid(format!("{what} must be a whole number, not {text:?}"));
     text.parse().map_err(refused)
 }
 
-/// Whether it is the first of the two.
+/// Parses a choice between two values, and returns whether it is the first.
 fn one_of(what: &str, text: &str, [first, second]: [&str; 2]) -> Result<bool> {
     if text == first || text == second {
         return Ok(text == first);
     }
-    let detail = format!("`{what}` is `{first}` or `{second}`, not {text:?}");
+    let detail = format!("`{what}` must be `{first}` or `{second}`, not {text:?}");
     Err(Problem::invalid(detail))
 }
 
-/// How long ago that was, in seconds of `CLOCK_BOOTTIME`.
+/// Returns the time elapsed since `text`, which is in seconds of the client's `CLOCK_BOOTTIME`.
 fn since(text: &str, clock: ClientClock) -> Result<Duration> {
     let then = text.parse().ok().map(Duration::try_from_secs_f64);
     let Some(Ok(then)) = then else {
-        let detail = format!("`asked` is in seconds of CLOCK_BOOTTIME, not {text:?}");
+        let detail = format!("`asked` must be a time in seconds of CLOCK_BOOTTIME, not {text:?}");
         return Err(Problem::invalid(detail));
     };
     Ok(Duration::try_from_secs_f64(clock.now() - then.as_secs_f64()).unwrap_or_default())
@@ -224,7 +225,10 @@ fn deadline(text: &str) -> Result<Duration> {
     given.ok_or_else(|| {
         Problem::new(
             Kind::InvalidRequest,
-            format!("`deadline` is a time such as 500ms or 5s, at most 1h, not {text:?}"),
+            format!(
+                "`deadline` must be a positive duration of at most 1h, such as 500ms or 5s, \
+                not {text:?}"
+            ),
         )
     })
 }

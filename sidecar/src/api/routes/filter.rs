@@ -1,4 +1,4 @@
-//! Which members a listing shows.
+//! The filters of `GET /v1/members`.
 
 use muster_swim::{App, MemberInfo, State};
 
@@ -6,7 +6,7 @@ use super::Result;
 use crate::api::problem::Problem;
 use crate::shapes::STATES;
 
-/// Which members a listing shows. Within one parameter any value will do, between two both count.
+/// A member must match every filter, and any one of the values of each filter.
 #[derive(Debug, Default)]
 pub(super) struct Filter {
     states: Vec<String>,
@@ -16,7 +16,7 @@ pub(super) struct Filter {
 }
 
 impl Filter {
-    /// Takes a parameter; false when it is none of these.
+    /// Applies a query parameter. Returns false if it is not a filter.
     pub(super) fn take(&mut self, key: &str, value: &str) -> Result<bool> {
         match (key, key.strip_prefix("tag.")) {
             ("state", _) => self.add_states(value)?,
@@ -32,7 +32,7 @@ impl Filter {
         for word in list.split(',').map(str::trim) {
             if !STATES.contains(&word) {
                 let known = STATES.join(", ");
-                let detail = format!("{word:?} is no state: choose among {known}");
+                let detail = format!("invalid state {word:?}; use one of {known}");
                 return Err(Problem::invalid(detail));
             }
             self.states.push(word.to_owned());
@@ -60,7 +60,7 @@ impl Filter {
     }
 }
 
-/// Whether an app runs beside a member whose life is not over.
+/// Whether an app is running on a member that has not died or left.
 fn is_up(info: &MemberInfo, app: &str) -> bool {
     let over = matches!(info.state, State::Dead | State::Left);
     !over && info.apps.get(app).is_some_and(App::is_up)

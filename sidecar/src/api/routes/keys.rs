@@ -1,5 +1,5 @@
-//! Routes of the keys: who has which, and what an operator changes. None of them ever tells a key,
-//! and none is open to readers: the question goes to all members.
+//! Routes for listing and changing keys. They never return a key. All require write access, because
+//! even a listing queries every member.
 
 use std::time::Duration;
 
@@ -16,11 +16,11 @@ use crate::api::stream::Answer;
 use crate::settings::key_grace;
 use crate::shapes;
 
-/// How long a change may take. Who does not answer is waited for three seconds, 32 at a time.
+/// The time limit for a key change. Members are queried 32 at a time, each for up to three seconds.
 const CHANGE: Duration = Duration::from_secs(60);
 
 impl Context {
-    /// The ring, and who has which key.
+    /// Lists the keyring, and the members that have each key.
     pub(super) async fn keys(&self) -> Result<Response<Answer>> {
         let has_none = self.handle.read(|node| node.keyring().is_none());
         if has_none {
@@ -29,7 +29,8 @@ impl Context {
         self.change_keys(KeyCommand::Look).await
     }
 
-    /// All are to have the key of the body; without one this agent draws it, and nobody sees it.
+    /// Installs the key in the body on all members. Without a body, generates one and never shows
+    /// it.
     pub(super) async fn add_key<B>(&self, headers: &HeaderMap, body: B) -> Result<Response<Answer>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
@@ -37,11 +38,11 @@ impl Context {
         let secret = self.secret(headers, body).await?;
         let key = match secret.as_str() {
             "" => generate_key().map_err(|error| {
-                let detail = format!("no key could be drawn: {error}; try again");
+                let detail = format!("cannot generate a key: {error}; try again");
                 Problem::new(Kind::KeysNotKept, detail)
             })?,
             text => {
-                // As it stands in a file.
+                // Accept a trailing newline, as in a key file.
                 let key = Key::parse(text.strip_suffix('\n').unwrap_or(text));
                 key.map_err(|error| Problem::invalid(error.to_string()))?
             }
@@ -49,17 +50,17 @@ impl Context {
         self.change_keys(KeyCommand::Add(key)).await
     }
 
-    /// All are to have this key, which is here.
+    /// Distributes one of this member's keys to all members.
     pub(super) async fn spread_key(&self, id: &str) -> Result<Response<Answer>> {
         self.change_keys(KeyCommand::Spread(key_id(id)?)).await
     }
 
-    /// All are to seal with this key.
+    /// Makes all members encrypt with a key.
     pub(super) async fn use_key(&self, id: &str) -> Result<Response<Answer>> {
         self.change_keys(KeyCommand::Use(key_id(id)?)).await
     }
 
-    /// All are to forget this key.
+    /// Removes a key from all members.
     pub(super) async fn remove_key(
         &self,
         id: &str,
@@ -79,14 +80,14 @@ impl Context {
 
     async fn change_keys(&self, command: KeyCommand) -> Result<Response<Answer>> {
         let late = || {
-            let detail = "not all members said in time which keys they have: look with GET \
-                          /v1/keys before you try again";
+            let detail = "some members did not report their keys in time; check GET /v1/keys \
+                before you retry";
             Problem::new(Kind::Unanswered, detail)
         };
         let change = self.command(Command::Keys(command));
         let answer = self.wait(CHANGE, change, late).await?;
         let Outcome::Keys(KeyReport { holders, .. }) = answer else {
-            unreachable!("a change of keys is answered with who has which")
+            unreachable!("a key command returns a key report")
         };
         self.show_keys(&holders)
     }
@@ -98,16 +99,16 @@ impl Context {
     }
 }
 
-/// Says why the keys were not changed, and what to do.
+/// Explains why the keys were not changed, and what to do.
 pub(in crate::api) fn refused(refusal: &KeyRefusal) -> Problem {
     use muster_swim::KeyError;
     let text = refusal.to_string();
     let (kind, advice) = match refusal {
         KeyRefusal::NoKeys => (
             Kind::NoKeys,
-            ". To seal it, give every member the same file with --key-file and `plaintext = \
-             \"send\"`, and have all read their settings again; then `accept`; then leave \
-             `plaintext` out: nobody is restarted",
+            ". To enable encryption without a restart, give every member the same --key-file and \
+             `plaintext = \"send\"`, then change that to `accept`, and then remove `plaintext`. \
+             Reload all members after each step",
         ),
         KeyRefusal::Busy => (Kind::KeysBusy, ""),
         KeyRefusal::NotKept => (Kind::KeysNotKept, ""),
@@ -119,7 +120,7 @@ pub(in crate::api) fn refused(refusal: &KeyRefusal) -> Problem {
             }
             KeyError::TooMany => (
                 Kind::KeysFull,
-                ": DELETE /v1/keys/ID?grace=0s frees its place at once",
+                "; DELETE /v1/keys/ID?grace=0s removes a key immediately",
             ),
             KeyError::Unknown(_) => (Kind::NoSuchKey, ""),
             KeyError::IsPrimary(_) | KeyError::Last(_) => (Kind::KeyNeeded, ""),
@@ -128,7 +129,7 @@ pub(in crate::api) fn refused(refusal: &KeyRefusal) -> Problem {
     Problem::new(kind, format!("{text}{advice}"))
 }
 
-/// A path, unless a key may stand in it where an id belongs: that is not said again.
+/// Returns the path for use in an error, unless the client may have put a key in place of its ID.
 pub(super) fn sayable(path: &str) -> Option<&str> {
     let id = path.strip_prefix("/v1/keys/");
     let id = id.map(|id| id.strip_suffix("/primary").unwrap_or(id));
@@ -142,7 +143,7 @@ fn key_id(text: &str) -> Result<KeyId> {
 
 fn how_long(text: &str) -> Result<Duration> {
     key_grace(text).ok_or_else(|| {
-        let allowed = "allowed is 0s to 30d, written like 12h or 1d";
-        Problem::invalid(format!("grace is {text:?}, {allowed}"))
+        let allowed = "a duration from 0s to 30d, such as 12h or 1d";
+        Problem::invalid(format!("`grace` must be {allowed}, not {text:?}"))
     })
 }

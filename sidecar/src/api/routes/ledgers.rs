@@ -1,4 +1,4 @@
-//! Routes of ledgers.
+//! Routes for ledgers.
 
 use std::time::Duration;
 
@@ -16,19 +16,19 @@ use crate::api::problem::{Kind, Problem};
 use crate::api::stream::Answer;
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
-/// How many others hold a ledger when nothing else is said.
+/// The default number of copies on other members.
 const COPIES: usize = 2;
 
 /// How long a write waits for its app to be attached again after a restart.
 const REATTACH: Duration = Duration::from_secs(2);
 
-/// The headers of a ledger.
+/// The response headers that identify a ledger and its version.
 const INSTANCE: HeaderName = HeaderName::from_static("muster-instance");
 const ATTACHMENT: HeaderName = HeaderName::from_static("muster-attachment");
 const VERSION: HeaderName = HeaderName::from_static("muster-version");
 
 impl Context {
-    /// Answers once others hold it.
+    /// Writes a ledger, and responds once it is replicated.
     pub(super) async fn write_ledger<B>(
         &self,
         of: &str,
@@ -40,7 +40,7 @@ impl Context {
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
         let mut ledger = NewLedger {
-            name: name("name of a ledger", of)?,
+            name: name("ledger name", of)?,
             body: Vec::new(),
             copies: COPIES,
             instance: None,
@@ -75,7 +75,7 @@ impl Context {
                 },
             ),
             LedgerAnswer::Found { .. } | LedgerAnswer::Read { .. } | LedgerAnswer::Dropped => {
-                unreachable!("what is written is told as written")
+                unreachable!("a write returns `Written`")
             }
         }
     }
@@ -107,13 +107,13 @@ impl Context {
             return problem;
         }
         let detail = format!(
-            "the ledger of {app:?} was offered for takeover while the agent restarted; abandon the \
-             work in it, then write an empty ledger or attach the app anew"
+            "the ledger of {app:?} was offered for takeover while the agent restarted; abandon \
+             the work in it, then write an empty ledger or create a new attachment"
         );
         Problem::new(Kind::Closed, detail)
     }
 
-    /// Those whose writers are gone.
+    /// Lists the orphaned ledgers.
     pub(super) async fn left_ledgers(
         &self,
         query: &[(String, String)],
@@ -122,7 +122,10 @@ impl Context {
             match (key.as_str(), value.as_str()) {
                 ("state", "dead") => {}
                 ("state", _) => {
-                    let detail = format!("`state` is `dead`, not {value:?}: others are not listed");
+                    let detail = format!(
+                        "`state` must be `dead`, not {value:?}: only orphaned \
+                        ledgers can be listed"
+                    );
                     return Err(Problem::invalid(detail));
                 }
                 _ => return Err(unknown_parameter(key, "state")),
@@ -137,12 +140,12 @@ impl Context {
                 },
             ),
             LedgerAnswer::Written { .. } | LedgerAnswer::Read { .. } | LedgerAnswer::Dropped => {
-                unreachable!("a list is answered with one")
+                unreachable!("a list command returns `Found`")
             }
         }
     }
 
-    /// As it was written last.
+    /// Reads the latest version of a ledger.
     pub(super) async fn ledger(
         &self,
         member: &str,
@@ -165,12 +168,12 @@ impl Context {
                 Ok(response)
             }
             LedgerAnswer::Written { .. } | LedgerAnswer::Found { .. } | LedgerAnswer::Dropped => {
-                unreachable!("what is read is told")
+                unreachable!("a read returns `Read`")
             }
         }
     }
 
-    /// Nobody needs it any more.
+    /// Deletes a ledger.
     pub(super) async fn drop_ledger(
         &self,
         member: &str,
@@ -184,13 +187,13 @@ impl Context {
 
     async fn ask_ledgers(&self, command: LedgerCommand) -> Result<LedgerAnswer> {
         let Outcome::Ledger(answer) = self.command(Command::Ledgers(command)).await? else {
-            unreachable!("who asks for a ledger is told of one")
+            unreachable!("a ledger command returns a ledger answer")
         };
         Ok(answer)
     }
 }
 
-/// The header is no query parameter so that agents before 0.3 ignore it.
+/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
 fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
     match headers.get("muster-owner") {
         None => Ok(false),
@@ -204,7 +207,7 @@ fn is_owned_by_app(headers: &HeaderMap) -> Result<bool> {
 fn pick(member: &str, of: &str, query: &[(String, String)]) -> Result<LedgerPick> {
     let mut pick = LedgerPick {
         member: name("member", member)?,
-        name: name("name of a ledger", of)?,
+        name: name("ledger name", of)?,
         instance: None,
         attachment: None,
     };

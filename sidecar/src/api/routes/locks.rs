@@ -1,4 +1,4 @@
-//! Routes of locks.
+//! Routes for locks.
 
 use std::time::Duration;
 
@@ -21,8 +21,8 @@ use crate::shapes;
 const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 
 impl Context {
-    /// The answer has a line whenever the lock stands otherwise, and lasts as long as it is wanted.
-    /// Who does not get it at all is told by the status.
+    /// Requests a lock, and streams one line for each change of state. An immediate refusal is
+    /// reported as an HTTP error instead.
     pub(super) async fn want_lock(
         &self,
         of: &str,
@@ -33,7 +33,7 @@ impl Context {
         let clock = ClientClock::of(&head.headers)?;
         let (mut secret, mut until) = (None, None);
         let mut lock = NewLock {
-            name: name("name of a lock", of)?,
+            name: name("lock name", of)?,
             app: None,
             value: String::new(),
             timeout: None,
@@ -62,7 +62,7 @@ impl Context {
             None => {
                 let command = Command::Locks(LockCommand::Want(lock));
                 let Outcome::Locking(locking) = self.command(command).await? else {
-                    unreachable!("a lock that is wanted is held")
+                    unreachable!("a lock request returns a guard")
                 };
                 locking
             }
@@ -101,7 +101,7 @@ impl Context {
         Ok(Resumption::Now { secret, until })
     }
 
-    /// Who has which.
+    /// Lists the locks and their holders.
     pub(super) async fn locks(&self) -> Result<Response<Answer>> {
         let locks = self.list_locks(LockCommand::List(None)).await?;
         let clock = self.handle.clock();
@@ -109,9 +109,9 @@ impl Context {
         json(StatusCode::OK, &shapes::Locks { locks })
     }
 
-    /// Whom a call for the holder of a lock is for.
+    /// Resolves the call target `@lock.NAME`.
     pub(super) async fn holder_of(&self, lock: &str) -> Result<Target> {
-        let lock = name("name of a lock", lock)?;
+        let lock = name("lock name", lock)?;
         let locks = self
             .list_locks(LockCommand::List(Some(lock.clone())))
             .await?;
@@ -126,15 +126,17 @@ impl Context {
         })
     }
 
-    /// One of them, and who had it before.
+    /// Returns one lock, with its earlier holders.
     pub(super) async fn held_lock(&self, of: &str) -> Result<Response<Answer>> {
-        let of = name("name of a lock", of)?;
+        let of = name("lock name", of)?;
         let locks = self.list_locks(LockCommand::List(Some(of))).await?;
-        let lock = locks.first().expect("one that was asked for is told of");
+        let lock = locks
+            .first()
+            .expect("a lock that is requested by name is always listed");
         json(StatusCode::OK, &shapes::lock(lock, self.handle.clock()))
     }
 
-    /// Its holder publishes something.
+    /// Publishes the holder's value.
     pub(super) async fn publish_lock<B>(
         &self,
         of: &str,
@@ -144,36 +146,36 @@ impl Context {
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
-        let name = name("name of a lock", of)?;
+        let name = name("lock name", of)?;
         let Some(token) = token(query)? else {
-            let detail = "give the `token` with which the lock is held: the line `held` has it";
+            let detail = "`token` is required; use the fencing token from the lock's `held` line";
             return Err(Problem::invalid(detail));
         };
         let value = self.read(body, limits::LOCK_VALUE_BYTES).await?;
         let value = String::from_utf8(value.into())
-            .map_err(|_| Problem::invalid("what a lock publishes is text in UTF-8"))?;
+            .map_err(|_| Problem::invalid("a lock's value must be valid UTF-8"))?;
         let command = LockCommand::Publish { name, token, value };
         self.command(Command::Locks(command)).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    /// An operator takes it away.
+    /// Revokes a lock.
     pub(super) async fn take_lock(
         &self,
         of: &str,
         query: &[(String, String)],
     ) -> Result<Response<Answer>> {
-        let (name, token) = (name("name of a lock", of)?, token(query)?);
+        let (name, token) = (name("lock name", of)?, token(query)?);
         let command = LockCommand::Take { name, token };
         self.command(Command::Locks(command)).await?;
         Ok(empty(StatusCode::NO_CONTENT))
     }
 
-    /// Events tell who has which, as long as this is held.
+    /// Enables lock events until the returned guard is dropped.
     pub(super) async fn watch_locks(&self) -> Result<Watching> {
         let command = Command::Locks(LockCommand::Watch);
         let Outcome::Watching(watching) = self.command(command).await? else {
-            unreachable!("who watches is held")
+            unreachable!("a watch command returns a guard")
         };
         Ok(watching)
     }
@@ -181,13 +183,13 @@ impl Context {
     async fn list_locks(&self, command: LockCommand) -> Result<Vec<LockInfo>> {
         let answer = self.command(Command::Locks(command)).await?;
         let Outcome::Locks(LockAnswer::Locks(locks)) = answer else {
-            unreachable!("a list is answered with one")
+            unreachable!("a list command returns locks")
         };
         Ok(locks)
     }
 }
 
-/// The header is no query parameter so that agents before 0.3 ignore it.
+/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
 fn will_resume(headers: &HeaderMap) -> Result<bool> {
     match headers.get("muster-resume") {
         None => Ok(false),
@@ -212,8 +214,8 @@ fn token(query: &[(String, String)]) -> Result<Option<Token>> {
 fn timeout(text: &str) -> Result<Duration> {
     humantime::parse_duration(text).map_err(|_| {
         Problem::invalid(format!(
-            "`timeout` is a time such as 0s, 500ms or 30s, not {text:?}; without it the lock is \
-             waited for as long as it takes"
+            "`timeout` must be a duration such as 0s, 500ms or 30s, not {text:?}; omit it to wait \
+             indefinitely"
         ))
     })
 }

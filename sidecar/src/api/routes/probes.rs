@@ -1,4 +1,4 @@
-//! Routes for those who supervise the agent: is it alive, is it of use, what has it counted?
+//! Routes for monitoring: the liveness check, the readiness check and the metrics.
 
 use hyper::header::{ACCEPT, HeaderMap};
 use hyper::{Response, StatusCode};
@@ -11,7 +11,7 @@ use crate::api::stream::Answer;
 use crate::shapes::Probe;
 
 impl Context {
-    /// Counters in the format that the scraper asks for.
+    /// Renders the metrics in the format that the scraper accepts.
     pub(super) fn metrics(&self, headers: &HeaderMap) -> Response<Answer> {
         let accept = headers.get_all(ACCEPT).iter();
         let exposition = Exposition::asked_for(accept.filter_map(|value| value.to_str().ok()));
@@ -19,17 +19,17 @@ impl Context {
         whole(StatusCode::OK, exposition.media_type(), text.into())
     }
 
-    /// Whether the agent gets on. One that does not is to be started anew.
+    /// The liveness check. An agent that fails it should be restarted.
     pub(super) fn healthz(&self) -> Result<Response<Answer>> {
         if self.handle.is_stuck() {
-            let detail = "the loop of the protocol is far behind its own deadline: see the load of \
-                          this host; an agent that stays so must be started anew";
+            let detail = "the protocol loop is far behind schedule; check the load on this host, \
+                and restart the agent if this persists";
             return Err(Problem::new(Kind::Stuck, detail));
         }
         fine()
     }
 
-    /// Whether this member takes part in a cluster that can decide.
+    /// The readiness check: whether this member belongs to a cluster that has a quorum.
     pub(super) fn readyz(&self) -> Result<Response<Answer>> {
         match self.not_ready() {
             None => fine(),
@@ -40,8 +40,8 @@ impl Context {
     fn not_ready(&self) -> Option<String> {
         if let Some(app) = self.handle.waits_for() {
             return Some(format!(
-                "this member waits for its app {app:?} before it joins: attach it with `muster \
-                 attach --name {app}`"
+                "this member is waiting for its app {app:?} before it joins; attach it with \
+                 `muster attach --name {app}`"
             ));
         }
         let now = self.handle.clock().now();
@@ -49,37 +49,42 @@ impl Context {
     }
 }
 
-/// All is well.
+/// The response to a health check that passed.
 fn fine() -> Result<Response<Answer>> {
     let status = "ok".into();
     json(StatusCode::OK, &Probe { status })
 }
 
-/// Why this member is of no use to who wants verdicts; `None`: it is.
+/// Returns the reason why this member is not ready, or `None` if it is.
 pub(in crate::api) fn why_not_ready(node: &Node, now: Time) -> Option<String> {
     match node.lifecycle() {
-        // Who has its place and joins through further seeds keeps it.
+        // A member that is in the view stays ready while it joins through additional seeds.
         Lifecycle::Member | Lifecycle::Joining => {}
         Lifecycle::Removed => {
-            return Some("another member has the name of this one, which waits for it".to_owned());
+            return Some(
+                "another member has taken this member's name; waiting for the name to become free"
+                    .to_owned(),
+            );
         }
         Lifecycle::Leaving | Lifecycle::Left => {
-            return Some("this member has said goodbye, and the agent stops".to_owned());
+            return Some(
+                "this member is leaving the cluster, and the agent is stopping".to_owned(),
+            );
         }
     }
     match node.agreement(now).quorum {
         Quorum::Held => {}
         Quorum::Forming => {
             return Some(
-                "no cluster has formed here yet: the hosts that are to form it, or a member of one \
-                 that has formed, must answer; `muster status` says who is waited for"
+                "no cluster has formed yet: this member must reach the hosts that will form it, \
+                 or a member of an existing cluster; `muster status` shows what it is waiting for"
                     .to_owned(),
             );
         }
         Quorum::Lost => {
             return Some(
-                "the quorum is lost: too few voters are reached from here, and nothing is \
-                 decided until they are back"
+                "the quorum is lost: too few voters are reachable from this member, and no \
+                 decisions are made until they return"
                     .to_owned(),
             );
         }
@@ -87,7 +92,7 @@ pub(in crate::api) fn why_not_ready(node: &Node, now: Time) -> Option<String> {
     match node.me().verdict {
         Some(Verdict::Up) => None,
         Some(Verdict::Dead | Verdict::Left) => {
-            Some("this member was removed and waits to be readmitted".to_owned())
+            Some("this member was removed and is waiting to be readmitted".to_owned())
         }
         None => Some("this member is not in the agreed view yet".to_owned()),
     }

@@ -1,4 +1,4 @@
-//! Routes that read what this member holds.
+//! Routes that read this agent's state: its status, members, rings and events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,15 +18,16 @@ use crate::api::stream::{Answer, EventStream, Pieces};
 use crate::clock::Clock;
 use crate::shapes::{self, Cursor, EVENT_TYPES, STATES};
 
-/// How long the first question for the status waits for what the voters say of themselves.
+/// How long a status request waits for new voters to report their protocol versions.
 const VOTERS: Duration = Duration::from_millis(300);
 
 impl Context {
-    /// The status, with what is known of the voters: they are asked once in their lives.
+    /// Returns the status, including the voters' protocol versions. Each instance of a voter is
+    /// queried only once.
     pub(super) async fn whole_status(&self) -> Result<Response<Answer>> {
         if self.handle.read(Node::has_new_voters) {
             let late = || Problem::new(Kind::Unanswered, "not all voters answered in time");
-            // What is not known is left out.
+            // Voters that do not respond in time are left out.
             drop(
                 self.wait(VOTERS, self.command(Command::Protocols), late)
                     .await,
@@ -107,11 +108,12 @@ impl Context {
                 _ => return Err(unknown_parameter(key, "since and types")),
             }
         }
-        // A browser repeats the URL it was given and tells in the header where it is by now.
+        // A browser that reconnects repeats its original URL, and sends its position in this
+        // header.
         if let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) {
             since = Some(cursor("Last-Event-ID", id.to_str().unwrap_or_default())?);
         }
-        // The coordinator is asked about locks only where somebody names their events.
+        // The coordinator is polled for lock changes only while a client requests those events.
         let watching = match types.names_locks() {
             true => Some(self.watch_locks().await?),
             false => None,
@@ -129,8 +131,8 @@ impl Context {
 
 pub(super) fn no_such_member(name: &str) -> Problem {
     let detail = format!(
-        "no member {name:?} is known here: GET /v1/members lists those that are. Names are \
-         case-sensitive, and special characters in a path are percent-encoded"
+        "no member {name:?} is known to this agent; GET /v1/members lists the members. Names are \
+         case-sensitive, and special characters in a path must be percent-encoded"
     );
     Problem::new(Kind::NoSuchMember, detail)
 }
@@ -149,7 +151,7 @@ fn status(
     for member in node.members() {
         *members.entry(member.state.as_str().into()).or_default() += 1;
     }
-    // It has an address and a name of its own, and nobody else has met it.
+    // While it waits for its app, the node is alone and has not contacted any other member.
     let lifecycle = match &waits_for {
         Some(_) => Lifecycle::Joining,
         None => node.lifecycle(),
@@ -190,7 +192,7 @@ fn status(
     }
 }
 
-/// For what it waits and cannot go on without.
+/// Describes what the agent is blocked on.
 fn awaits(node: &Node, now: Time) -> Option<String> {
     if let Some(awaited) = node.awaits(now) {
         return Some(awaited.to_string());
@@ -198,12 +200,12 @@ fn awaits(node: &Node, now: Time) -> Option<String> {
     let takes_part = matches!(node.lifecycle(), Lifecycle::Joining | Lifecycle::Member);
     let is_agreed = node.me().verdict == Some(Verdict::Up);
     let waits = takes_part && !is_agreed && node.agreement(now).quorum == Quorum::Held;
-    let taken_in = "to be taken into the agreed view; who was removed is taken back after 5 s, after \
-                    several removals within 5 minutes";
+    let taken_in = "for admission to the agreed view; a removed member is readmitted after 5 s, or \
+                    up to 5 minutes after repeated removals";
     waits.then(|| taken_in.into())
 }
 
-/// The voters that speak an older protocol than the newest of them.
+/// The voters whose protocol version is older than that of this member or another voter.
 fn held_back_by(node: &Node) -> Vec<String> {
     let speakers = node.speakers();
     let newest = speakers.iter().filter_map(|speaker| speaker.protocol).max();
@@ -216,15 +218,15 @@ fn held_back_by(node: &Node) -> Vec<String> {
 
 fn cursor(source: &str, text: &str) -> Result<Cursor> {
     text.parse().map_err(|error| {
-        let advice = "take it from the id of an event or from `cursor` in GET /v1/members, or leave \
-                      it out to start with what comes next";
-        Problem::invalid(format!("{source} {text:?} is no cursor: {error}; {advice}"))
+        let advice = "use the id of an event or the `cursor` from GET /v1/members, or omit it to \
+            start with the next event";
+        Problem::invalid(format!(
+            "{source} {text:?} is not a cursor: {error}; {advice}"
+        ))
     })
 }
 
 fn unknown_type(word: &str) -> Problem {
     let known = EVENT_TYPES.join(", ");
-    Problem::invalid(format!(
-        "{word:?} is no type of event: choose among {known}"
-    ))
+    Problem::invalid(format!("unknown event type {word:?}; use one of {known}"))
 }

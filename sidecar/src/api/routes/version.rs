@@ -1,4 +1,4 @@
-//! Which version of its record a member has published.
+//! The version of a member's published record.
 
 use std::fmt;
 
@@ -11,11 +11,10 @@ use crate::api::problem::Problem;
 use crate::api::stream::Answer;
 use crate::shapes::Cursor;
 
-/// The header that names the version that has what was changed.
+/// The response header with the version that includes a change.
 const HEADER: &str = "muster-incarnation";
 
-/// A life of a member and an incarnation in it, `INSTANCE.INCARNATION`: incarnations begin anew in
-/// each life.
+/// Written as `INSTANCE.INCARNATION`, because incarnations start over in each instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Version(Instance, Incarnation);
 
@@ -24,9 +23,9 @@ impl Version {
         Version(member.instance, member.incarnation)
     }
 
-    /// The value of `at_least_incarnation`.
+    /// Parses the value of `at_least_incarnation`.
     pub(super) fn parse(text: &str) -> Result<Version> {
-        // Two numbers joined by a dot, as a cursor is.
+        // It has the same syntax as a cursor: two numbers joined by a dot.
         let numbers = text.parse::<Cursor>().ok();
         let version = numbers.and_then(|Cursor { origin, seq }| {
             let incarnation = u32::try_from(seq).ok()?;
@@ -34,8 +33,8 @@ impl Version {
         });
         version.ok_or_else(|| {
             Problem::invalid(format!(
-                "at_least_incarnation {text:?} is none: take it from the header `Muster-Incarnation` \
-                 of the answer to a change of a tag"
+                "invalid at_least_incarnation {text:?}; use the `Muster-Incarnation` header from \
+                 the response to a tag change"
             ))
         })
     }
@@ -48,7 +47,7 @@ impl fmt::Display for Version {
 }
 
 impl Context {
-    /// Tells that a change of this member is published, and with which version.
+    /// The response to a change of this member's record, with the new version.
     pub(super) fn published(&self) -> Response<Answer> {
         let version = self.handle.read(|node| Version::of(&node.me()));
         let value = HeaderValue::from_str(&version.to_string());

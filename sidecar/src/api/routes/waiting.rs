@@ -1,4 +1,4 @@
-//! Requests that wait for something: how long, how many, and until when.
+//! Requests that wait for a future state, with their timeouts and the limit on their number.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -12,13 +12,13 @@ use super::{Context, Result, Version};
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
 
-/// Longest wait that can be asked for.
+/// The longest timeout that a client can request.
 const LONGEST: Duration = Duration::from_secs(300);
 
-/// How long a view or an incarnation is waited for when nothing else is said.
+/// The default time to wait for a view or an incarnation.
 pub(super) const VIEW: Duration = Duration::from_secs(10);
 
-/// How fresh the answer must be.
+/// How up to date the response must be.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Freshness {
     at_least: u64,
@@ -37,13 +37,13 @@ impl Default for Freshness {
 }
 
 impl Freshness {
-    /// Takes a parameter; false when it is none of these.
+    /// Applies a query parameter. Returns false if it is not about freshness.
     pub(super) fn take(&mut self, key: &str, value: &str) -> Result<bool> {
         match key {
             "at_least" => {
                 let problem = || {
-                    let advice = "take it from `view` in an answer, or from an event";
-                    Problem::invalid(format!("at_least {value:?} is no view: {advice}"))
+                    let advice = "use the `view` of a response or an event";
+                    Problem::invalid(format!("at_least {value:?} is not a view number; {advice}"))
                 };
                 self.at_least = value.parse().map_err(|_| problem())?;
             }
@@ -55,7 +55,7 @@ impl Freshness {
     }
 }
 
-/// A place among the requests that wait.
+/// Counts a request as waiting until it is dropped.
 struct Place(Rc<Cell<usize>>);
 
 impl Drop for Place {
@@ -65,7 +65,7 @@ impl Drop for Place {
 }
 
 impl Context {
-    /// Waits until this member is as fresh as that.
+    /// Waits until this member's view satisfies `freshness`.
     pub(super) async fn be_fresh(&self, freshness: &Freshness) -> Result<()> {
         let Freshness {
             at_least,
@@ -79,15 +79,16 @@ impl Context {
         }
         let unsaid = |after: &str| {
             let detail = format!(
-                "the coordinator did not say {after}which view is the last; ask again, or leave \
-                 out `consistent` to see what is known here"
+                "the coordinator did not confirm the latest view{after}; retry, or omit \
+                 `consistent` to read this agent's own view"
             );
             Problem::new(Kind::Unanswered, detail)
         };
         let fresh = async {
             if consistent {
                 let answer = self.command(Command::ConfirmView).await;
-                // It changes nothing: there is nothing to be careful about.
+                // The usual warning that the request may still take effect does not apply to a
+                // read.
                 answer.map_err(|problem| match problem.is(Kind::Unanswered) {
                     true => unsaid(""),
                     false => problem,
@@ -99,19 +100,19 @@ impl Context {
         let waited = humantime::format_duration(timeout);
         let late = || {
             if is_reached() {
-                return unsaid(&format!("within {waited} "));
+                return unsaid(&format!(" within {waited}"));
             }
             let known = self.handle.read(view);
             let detail = format!(
-                "view {at_least} did not come here within {waited}; this member knows view \
-                 {known}. Ask again, or another member, or wait longer with `timeout`"
+                "view {at_least} did not arrive within {waited}; this member knows view {known}. \
+                 Retry, query another member, or raise `timeout`"
             );
             Problem::new(Kind::ViewNotReached, detail)
         };
         self.wait(timeout, fresh, late).await
     }
 
-    /// Waits until this member knows that life and incarnation of a member, or a later one.
+    /// Waits until this member knows the given version of a member, or a later one.
     pub(super) async fn know(&self, name: &str, wanted: Version, timeout: Duration) -> Result<()> {
         let known = |node: &Node| node.member(name).as_ref().map(Version::of);
         let is_reached = |node: &Node| (known(node) >= Some(wanted)).then_some(());
@@ -122,18 +123,18 @@ impl Context {
             let waited = humantime::format_duration(timeout);
             let known = match self.handle.read(known) {
                 Some(known) => format!("knows {known}"),
-                None => "does not know it".to_owned(),
+                None => "does not know that member".to_owned(),
             };
             let detail = format!(
-                "incarnation {wanted} of {name:?} did not come here within {waited}; this member \
-                 {known}. Ask again, or wait longer with `timeout`"
+                "incarnation {wanted} of {name:?} did not arrive within {waited}; this member \
+                 {known}. Retry, or raise `timeout`"
             );
             Problem::new(Kind::IncarnationNotReached, detail)
         };
         self.wait(timeout, self.until(is_reached), late).await
     }
 
-    /// A command that the coordinator answers, if it does so in time.
+    /// Runs a command that the coordinator must answer within `timeout`.
     pub(super) async fn ask(&self, command: Command, timeout: Duration) -> Result<Outcome> {
         let late = || {
             let error = muster_swim::AskError::Unanswered;
@@ -142,7 +143,7 @@ impl Context {
         self.wait(timeout, self.command(command), late).await
     }
 
-    /// Waits until `look` gives something, or the agent stops.
+    /// Waits until `look` returns a value, or the agent stops.
     pub(super) async fn until<T>(&self, mut look: impl FnMut(&Node) -> Option<T>) -> Result<T> {
         let stopping = || {
             let error = crate::agent::CommandError::Stopping;
@@ -156,7 +157,7 @@ impl Context {
             .await
     }
 
-    /// Waits for `work`, if one more may wait, and not longer than that.
+    /// Waits for `work` for up to `timeout`. Fails if too many requests are already waiting.
     pub(super) async fn wait<T>(
         &self,
         timeout: Duration,
@@ -174,7 +175,7 @@ impl Context {
     fn place(&self) -> Result<Place> {
         if self.waiting.get() >= self.waiting_most {
             let most = self.waiting_most;
-            let detail = format!("{most} requests wait already; try again in a moment");
+            let detail = format!("{most} requests are already waiting; try again in a moment");
             return Err(Problem::new(Kind::TooManyWaiting, detail));
         }
         self.waiting.set(self.waiting.get() + 1);
@@ -182,19 +183,19 @@ impl Context {
     }
 }
 
-/// `true` or `false`.
+/// Parses `true` or `false`.
 pub(super) fn switch(key: &str, value: &str) -> Result<bool> {
-    let problem = |_| Problem::invalid(format!("{key} is {value:?}, allowed is true or false"));
+    let problem = |_| Problem::invalid(format!("`{key}` must be true or false, not {value:?}"));
     value.parse().map_err(problem)
 }
 
-/// How long to wait, as people write it.
+/// Parses a timeout such as `500ms` or `10s`.
 pub(super) fn timeout(value: &str) -> Result<Duration> {
     let duration = humantime::parse_duration(value).ok();
     let duration = duration.filter(|duration| *duration <= LONGEST);
     duration.ok_or_else(|| {
         Problem::invalid(format!(
-            "timeout is {value:?}, allowed is 0s to 5m, written like 500ms or 10s"
+            "`timeout` must be a duration from 0s to 5m, such as 500ms or 10s, not {value:?}"
         ))
     })
 }

@@ -102,7 +102,7 @@ fn what_is_no_socket_is_left_alone() {
     let error = bind_default(folder.path())
         .expect_err("a folder")
         .to_string();
-    assert!(error.contains("is a folder"), "{error}");
+    assert!(error.contains("is a directory"), "{error}");
     let link = folder.path().join("link.sock");
     std::os::unix::fs::symlink(folder.path().join("elsewhere"), &link).expect("a link");
     let error = bind_default(&link).expect_err("a link").to_string();
@@ -116,7 +116,9 @@ fn paths_have_a_length_and_a_folder() {
     drop(bind_default(&folder.path().join("x".repeat(room))).expect("just fits"));
     let error = bind_default(&folder.path().join("x".repeat(room + 1))).expect_err("too long");
     assert!(
-        error.to_string().contains("has 108 bytes, at most 107"),
+        error
+            .to_string()
+            .contains("is 108 bytes long, but the limit is 107"),
         "{error}"
     );
     let error = bind_default(&folder.path().join("no/s.sock"))

@@ -1,4 +1,4 @@
-//! A client that sees every byte, and holds each answer against the description of the API.
+//! A raw HTTP client that validates each response against the OpenAPI description.
 
 use std::collections::BTreeMap;
 use std::net::{SocketAddr, TcpStream};
@@ -14,10 +14,10 @@ use smol::{Async, Timer};
 
 use super::openapi::check_answer;
 
-/// Nothing in these tests takes so long unless it is broken.
+/// Only a broken test takes this long.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// The result of `future`, or a failed test.
+/// Awaits `future`, and fails the test if it times out.
 pub(crate) async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     let late = async {
         Timer::after(PATIENCE).await;
@@ -30,14 +30,14 @@ trait Bytes: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Bytes for T {}
 
-/// A connection to a socket or to a TCP address.
+/// A connection to the UNIX socket or the TCP listener.
 pub(crate) struct Connection {
     stream: Box<dyn Bytes>,
-    /// Read and not yet taken.
+    /// Bytes that were read but not yet consumed.
     buffer: Vec<u8>,
 }
 
-/// An answer.
+/// An HTTP response.
 #[derive(Debug)]
 pub(crate) struct Reply {
     pub(crate) status: u16,
@@ -66,12 +66,12 @@ impl Connection {
         }
     }
 
-    /// Sends bytes; a server that closed already is no error, its answer may be there.
+    /// Sends bytes. Errors are ignored, because the server may have responded and closed already.
     pub(crate) async fn send(&mut self, bytes: &[u8]) {
         let _ = within("sending", self.stream.write_all(bytes)).await;
     }
 
-    /// Sends a request without reading its answer.
+    /// Sends a request without reading the response.
     pub(crate) async fn ask(&mut self, method: &str, path: &str, headers: &str, body: &[u8]) {
         let length = match body.len() {
             0 => String::new(),
@@ -81,7 +81,7 @@ impl Connection {
         self.send(&[head.as_bytes(), body].concat()).await;
     }
 
-    /// Reads status and headers; leaves the body in the buffer.
+    /// Reads the status and headers, and leaves the body in the buffer.
     pub(crate) async fn read_head(&mut self) -> Reply {
         let end = loop {
             if let Some(end) = find(&self.buffer, b"\r\n\r\n") {
@@ -110,7 +110,7 @@ impl Connection {
         }
     }
 
-    /// Reads a whole answer.
+    /// Reads a complete response.
     pub(crate) async fn read_reply(&mut self, method: &str) -> Reply {
         let mut reply = self.read_head().await;
         let length = reply
@@ -132,7 +132,7 @@ impl Connection {
         reply
     }
 
-    /// The next chunk of a chunked body; none at its end.
+    /// Reads the next chunk of a chunked body, or returns `None` at its end.
     pub(crate) async fn read_chunk(&mut self) -> Option<Vec<u8>> {
         let end = loop {
             if let Some(end) = find(&self.buffer, b"\r\n") {
@@ -162,7 +162,7 @@ impl Connection {
 
     async fn read_more(&mut self) -> usize {
         let mut piece = vec![0; 64 * 1024];
-        // A reset is an end too: the server closed without reading all.
+        // A reset also ends the stream: the server closed it without reading everything.
         let read = within("reading", self.stream.read(&mut piece))
             .await
             .unwrap_or(0);
@@ -170,7 +170,7 @@ impl Connection {
         read
     }
 
-    /// Everything until the server closes.
+    /// Reads until the server closes the connection.
     pub(crate) async fn read_to_end(mut self) -> String {
         while self.read_more().await > 0 {}
         self.text()
@@ -196,7 +196,7 @@ impl Reply {
         self.headers.get(name).map_or("", String::as_str)
     }
 
-    /// The kind and detail of a problem.
+    /// The ID and detail of a problem document.
     pub(crate) fn problem(&self) -> (String, String) {
         let problem: crate::shapes::Problem = self.json();
         assert_eq!(problem.status, self.status);
@@ -209,7 +209,7 @@ impl Reply {
     }
 }
 
-/// Asks on a connection of its own, and checks the answer against the description.
+/// Sends a request on a new connection, and validates the response against the description.
 pub(crate) async fn ask(
     socket: &Path,
     method: &str,
@@ -224,18 +224,17 @@ pub(crate) async fn ask(
     reply
 }
 
-/// Reads a resource.
 pub(crate) async fn get(socket: &Path, path: &str) -> Reply {
     ask(socket, "GET", path, "", b"").await
 }
 
-/// A stream of events.
+/// An event stream.
 pub(crate) struct Stream {
     connection: Connection,
     text: String,
 }
 
-/// A message of a stream.
+/// One message of an event stream.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Message {
     pub(crate) id: String,
@@ -245,7 +244,7 @@ pub(crate) struct Message {
 }
 
 impl Stream {
-    /// Opens a stream, which must be accepted; `query` has its question mark.
+    /// Opens a stream, and asserts that it is accepted. `query` includes the question mark.
     pub(crate) async fn open(socket: &Path, query: &str, headers: &str) -> Stream {
         let path = format!("/v1/events{query}");
         let mut connection = Connection::open(socket).await;
@@ -259,7 +258,7 @@ impl Stream {
         }
     }
 
-    /// The next block that is not empty; none at the end.
+    /// Reads the next message, or returns `None` at the end of the stream.
     pub(crate) async fn next_block(&mut self) -> Option<Message> {
         loop {
             if let Some(end) = self.text.find("\n\n") {
@@ -272,7 +271,7 @@ impl Stream {
         }
     }
 
-    /// The next event, checked against the description; none at the end.
+    /// Reads and validates the next event, or returns `None` at the end of the stream.
     pub(crate) async fn next(&mut self) -> Option<Message> {
         loop {
             let message = self.next_block().await?;

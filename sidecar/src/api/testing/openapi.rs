@@ -1,4 +1,4 @@
-//! Holds answers against the description of the API.
+//! Validates responses against the OpenAPI description.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -9,8 +9,8 @@ use serde_json::{Value, json};
 
 use super::client::Reply;
 
-/// The description, in which objects may have the fields that it names and no others: to clients
-/// it promises that fields may be added, but the server must not have any that it leaves out.
+/// The description, changed to forbid undeclared fields. Clients must accept new fields, but the
+/// server must not send any that are undocumented.
 pub(crate) static DESCRIPTION: LazyLock<Value> = LazyLock::new(|| {
     let text = include_str!("../openapi.json");
     let mut description: Value = serde_json::from_str(text).expect("the description is JSON");
@@ -31,18 +31,17 @@ thread_local! {
     static SEEN: RefCell<BTreeSet<(String, String, u16)>> = const { RefCell::new(BTreeSet::new()) };
 }
 
-/// The operations and statuses that were checked on this thread: method, path, status.
+/// The method, path and status of each response that was validated on this thread.
 pub(crate) fn seen() -> BTreeSet<(String, String, u16)> {
     SEEN.with_borrow(Clone::clone)
 }
 
-/// The paths of the description.
 pub(crate) fn paths() -> impl Iterator<Item = (&'static str, &'static Value)> {
     let paths = DESCRIPTION["paths"].as_object().expect("paths");
     paths.iter().map(|(path, item)| (path.as_str(), item))
 }
 
-/// Panics unless the description has this answer to this request, in type and shape.
+/// Panics unless the response's status, content type and body match the description.
 pub(crate) fn check_answer(method: &str, target: &str, reply: &Reply) {
     let path = target.split('?').next().unwrap_or_default();
     let Some((pattern, item)) = paths().find(|(pattern, _)| fits(pattern, path)) else {
@@ -76,12 +75,12 @@ pub(crate) fn check_answer(method: &str, target: &str, reply: &Reply) {
     });
 }
 
-/// Panics unless this is the data of an event.
+/// Panics unless this is valid event data.
 pub(crate) fn check_data(data: &Value) {
     check(&json!({"$ref": "#/components/schemas/StreamData"}), data);
 }
 
-/// Panics unless the value is of this schema.
+/// Panics unless the value matches the named schema.
 pub(crate) fn check_schema(name: &str, value: &Value) {
     let reference = format!("#/components/schemas/{name}");
     check(&json!({ "$ref": reference }), value);
@@ -109,7 +108,7 @@ fn check_body(response: &Value, method: &str, reply: &Reply) {
     let described = content.get(reply.header("content-type"));
     let described = described.unwrap_or_else(|| panic!("not a described type: {reply:?}"));
     let media_type = reply.header("content-type");
-    // Lines of JSON are no document.
+    // JSON lines cannot be validated as one document.
     if media_type.ends_with("json") && media_type != "application/x-ndjson" && method != "HEAD" {
         check(&described["schema"], &reply.json());
     }

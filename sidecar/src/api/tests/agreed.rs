@@ -1,4 +1,4 @@
-//! Routes about the agreed state. The coordinator's answers are given by the tests.
+//! Routes for the agreed state. The tests answer in place of the coordinator.
 
 use muster_swim::{AskError, RecoverError, View};
 
@@ -23,7 +23,7 @@ fn without_a_coordinator_there_is_a_problem_that_says_so() {
             assert_eq!((reply.status, kind.as_str()), (503, "no-coordinator"));
             assert!(detail.contains("(quorum: forming)"), "{detail}");
             assert_eq!(
-                detail.contains("none came within 50ms"),
+                detail.contains("none was elected within 50ms"),
                 path.contains("50ms"),
                 "{detail}"
             );
@@ -40,7 +40,7 @@ fn a_view_that_does_not_come_is_told_with_the_one_that_is_known() {
         let reply = get(&world.path, "/v1/members?at_least=3&timeout=50ms").await;
         let (kind, detail) = reply.problem();
         assert_eq!((reply.status, kind.as_str()), (504, "view-not-reached"));
-        let expected = "view 3 did not come here within 50ms; this member knows view 0";
+        let expected = "view 3 did not arrive within 50ms; this member knows view 0";
         assert!(detail.contains(expected), "{detail}");
     });
 }
@@ -72,9 +72,12 @@ fn a_consistent_list_comes_after_the_coordinator_was_asked() {
         let answer = Err(AskError::Unanswered.into());
         let (reply, _) = world.answered(get(&world.path, path), answer).await;
         let detail = reply.problem().1;
-        assert!(detail.contains("did not say which view"), "{detail}");
+        assert!(
+            detail.contains("did not confirm the latest view"),
+            "{detail}"
+        );
         assert!(!detail.contains("may still take effect"), "{detail}");
-        for (timeout, within) in [("50ms", "within 50ms "), ("0s", "within 0s ")] {
+        for (timeout, within) in [("50ms", "view within 50ms;"), ("0s", "view within 0s;")] {
             let impatient = format!("{path}&timeout={timeout}");
             let reply = get(&world.path, &impatient).await;
             let (kind, detail) = reply.problem();
@@ -168,8 +171,8 @@ fn a_quorum_is_rebuilt_from_named_survivors_or_it_is_said_why_not() {
         }
         for (body, detail) in [
             ("{}", "missing field `survivors`"),
-            (r#"{"survivors":[]}"#, "name every member that answers"),
-            (r#"{"survivors":[" n1"]}"#, "\" n1\" is no name"),
+            (r#"{"survivors":[]}"#, "must list every member"),
+            (r#"{"survivors":[" n1"]}"#, "invalid member name \" n1\""),
         ] {
             let reply = recover(body).await;
             assert_eq!(reply.status, 400, "{body}");
@@ -187,12 +190,12 @@ fn of_whom_nothing_is_known_it_is_said() {
             (
                 "n1",
                 "no-evidence",
-                "nothing is known against \"n1\": it is alive",
+                "there is no evidence against \"n1\": it is alive",
             ),
             (
                 "nobody",
                 "no-such-member",
-                "no member \"nobody\" is known here",
+                "no member \"nobody\" is known to this agent",
             ),
         ] {
             let reply = get(&world.path, &format!("/v1/members/{name}/evidence")).await;

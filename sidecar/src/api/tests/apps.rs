@@ -1,4 +1,4 @@
-//! Apps: attached as long as a request or a process lives, told of with how they ended.
+//! Attaching apps, and reporting their health and how they ended.
 
 use std::process::{Command, Stdio};
 
@@ -11,7 +11,7 @@ use crate::shapes::{Apps, Member, Members};
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
-/// An app that is attached.
+/// The request of an attached app.
 struct Held(Connection);
 
 impl Held {
@@ -33,7 +33,7 @@ impl Held {
         (held, line)
     }
 
-    /// The next line, checked against the description; none at the end.
+    /// Reads and validates the next line, or returns `None` at the end.
     async fn line(&mut self) -> Option<Value> {
         loop {
             let chunk = within("a line", self.0.read_chunk()).await?;
@@ -49,7 +49,7 @@ impl Held {
     }
 }
 
-/// The next event of an app: its type, and what belongs to that.
+/// Reads the next app event, and returns its type and its type-specific fields.
 async fn next(stream: &mut Stream) -> (String, Value) {
     let Message {
         event, mut data, ..
@@ -172,7 +172,7 @@ fn who_knows_how_an_app_ended_says_it() {
             );
             assert_eq!(held.line().await, None, "the answer ends with the app");
         }
-        // What was said already is not told again when the connection ends.
+        // Closing the connection does not report the app's end a second time.
         ask(&world.path, "PUT", "/v1/tags/a", "", b"1").await;
         assert_eq!(
             stream.next().await.expect("an event").event,
@@ -208,7 +208,7 @@ fn an_app_ends_with_its_process() {
         let reply = ask(&world.path, "POST", "/v1/apps/web", JSON, gone.as_bytes()).await;
         let (kind, detail) = reply.problem();
         assert_eq!((reply.status, kind.as_str()), (400, "invalid-request"));
-        assert!(detail.contains("cannot be watched"), "{detail}");
+        assert!(detail.contains("cannot monitor process"), "{detail}");
     });
 }
 
@@ -263,7 +263,7 @@ fn that_an_app_fails_is_told_whatever_its_note_is() {
     let world = World::new(100);
     world.run(async |_| {
         let mut held = Vec::new();
-        // So many that their notes do not all fit beside each other.
+        // So many apps that their notes do not all fit.
         for number in 0..8 {
             held.push(Held::attach(&world, &format!("app-{number}"), "").await);
         }

@@ -1,16 +1,16 @@
-//! What clients may not do to the server.
+//! The server's limits, and its handling of malformed requests.
 
 use std::time::Duration;
 
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, Stream, get, within};
 
-/// The server answers others as before.
+/// Asserts that the server still responds to other clients.
 async fn assert_fine(world: &World) {
     assert_eq!(get(&world.path, "/v1/status").await.status, 200);
 }
 
-/// As many as there may be for short requests.
+/// Fills the pool for short requests with idle connections.
 async fn idle_connections(world: &World) -> Vec<Connection> {
     let mut idle = Vec::new();
     for _ in 0..world.bounds.connections {
@@ -199,7 +199,7 @@ fn one_connection_too_many_is_told_so_and_a_place_is_free_again() {
     let world = World::new(100);
     world.run(async |_| {
         let idle = idle_connections(&world).await;
-        // More than are refused at one time: the others wait their turn.
+        // More than the server rejects at one time, so some wait in the backlog.
         let mut turned_away = Vec::new();
         for _ in 0..2 * world.bounds.refusals {
             turned_away.push(Connection::open(&world.path).await);

@@ -1,4 +1,4 @@
-//! Calls: lines for who calls and for who is called, and an exact outcome.
+//! Calls: the streams of callers and consumers, and the outcomes.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask, within};
 use crate::api::testing::openapi::{check_answer, check_schema};
 
-/// A request whose answer is lines.
+/// A request whose response is JSON lines.
 struct Lines(Connection, &'static str);
 
 impl Lines {
@@ -27,7 +27,7 @@ impl Lines {
         Lines::open(world, &format!("/v1/inbox/{path}"), "Offered", b"").await
     }
 
-    /// The next line, checked against the description; none at the end.
+    /// Reads and validates the next line, or returns `None` at the end.
     async fn next(&mut self) -> Option<Value> {
         loop {
             let chunk = within("a line", self.0.read_chunk()).await?;
@@ -40,7 +40,7 @@ impl Lines {
         }
     }
 
-    /// The next outcome without who it is of.
+    /// Reads the next outcome, without its member and instance.
     async fn outcome(&mut self) -> Value {
         let mut line = self.next().await.expect("an outcome");
         let fields = line.as_object_mut().expect("an object");

@@ -1,4 +1,4 @@
-//! Routes that change something, and who may use them.
+//! Routes that change state, and access control.
 
 use http_body_util::{BodyExt, Full};
 use hyper::Request;
@@ -13,7 +13,7 @@ use crate::api::testing::{World, addr};
 use crate::shapes::{Member, Status};
 
 const JSON: &str = "Content-Type: application/json\r\n";
-/// What `curl -d` says of everything it sends.
+/// The content type that `curl -d` sends.
 const FORM: &str = "Content-Type: application/x-www-form-urlencoded\r\n";
 
 #[test]
@@ -167,7 +167,7 @@ fn a_change_is_seen_by_readers_and_streams_alike() {
     });
 }
 
-/// Has `peer` ask, without a socket.
+/// Handles a request from `peer`, without a socket.
 async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
     let context = Context {
         shared: Shared::new(world.handle.clone(), world.access.clone()).into(),
@@ -283,7 +283,7 @@ fn readers_may_be_listed() {
         let (kind, detail) = refused.problem();
         assert_eq!(kind, "not-allowed");
         assert!(
-            detail.contains("reading needs") && detail.contains("--read-groups 1"),
+            detail.contains("read access requires") && detail.contains("--read-groups 1"),
             "{detail}"
         );
     });

@@ -1,4 +1,4 @@
-//! The description of the API and the server say the same.
+//! Checks that the OpenAPI description matches the server.
 
 use std::collections::BTreeSet;
 
@@ -84,11 +84,11 @@ fn the_server_hands_out_the_file() {
     });
 }
 
-/// A member that never votes, with peers like it, has no coordinator and no cases: the good answers
-/// of these are held against the file where they are made (`model`).
+/// A cluster without voters has no coordinator and no cases, so these routes only fail here. The
+/// tests in `shapes` validate the documents of the first two.
 const AGREED: [&str; 3] = ["/v1/coordinator", "/v1/members/{name}/evidence", "/readyz"];
 
-/// Of a member that decides alone.
+/// Exercises the lock routes on a member that is its own coordinator.
 fn try_locks() {
     let world = World::deciding(10);
     let path = &world.path;
@@ -108,7 +108,7 @@ fn try_locks() {
     });
 }
 
-/// Each answer is checked against its schema as it comes; at the end nothing was left out.
+/// Each response is validated as it arrives. The end checks that no operation was skipped.
 #[test]
 fn every_operation_answers_as_described() {
     try_locks();
@@ -166,7 +166,7 @@ fn every_operation_answers_as_described() {
             ask(path, "POST", &step, "", b"").await;
         }
         for _ in 0..4 {
-            // Checked as it comes.
+            // Reading an event validates it.
             stream.next().await.expect("an event");
         }
         world.set_keys(0, &[1], Plaintext::Send);

@@ -1,4 +1,4 @@
-//! The TCP address: reads what the socket does, changes nothing, and is closed to other sites.
+//! The TCP listener serves the same data as the socket, read-only, and rejects cross-site requests.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::api::testing::openapi::check_answer;
 use crate::api::testing::{World, stopper};
 use crate::shapes::Status;
 
-/// Asks with these fields, and holds the answer against the description.
+/// Sends a request with these headers, and validates the response against the description.
 async fn ask(addr: SocketAddr, method: &str, path: &str, fields: &str) -> Reply {
     let mut connection = Connection::open_tcp(addr).await;
     let head = format!("{method} {path} HTTP/1.1\r\n{fields}\r\n");
@@ -112,7 +112,7 @@ fn pages_of_other_sites_learn_nothing() {
                 assert_eq!((reply.status, kind.as_str()), expected, "{path} {fields:?}");
             }
         }
-        // A preflight of a browser is refused as well, and no answer ever opens the door.
+        // A CORS preflight is rejected too, and no response has a CORS header.
         let fields = format!(
             "Host: {addr}\r\nOrigin: http://evil.example\r\nAccess-Control-Request-Method: PUT\r\n"
         );
@@ -164,7 +164,7 @@ fn connections_over_tcp_are_bounded_and_leave_the_socket_room() {
             assert!(text.contains(line), "no {line:?} in\n{text}");
         }
         drop((local, streams));
-        // Free again as soon as the server saw their ends.
+        // The slots are free as soon as the server has seen the connections close.
         within("a free place", async {
             loop {
                 let mut connection = Connection::open_tcp(addr).await;

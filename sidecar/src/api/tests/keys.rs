@@ -1,4 +1,4 @@
-//! The keys of the cluster: seen by their ids alone, changed at all members, refused with a reason.
+//! Key routes: responses contain only IDs, changes reach all members, and errors give a reason.
 
 use muster_swim::Plaintext;
 
@@ -7,7 +7,7 @@ use crate::api::testing::openapi::check_answer;
 use crate::api::testing::{World, key};
 use crate::shapes::Keys;
 
-/// Two members that have the first of these keys, in a cluster where nothing is sealed yet.
+/// Two members that have these keys, but do not encrypt yet.
 fn world(keys: &[u8]) -> World {
     let world = World::new(100);
     world.add_peer(&[]);
@@ -21,7 +21,7 @@ fn id(number: u8) -> String {
     key(number).id().to_string()
 }
 
-/// Each key as its state, who has it and who seals with it.
+/// Formats each key as its state, the members that have it, and those that encrypt with it.
 fn shown(keys: &Keys) -> Vec<String> {
     let words = |key: &crate::shapes::Key| {
         let (held, used) = (key.held_by.join(","), key.used_by.join(","));
@@ -80,7 +80,7 @@ fn a_key_is_added_used_and_retired_at_all_members_and_never_shown() {
         let reply = ask(path, "DELETE", &target, "", b"").await;
         assert_eq!(shown(&reply.json()).len(), 1);
         answers.push(reply);
-        // Drawn by the agent.
+        // Without a body, the agent generates the key.
         let reply = ask(path, "POST", "/v1/keys", "", b"").await;
         assert_eq!(shown(&reply.json())[1], "new n0,n1/");
         answers.push(reply);

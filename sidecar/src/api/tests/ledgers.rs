@@ -1,4 +1,4 @@
-//! Ledgers: what is asked of the agent, and how its answers are told.
+//! Ledger routes: how requests become commands, and results become responses.
 
 use muster_swim::{
     Attachment, Instance, LedgerAnswer, LedgerError, LedgerId, LedgerPick, Name, NewLedger,

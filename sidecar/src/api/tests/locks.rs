@@ -1,4 +1,4 @@
-//! Locks: lines for who wants one, and answers for who looks.
+//! Lock routes: acquiring, resuming and inspecting locks.
 
 use serde_json::{Value, json};
 
@@ -6,7 +6,7 @@ use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask, get, within};
 use crate::api::testing::openapi::{check_answer, check_schema};
 
-/// A program that wants a lock.
+/// A client that holds a lock or waits for it.
 struct Program(Connection);
 
 impl Program {

@@ -1,4 +1,4 @@
-//! Routes that read.
+//! Routes that read the agent's state.
 
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask, get};
@@ -12,7 +12,7 @@ fn names(members: &Members) -> Vec<&str> {
         .collect()
 }
 
-/// Five members of two zones; `n4` said goodbye.
+/// Five members in two zones. `n4` has left.
 fn five() -> World {
     let world = World::new(100);
     for zone in ["west", "east", "east", "west"] {
@@ -109,17 +109,17 @@ fn what_is_not_understood_is_named_with_what_would_be() {
             "state, name, tag.KEY, app, at_least, consistent and timeout",
         ),
         ("/v1/members?tag.=x", "state, name, tag.KEY, app, at_least"),
-        ("/v1/members?at_least=-1", "is no view"),
+        ("/v1/members?at_least=-1", "is not a view number"),
         ("/v1/members?consistent=yes", "true or false"),
         ("/v1/members?timeout=6m", "0s to 5m"),
         ("/v1/members?timeout=10", "0s to 5m"),
         ("/v1/coordinator?wait=1", "true or false"),
         ("/v1/coordinator?force=true", "wait and timeout"),
-        ("/v1/members/n0/evidence?wait=true", "leave out \"wait\""),
+        ("/v1/members/n0/evidence?wait=true", "remove \"wait\""),
         ("/v1/members?name=%zz", "%25"),
         ("/v1/members?name=%ff", "UTF-8"),
         ("/v1/members/%e2%28", "UTF-8"),
-        ("/v1/status?verbose=1", "leave out \"verbose\""),
+        ("/v1/status?verbose=1", "remove \"verbose\""),
         (
             "/v1/events?types=member-sad",
             "member-suspect, member-unreachable",
@@ -203,7 +203,7 @@ fn head_is_get_without_the_body() {
                 assert_eq!(reply.header("content-length"), got.body.len().to_string());
             }
         }
-        // The connection still is in step: no body was sent in between.
+        // The connection is still usable, which shows that no body was sent.
         connection.ask("GET", "/v1/ring", "", b"").await;
         assert_eq!(connection.read_reply("GET").await.body, got.body);
     });

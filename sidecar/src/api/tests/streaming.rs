@@ -1,4 +1,4 @@
-//! The stream of events.
+//! The event stream.
 
 use std::time::Duration;
 
@@ -37,7 +37,8 @@ fn a_cursor_replays_what_came_after_it() {
                 format!("Last-Event-ID: {}\r\n", cursor(4)),
                 5,
             ),
-            // A client that reconnects repeats its URL and tells in the header where it is.
+            // A client that reconnects repeats its original URL, and sends its position in the
+            // header.
             (
                 format!("?since={}", cursor(0)),
                 format!("Last-Event-ID: {}\r\n", cursor(2)),
@@ -138,7 +139,7 @@ fn types_filter_and_the_cursor_moves_on_all_the_same() {
     world.run(async |_| {
         let query = "?types=member-left,member-reachable";
         let mut stream = Stream::open(&world.path, query, "").await;
-        // More than one step looks at.
+        // More events than the stream scans in one step.
         world.publish(10_000);
         world.add_peer(&[]);
         let event = stream.next().await.expect("an event");
@@ -178,8 +179,8 @@ fn a_reader_that_falls_behind_costs_others_nothing_and_is_told() {
         while published < EVENTS {
             world.publish(500);
             published += 500;
-            // As the agent does: the others run between two turns of the loop. The fast reader
-            // never is a whole buffer behind.
+            // Let the other tasks run between iterations, as the agent's loop does. The fast reader
+            // is then never a whole buffer behind.
             while waiting_after(&world, published) < 1 {
                 smol::future::yield_now().await;
             }
@@ -208,7 +209,7 @@ fn a_reader_that_falls_behind_costs_others_nothing_and_is_told() {
     });
 }
 
-/// Streams that have seen everything.
+/// The number of streams that have sent every event.
 fn waiting_after(world: &World, published: usize) -> usize {
     let log = world.handle.log().borrow();
     assert_eq!(log.cursor().seq, published as u64);

@@ -1,4 +1,4 @@
-//! Requests that wait: they hold nobody up, and they end.
+//! Requests that wait do not block others, and always end.
 
 use muster_swim::Lifecycle;
 use smol::future::yield_now;
@@ -9,7 +9,7 @@ use crate::shapes::Member;
 
 const WAITING: &str = "/v1/coordinator?wait=true";
 
-/// Waits until so many requests wait.
+/// Waits until exactly `count` requests are waiting.
 async fn until_waiting(world: &World, count: usize) {
     within("requests that wait", async {
         while world.handle.waiting() != count {

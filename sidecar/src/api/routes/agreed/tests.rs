@@ -30,17 +30,17 @@ fn told_of(quorum: Quorum, paused: Option<bool>, waited: Option<Duration>) -> St
 fn while_the_quorum_is_held_another_coordinator_is_soon_elected() {
     assert_eq!(
         told(Quorum::Held, None),
-        "there is no coordinator now (quorum: held): the last one (epoch 4) does not decide any \
-         more, and another one is usually elected within 3 s; `GET /v1/coordinator?wait=true` waits for one"
+        "there is no coordinator now (quorum: held): the term of the last one (epoch 4) has \
+         ended, and a new one is usually elected within 3 s; `GET /v1/coordinator?wait=true` waits for one"
     );
 }
 
-/// It has not heard from most voters for a moment, and decides nothing: that is not its end.
+/// A coordinator that briefly loses contact with the voters stops deciding, but may resume.
 #[test]
 fn a_coordinator_that_pauses_is_not_called_over() {
     let text = told_of(Quorum::Held, Some(true), None);
     assert!(
-        text.contains("(epoch 4) pauses, and goes on or is replaced"),
+        text.contains("(epoch 4) has paused, and usually resumes or is replaced"),
         "{text}"
     );
 }
@@ -49,7 +49,7 @@ fn a_coordinator_that_pauses_is_not_called_over() {
 fn when_the_quorum_is_lost_the_voters_and_the_way_out_are_named() {
     let text = told(Quorum::Lost, None);
     assert!(text.contains("(quorum: lost)"), "{text}");
-    assert!(text.contains("that vote (n1, n2, n3)"), "{text}");
+    assert!(text.contains("the voters (n1, n2, n3)"), "{text}");
     let place = |word| text.find(word).expect("it is named");
     assert!(place("network") < place("`muster recover`"), "{text}");
     assert!(!told(Quorum::Forming, None).contains("recover"));
@@ -58,9 +58,9 @@ fn when_the_quorum_is_lost_the_voters_and_the_way_out_are_named() {
 #[test]
 fn who_waited_in_vain_is_told_how_long() {
     let text = told(Quorum::Forming, Some(Duration::from_secs(1)));
-    assert!(text.contains("none came within 1s"), "{text}");
+    assert!(text.contains("none was elected within 1s"), "{text}");
     assert!(text.ends_with("wait longer with `timeout`"), "{text}");
     assert!(!text.contains("wait=true"), "{text}");
     let text = told(Quorum::Held, Some(Duration::ZERO));
-    assert!(text.contains("none came within 0s"), "{text}");
+    assert!(text.contains("none was elected within 0s"), "{text}");
 }
