@@ -75,13 +75,24 @@ groups:
           description: "Keep one cluster. Stop the members of the other, move their data directories away, and start them so that they join the first."
           manual: docs/cluster.md#how-hosts-find-each-other
 
-      - alert: MusterMemoryFailed
-        expr: muster_memory_failed == 1
+      # Agents before release 0.3 have only muster_memory_failed. `or` yields one alert for an agent that has both.
+      - alert: MusterStorageFailed
+        expr: muster_storage_failed == 1 or muster_memory_failed == 1
         labels: { severity: critical }
         annotations:
           summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
           description: "Free disk space or repair the disk, then restart the agent."
           manual: docs/cluster.md#the-data-directory
+
+      # An alias for routes that match this name. Its severity keeps routes that match by severity from paging twice.
+      # Delete this rule if no route uses the name.
+      - alert: MusterMemoryFailed
+        expr: muster_storage_failed == 1 or muster_memory_failed == 1
+        labels: { severity: none, alias_of: MusterStorageFailed }
+        annotations:
+          summary: "The agent at {{ $labels.instance }} could not write to its data directory, and no longer votes"
+          description: "This is a disk problem, not a RAM problem. Free disk space or repair the disk, then restart the agent."
+          manual: docs/operating.md#alerts
 
       - alert: MusterLate
         expr: increase(muster_late_total[10m]) > 10

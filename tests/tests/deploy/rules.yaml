@@ -58,6 +58,7 @@ tests:
           - { labels: '{alertname="MusterDown", instance="db3"}', value: 1 }
           - { labels: '{alertname="MusterNotReady", instance="db4"}', value: 1 }
           - { labels: '{alertname="MusterConflict", instance="db5"}', value: 1 }
+          - { labels: '{alertname="MusterStorageFailed", instance="db6"}', value: 1 }
           - { labels: '{alertname="MusterMemoryFailed", instance="db6"}', value: 1 }
           - { labels: '{alertname="MusterLate", instance="db7"}', value: 1 }
           - { labels: '{alertname="MusterStranger", instance="db9"}', value: 1 }
@@ -80,3 +81,20 @@ tests:
         eval_time: 1m
         exp_samples:
           - { labels: '{alertname="MusterFaultToleranceReduced", job="three"}', value: 1 }
+
+  - name: a storage failure raises one critical alert and its alias, on agents of either release
+    interval: 15s
+    input_series:
+      - { series: 'muster_memory_failed{job="muster", instance="old"}', values: "1x4" }
+      - { series: 'muster_memory_failed{job="muster", instance="new"}', values: "1x4" }
+      - { series: 'muster_storage_failed{job="muster", instance="new"}', values: "1x4" }
+      - { series: 'muster_memory_failed{job="muster", instance="healthy"}', values: "0x4" }
+      - { series: 'muster_storage_failed{job="muster", instance="healthy"}', values: "0x4" }
+    promql_expr_test:
+      - expr: count by (alertname, severity, alias_of, instance) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples:
+          - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="old"}', value: 1 }
+          - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="new"}', value: 1 }
+          - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="old"}', value: 1 }
+          - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="new"}', value: 1 }

@@ -221,14 +221,24 @@ static TABLE: &[Metric] = &[
         |s| doors(s, |door| door.refused)
     ),
     metric!(
+        Counter "muster_http_responses"
+        "HTTP responses sent on both listeners, by status class",
+        answers
+    ),
+    metric!(
         Counter "muster_answers"
         "Alias of muster_http_responses_total",
         answers
     ),
     metric!(
+        Gauge "muster_storage_failed"
+        "1 after a write to the data directory failed; this member does not vote until it is restarted",
+        storage_failed
+    ),
+    metric!(
         Gauge "muster_memory_failed"
         "Alias of muster_storage_failed, which is about the disk and not about RAM",
-        |s| whole(flag(s.agreement.memory_failed))
+        storage_failed
     ),
     metric!(
         Histogram "muster_store_save" in Seconds
@@ -303,6 +313,10 @@ fn each<'a>(label: &'static str, list: impl IntoIterator<Item = (&'a str, u64)>)
     let samples = list.into_iter();
     let samples = samples.map(|(word, number)| (word.to_owned(), real(number)));
     Samples::Each(label, samples.collect())
+}
+
+fn storage_failed(snapshot: &Snapshot) -> Samples {
+    whole(flag(snapshot.agreement.memory_failed))
 }
 
 fn probes(stats: &Stats) -> Samples {

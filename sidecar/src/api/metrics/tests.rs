@@ -134,6 +134,28 @@ fn every_metric_is_scraped_in_both_texts() {
 }
 
 #[test]
+fn aliases_have_the_same_samples_as_their_metrics() {
+    let world = World::new(100);
+    let shared = Shared::new(world.handle.clone(), world.access.clone());
+    shared.doors.socket.count(hyper::StatusCode::NOT_FOUND);
+    let mut snapshot = Snapshot::take(&shared);
+    snapshot.agreement.memory_failed = true;
+    let mut registry = Registry::default();
+    registry.register_collector(Box::new(snapshot));
+    let mut page = String::new();
+    prometheus_text::encode(&mut page, &registry).expect("writing to a string cannot fail");
+    let found = samples(&page);
+    for name in [
+        "muster_storage_failed",
+        "muster_memory_failed",
+        "muster_http_responses_total{status=\"4xx\"}",
+        "muster_answers_total{status=\"4xx\"}",
+    ] {
+        assert_eq!(found.get(name), Some(&1.0), "{name} in {page}");
+    }
+}
+
+#[test]
 fn metrics_tell_what_the_status_does() {
     let world = World::new(100);
     world.add_peer(&[]);
@@ -157,7 +179,7 @@ fn metrics_tell_what_the_status_does() {
             ("muster_events_kept", 1.0),
             ("muster_subscribers", 0.0),
             ("muster_connections{door=\"socket\"}", 1.0),
-            ("muster_answers_total{status=\"2xx\"}", 0.0),
+            ("muster_http_responses_total{status=\"2xx\"}", 0.0),
         ] {
             assert_eq!(found.get(name), Some(&value), "{name} in {found:#?}");
         }
@@ -172,8 +194,8 @@ fn metrics_tell_what_the_status_does() {
             loop {
                 let page = get(&world.path, "/metrics").await;
                 let found = samples(std::str::from_utf8(&page.body).expect("text"));
-                assert_eq!(found["muster_answers_total{status=\"4xx\"}"], 1.0);
-                assert!(found["muster_answers_total{status=\"2xx\"}"] >= 3.0);
+                assert_eq!(found["muster_http_responses_total{status=\"4xx\"}"], 1.0);
+                assert!(found["muster_http_responses_total{status=\"2xx\"}"] >= 3.0);
                 let open = found["muster_connections{door=\"socket\"}"];
                 if open == 1.0 && found["muster_subscribers"] == 0.0 {
                     break;
