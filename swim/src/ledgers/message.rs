@@ -153,7 +153,7 @@ pub(super) enum Refusal {
     /// The member has no such ledger, or does not understand the request.
     None,
     /// The copy is meant for another instance of the member.
-    OtherLife,
+    OtherInstance,
 }
 
 /// What a member knows of a ledger.
@@ -175,7 +175,7 @@ pub(super) enum Part {
     /// It is the writer.
     Writer,
     /// It was the writer, for an app that has ended.
-    Heir,
+    FormerWriter,
     /// It holds a copy.
     Holder,
     /// It knows that the ledger exists.
@@ -191,7 +191,7 @@ pub(super) const FOUND_BYTES: usize = 48 * 1024;
 
 impl Entry {
     /// An upper bound on the encoded size.
-    pub(super) fn weight(&self) -> usize {
+    pub(super) fn max_encoded_size(&self) -> usize {
         let holders = self.holders.iter().map(|holder| holder.name.as_str().len());
         let names = self.id.member.as_str().len() + self.id.name.as_str().len();
         64 + names + holders.map(|length| length + 16).sum::<usize>()

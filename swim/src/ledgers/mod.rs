@@ -9,12 +9,12 @@
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
 //! `reservations` the holder's.
 
-mod keeper;
+mod context;
+mod holder;
 mod message;
 mod outbox;
 mod reservations;
 mod resume;
-mod scene;
 mod search;
 mod writer;
 
@@ -32,13 +32,13 @@ use crate::limits;
 use crate::members::{Attachment, Instance, Name};
 use crate::time::Time;
 use crate::timers::Timers;
-use keeper::Held;
+pub(crate) use context::LedgerContext;
+use holder::Held;
 use message::{Request, Response};
 use outbox::Outgoing;
 use reservations::Reservation;
 pub use resume::LedgerHistory;
 use resume::{Replaced, Resumed, Stopping};
-pub(crate) use scene::Scene;
 use search::Search;
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -294,7 +294,7 @@ fn reasons(why: &[(Name, &'static str)]) -> String {
 pub(crate) enum LedgerOutput {
     /// Call this instance of a member, and report the outcome.
     Call {
-        errand: u64,
+        call_id: u64,
         to: Holder,
         body: Vec<u8>,
     },
@@ -311,7 +311,7 @@ pub(crate) struct Holder {
 
 /// The purpose of a call to another member.
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Errand {
+enum CallPurpose {
     /// Store this version of one of this member's ledgers.
     Write { id: LedgerId, version: u64 },
     /// Record that a ledger exists.
@@ -327,7 +327,7 @@ enum Errand {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
     /// Failed calls are retried.
-    Again,
+    Retry,
     /// A write times out.
     Write(LedgerTicket),
     /// A search continues or times out.
@@ -337,26 +337,26 @@ enum Timer {
 }
 
 /// The delay before a failed call is retried.
-const AGAIN: Duration = Duration::from_millis(100);
+const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The timeout of a write or a search.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How long a write or a search waits while there is no quorum, or this member is not in the view.
-const UNHEARD: Duration = Duration::from_secs(5);
+const NO_QUORUM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The interval between checks for expired ledgers.
-const SWEEP: Duration = Duration::from_secs(600);
+const SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 
 /// How long a member may acknowledge writes after asking the coordinator to confirm its membership.
-const CONFIRMED: Duration = Duration::from_secs(2);
+const CONFIRMATION_VALIDITY: Duration = Duration::from_secs(2);
 
 /// How long after its verdict an instance can no longer be acknowledging writes. This exceeds
-/// [`CONFIRMED`] even if that instance's clock is slower.
-const SILENCED: Duration = Duration::from_secs(3);
+/// [`CONFIRMATION_VALIDITY`] even if that instance's clock is slower.
+const FENCING_DELAY: Duration = Duration::from_secs(3);
 
 /// How long a member that refused a copy is not asked again.
-const AVOIDED: Duration = Duration::from_secs(5);
+const AVOID_DURATION: Duration = Duration::from_secs(5);
 
 /// Why, and until when, a member is not asked to hold copies.
 #[derive(Clone, Debug)]
@@ -368,13 +368,13 @@ struct Avoided {
 impl Avoided {
     /// Whether the reason is lasting, so that waiting for the member is pointless.
     fn is_final(&self) -> bool {
-        [EARLIER, NO_ROOM].contains(&self.why)
+        [OLD_RELEASE, NO_ROOM].contains(&self.why)
     }
 }
 
-const EARLIER: &str = "runs an earlier release without ledgers";
+const OLD_RELEASE: &str = "runs an earlier release without ledgers";
 const NO_ROOM: &str = "has no room for it";
-const SILENT: &str = "does not answer";
+const NO_ANSWER: &str = "does not answer";
 
 /// A member's own ledgers, and the copies that it holds for others.
 #[derive(Debug, Default)]
@@ -394,7 +394,7 @@ pub(crate) struct Ledgers {
     /// The ledgers that are being forwarded to another member.
     refills: BTreeSet<LedgerId>,
     searches: BTreeMap<LedgerTicket, Search>,
-    errands: BTreeMap<u64, (Errand, Holder)>,
+    calls: BTreeMap<u64, (CallPurpose, Holder)>,
     avoided: BTreeMap<Name, Avoided>,
     /// When the last successful membership confirmation was requested.
     confirmed: Option<Time>,
@@ -407,7 +407,7 @@ pub(crate) struct Ledgers {
     /// When this member last learned that an instance ended.
     last_end: Time,
     /// This member is leaving: it accepts no more copies, and hands over those that it holds.
-    leaves: bool,
+    is_leaving: bool,
     timers: Timers<Timer>,
     outputs: VecDeque<LedgerOutput>,
     answers: VecDeque<(LedgerTicket, Result<LedgerAnswer, LedgerError>)>,
@@ -430,12 +430,12 @@ impl Ledgers {
         self.timers.first().map(|(at, _)| at)
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &Scene<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &LedgerContext<'_>) {
         while let Some(timer) = self.timers.take_due(cx.now) {
             match timer {
-                Timer::Again => self.go_on(cx),
-                Timer::Write(ticket) => self.give_up_write(ticket),
-                Timer::Search(ticket) => self.search_on(ticket, cx),
+                Timer::Retry => self.advance(cx),
+                Timer::Write(ticket) => self.time_out_write(ticket),
+                Timer::Search(ticket) => self.advance_search(ticket, cx),
                 Timer::Sweep => self.sweep(cx),
             }
         }
@@ -451,8 +451,8 @@ impl Ledgers {
     }
 
     /// Handles another member's request, and returns the encoded response.
-    pub(crate) fn handle_request(&mut self, body: &[u8], cx: &Scene<'_>) -> Vec<u8> {
-        let is_known = |request: &Request| speaks(request.is_about_restarts(), cx);
+    pub(crate) fn handle_request(&mut self, body: &[u8], cx: &LedgerContext<'_>) -> Vec<u8> {
+        let is_known = |request: &Request| is_supported(request.is_about_restarts(), cx);
         let response = match message::decode(body).filter(is_known) {
             Some(request) => self.respond(request, cx),
             None => Response::Refused(message::Refusal::None),
@@ -461,42 +461,53 @@ impl Ledgers {
     }
 
     /// Handles the outcome of a [`LedgerOutput::Call`].
-    pub(crate) fn handle_outcome(&mut self, errand: u64, outcome: &CallOutcome, cx: &Scene<'_>) {
-        let Some((errand, to)) = self.errands.remove(&errand) else {
+    pub(crate) fn handle_outcome(
+        &mut self,
+        call_id: u64,
+        outcome: &CallOutcome,
+        cx: &LedgerContext<'_>,
+    ) {
+        let Some((purpose, to)) = self.calls.remove(&call_id) else {
             return;
         };
         let response = match outcome {
             CallOutcome::Answered { body, .. } => message::decode(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
-        let is_known = |response: &Response| speaks(response.is_about_restarts(), cx);
+        let is_known = |response: &Response| is_supported(response.is_about_restarts(), cx);
         let result = response.filter(is_known).ok_or(outcome);
-        match errand {
-            Errand::Write { id, version } => self.on_written(&id, version, &to, result, cx),
-            Errand::Witness => {}
-            Errand::Refill { id } => self.on_refilled(&id, to, result, cx),
-            Errand::Search(ticket, turn) => self.on_searched((ticket, turn), &to, result, cx),
-            Errand::Outbox(number) => self.on_delivered(number, result, cx.now),
+        match purpose {
+            CallPurpose::Write { id, version } => self.on_written(&id, version, &to, result, cx),
+            CallPurpose::Witness => {}
+            CallPurpose::Refill { id } => self.on_refilled(&id, to, result, cx),
+            CallPurpose::Search(ticket, step_number) => {
+                self.on_searched((ticket, step_number), &to, result, cx)
+            }
+            CallPurpose::Outbox(number) => self.on_delivered(number, result, cx.now),
         }
         self.advance_restarts(cx);
     }
 
     /// Handles a membership change. `gone` is an instance that has ended.
-    pub(crate) fn handle_members(&mut self, gone: Option<(&Name, Instance)>, cx: &Scene<'_>) {
+    pub(crate) fn handle_members(
+        &mut self,
+        gone: Option<(&Name, Instance)>,
+        cx: &LedgerContext<'_>,
+    ) {
         if let Some((name, instance)) = gone {
             self.ended
-                .retain(|_, (_, heard)| cx.now.since(*heard) < SILENCED);
+                .retain(|_, (_, heard)| cx.now.since(*heard) < FENCING_DELAY);
             self.ended.insert(name.clone(), (instance, cx.now));
             self.last_end = cx.now;
             self.avoided.remove(name);
-            self.close_life(name, instance, cx.now);
+            self.close_instance(name, instance, cx.now);
         }
-        self.go_on(cx);
+        self.advance(cx);
     }
 
     /// This process continues as a new instance. Its own ledgers are closed, and the copies that it
     /// holds are discarded, because their writers may have written newer versions.
-    pub(crate) fn handle_new_life(&mut self, cx: &Scene<'_>) {
+    pub(crate) fn handle_new_instance(&mut self, cx: &LedgerContext<'_>) {
         for (_, own) in std::mem::take(&mut self.own) {
             self.refuse_writes(own.waiting, &LedgerError::Closed);
         }
@@ -509,19 +520,19 @@ impl Ledgers {
     }
 
     /// Advances every operation that waits for other members.
-    fn go_on(&mut self, cx: &Scene<'_>) {
+    fn advance(&mut self, cx: &LedgerContext<'_>) {
         if self.is_awaited() {
-            self.is_member_still(cx);
+            self.is_membership_confirmed(cx);
         }
         let own: Vec<LedgerId> = self.own.keys().cloned().collect();
         for id in own {
-            self.pursue(&id, cx);
+            self.replicate(&id, cx);
         }
         self.refill(cx);
         self.advance_restarts(cx);
         let searches: Vec<LedgerTicket> = self.searches.keys().copied().collect();
         for ticket in searches {
-            self.search_on(ticket, cx);
+            self.advance_search(ticket, cx);
         }
     }
 
@@ -536,14 +547,13 @@ impl Ledgers {
         self.last
     }
 
-    fn call(&mut self, errand: Errand, to: &Holder, request: &Request) {
-        let number = self.next();
-        self.errands.insert(number, (errand, to.clone()));
+    fn call(&mut self, purpose: CallPurpose, to: &Holder, request: &Request) {
+        let call_id = self.next();
+        self.calls.insert(call_id, (purpose, to.clone()));
         let body = message::encode(request);
         let to = to.clone();
-        let errand = number;
         self.outputs
-            .push_back(LedgerOutput::Call { errand, to, body });
+            .push_back(LedgerOutput::Call { call_id, to, body });
     }
 
     fn answer(&mut self, ticket: LedgerTicket, result: Result<LedgerAnswer, LedgerError>) {
@@ -552,8 +562,8 @@ impl Ledgers {
 
     /// Schedules a retry of all waiting operations for `at`, unless one is due earlier.
     fn wake_at(&mut self, at: Time) {
-        if (self.timers.due(&Timer::Again)).is_none_or(|due| due > at) {
-            self.timers.set(Timer::Again, at);
+        if (self.timers.due(&Timer::Retry)).is_none_or(|due| due > at) {
+            self.timers.set(Timer::Retry, at);
         }
     }
 
@@ -565,7 +575,12 @@ impl Ledgers {
     }
 
     fn avoid(&mut self, name: &Name, why: &'static str, now: Time) {
-        let until = now + if why == SILENT { AGAIN * 5 } else { AVOIDED };
+        let until = now
+            + if why == NO_ANSWER {
+                RETRY_DELAY * 5
+            } else {
+                AVOID_DURATION
+            };
         self.avoided.retain(|_, avoided| now < avoided.until);
         self.avoided.insert(name.clone(), Avoided { why, until });
         self.wake_at(until);
@@ -573,7 +588,7 @@ impl Ledgers {
 }
 
 /// Whether the protocol version of this member includes a message.
-fn speaks(is_about_restarts: bool, cx: &Scene<'_>) -> bool {
+fn is_supported(is_about_restarts: bool, cx: &LedgerContext<'_>) -> bool {
     !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 
@@ -581,7 +596,7 @@ fn speaks(is_about_restarts: bool, cx: &Scene<'_>) -> bool {
 fn why(outcome: &CallOutcome) -> &'static str {
     use crate::calls::NotDone;
     match outcome {
-        CallOutcome::NotDone(NotDone::Earlier) => EARLIER,
+        CallOutcome::NotDone(NotDone::Earlier) => OLD_RELEASE,
         CallOutcome::NotDone(NotDone::Leaving) => "is leaving",
         CallOutcome::NotDone(NotDone::Full) => "is busy",
         CallOutcome::NotDone(
@@ -592,7 +607,7 @@ fn why(outcome: &CallOutcome) -> &'static str {
             | NotDone::NotHolder
             | NotDone::Unreached,
         )
-        | CallOutcome::Unknown(_) => SILENT,
+        | CallOutcome::Unknown(_) => NO_ANSWER,
         CallOutcome::Answered { .. } | CallOutcome::Told => "sent an invalid response",
     }
 }

@@ -1,8 +1,8 @@
 //! Requests that are repeated until their receiver answers or is no longer a member.
 
+use super::context::LedgerContext;
 use super::message::{Request, Response};
-use super::scene::Scene;
-use super::{AGAIN, Errand, Holder, Ledgers};
+use super::{CallPurpose, Holder, Ledgers, RETRY_DELAY};
 use crate::calls::{CallOutcome, NotDone};
 use crate::members::Attachment;
 use crate::time::Time;
@@ -30,8 +30,9 @@ impl Ledgers {
         self.outbox.insert(number, outgoing);
     }
 
-    pub(super) fn flush_outbox(&mut self, cx: &Scene<'_>) {
-        self.outbox.retain(|_, outgoing| cx.stands(&outgoing.to));
+    pub(super) fn flush_outbox(&mut self, cx: &LedgerContext<'_>) {
+        self.outbox
+            .retain(|_, outgoing| cx.is_in_view(&outgoing.to));
         let mut due = Vec::new();
         for (number, outgoing) in &mut self.outbox {
             if outgoing.due.take_if(|at| *at <= cx.now).is_some() {
@@ -43,7 +44,7 @@ impl Ledgers {
                 let response = self.respond(request, cx);
                 self.on_delivered(number, Ok(response), cx.now);
             } else {
-                self.call(Errand::Outbox(number), &to, &request);
+                self.call(CallPurpose::Outbox(number), &to, &request);
             }
         }
         if let Some(at) = self.outbox.values().filter_map(|one| one.due).min() {
@@ -68,7 +69,7 @@ impl Ledgers {
                 more: false,
             },
             Err(_) => {
-                outgoing.due = Some(now + AGAIN);
+                outgoing.due = Some(now + RETRY_DELAY);
                 self.outbox.insert(number, outgoing);
                 return;
             }

@@ -8,9 +8,9 @@
 
 use std::time::Duration;
 
-use super::keeper::What;
+use super::context::LedgerContext;
+use super::holder::Content;
 use super::message::{Entry, Keep, Part, Refusal, Response, Vote};
-use super::scene::Scene;
 use super::{Holder, LedgerId, Ledgers};
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -49,7 +49,7 @@ impl Reservation {
 
 impl Ledgers {
     /// The writer is stopping, and its app is still attached.
-    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &Scene<'_>) {
+    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &LedgerContext<'_>) {
         let is_over = self.held.get(&id).is_some_and(|held| held.is_over()) || cx.is_over(&id);
         if !is_over && self.has_room_for(&id) {
             let owner = Some((id.writer(), grace.min(limits::RESTART_GRACE)));
@@ -58,26 +58,31 @@ impl Ledgers {
     }
 
     /// The app that wrote one of `ids` is attached again, to the instance `by`.
-    pub(super) fn vote(&mut self, ids: &[LedgerId], by: &Holder, cx: &Scene<'_>) -> Response {
+    pub(super) fn vote(
+        &mut self,
+        ids: &[LedgerId],
+        by: &Holder,
+        cx: &LedgerContext<'_>,
+    ) -> Response {
         if cx.has_ended(by) {
             return Response::Refused(Refusal::Closed);
         }
         // The claimant is a member, so all earlier instances of its name have ended.
         let previous = Instance(by.instance.0.saturating_sub(1));
-        self.close_life(&by.name, previous, cx.now);
+        self.close_instance(&by.name, previous, cx.now);
         let (mut votes, mut copy) = (Vec::new(), None);
         for id in ids {
             let known = self.reservations.get(id);
             let is = |flag: fn(&Reservation) -> bool| known.is_some_and(flag);
-            let vote = match self.held.get(id).map(|held| &held.what) {
+            let vote = match self.held.get(id).map(|held| &held.content) {
                 _ if is(|known| known.is_deleted) => Vote::Deleted,
-                Some(What::Copy(_)) if is(|known| known.is_offered) => Vote::Offered,
-                Some(What::Copy(held)) if !is(|known| known.is_forwarded) => {
+                Some(Content::Copy(_)) if is(|known| known.is_offered) => Vote::Offered,
+                Some(Content::Copy(held)) if !is(|known| known.is_forwarded) => {
                     copy = Some(held.to_keep(id));
                     Vote::Granted
                 }
-                Some(What::Copy(_) | What::Witness) => Vote::Abstains,
-                Some(What::Done(_)) | None => Vote::Unknown,
+                Some(Content::Copy(_) | Content::Witness) => Vote::Abstains,
+                Some(Content::Done(_)) | None => Vote::Unknown,
             };
             // Reserve even without a copy, because one may be on its way from another holder.
             if vote != Vote::Offered && self.has_room_for(id) {
@@ -93,7 +98,7 @@ impl Ledgers {
         &mut self,
         from: &[LedgerId],
         keep: Keep,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Result<(), Refusal> {
         let by = keep.id.writer();
         let is_claimed = |id: &&LedgerId| {
@@ -125,7 +130,7 @@ impl Ledgers {
     ///
     /// Both forms also work on takers of release 0.2. They leave a deleted ledger out of a list.
     /// They cannot decode [`Part::Reserved`], so they repeat the request.
-    pub(super) fn offer(&mut self, entries: &mut [Entry], is_list: bool, cx: &Scene<'_>) {
+    pub(super) fn offer(&mut self, entries: &mut [Entry], is_list: bool, cx: &LedgerContext<'_>) {
         for reservation in self.reservations.values_mut() {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
         }
@@ -160,10 +165,10 @@ impl Ledgers {
         }
     }
 
-    pub(super) fn sweep_reservations(&mut self, cx: &Scene<'_>) {
+    pub(super) fn sweep_reservations(&mut self, cx: &LedgerContext<'_>) {
         self.reservations.retain(|id, reservation| {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
-            let is_claimed = (reservation.owner.iter()).any(|(owner, _)| cx.stands(owner));
+            let is_claimed = (reservation.owner.iter()).any(|(owner, _)| cx.is_in_view(owner));
             is_claimed || self.held.contains_key(id)
         });
     }

@@ -9,8 +9,8 @@ mod claim;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use super::context::LedgerContext;
 use super::message::{Entry, Part, Request};
-use super::scene::Scene;
 use super::writer::Own;
 use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger};
 use crate::limits;
@@ -26,7 +26,7 @@ pub(super) const SINCE: usize = 5;
 const STOP_DELAY: Duration = Duration::from_millis(300);
 
 /// The maximum number of claims in progress. Claims of ended apps pile up while there is no quorum.
-const CLAIMS: usize = 64;
+const MAX_CLAIMS: usize = 64;
 
 /// What an app must present to keep its ledger after its agent has restarted; see
 /// [`Node::resume_app`](crate::Node::resume_app).
@@ -83,7 +83,7 @@ impl Resumed {
 impl Ledgers {
     /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance
     /// ends.
-    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &Scene<'_>) {
+    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &LedgerContext<'_>) {
         if !grace.is_zero() && cx.config.protocol >= SINCE && self.stopping.is_none() {
             self.stopping = Some(Stopping {
                 grace,
@@ -101,12 +101,12 @@ impl Ledgers {
     }
 
     /// Claims the ledger that `history` describes, for the attachment in `id`.
-    pub(crate) fn resume(&mut self, id: LedgerId, history: LedgerHistory, cx: &Scene<'_>) {
+    pub(crate) fn resume(&mut self, id: LedgerId, history: LedgerHistory, cx: &LedgerContext<'_>) {
         let mut earlier = history.owners;
         let can_claim = history.member.as_ref() == Some(&id.member)
             && cx.config.protocol >= SINCE
             && history.unsettled + 2 < limits::LEDGER_OWNERS
-            && self.claims().count() < CLAIMS;
+            && self.claims().count() < MAX_CLAIMS;
         let attachment = id.attachment;
         let state = if history.is_closed || (history.is_replicated && !can_claim) {
             earlier.clear();
@@ -181,7 +181,7 @@ impl Ledgers {
         &mut self,
         attachment: Attachment,
         new: NewLedger,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         let delayed = self.claims().map(|claim| claim.writes.len());
         if delayed.sum::<usize>() >= limits::LEDGER_WRITES {
@@ -216,7 +216,7 @@ impl Ledgers {
     }
 
     /// This process continues as a new instance. Its ledgers are orphaned, and its claims lapse.
-    pub(super) fn restart_claims(&mut self, cx: &Scene<'_>) {
+    pub(super) fn restart_claims(&mut self, cx: &LedgerContext<'_>) {
         self.outbox.clear();
         self.replaced.clear();
         for (attachment, resumed) in std::mem::take(&mut self.resumed) {
@@ -256,7 +256,7 @@ impl Ledgers {
     }
 
     /// Continues the claims and reservations of this member.
-    pub(super) fn advance_restarts(&mut self, cx: &Scene<'_>) {
+    pub(super) fn advance_restarts(&mut self, cx: &LedgerContext<'_>) {
         self.flush_outbox(cx);
         let claiming: Vec<Attachment> = self.claims().map(|claim| claim.id.attachment).collect();
         for attachment in claiming {
@@ -273,7 +273,7 @@ impl Ledgers {
         };
         let grace_ms = u32::try_from(stopping.grace.as_millis()).unwrap_or(u32::MAX);
         let of_apps = self.own.iter();
-        let of_apps = of_apps.filter(|(id, own)| id.attachment.0 != 0 && own.left.is_none());
+        let of_apps = of_apps.filter(|(id, own)| id.attachment.0 != 0 && own.orphaned_at.is_none());
         let copies = of_apps.flat_map(|(id, own)| {
             let holders = own.holders().into_iter();
             holders.map(|holder| (id.clone(), holder))

@@ -5,21 +5,21 @@
 //! it reports that there is no ledger. Reading an orphaned ledger closes it to further writes.
 //! Holders with an older version first receive the newest, so that all readers get the same result.
 
-mod choosing;
+mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::context::LedgerContext;
 use super::message::{ENDED, Entry, Keep, Part, Request, Response};
-use super::scene::Scene;
 use super::{
-    AGAIN, Errand, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerPick, LedgerTicket, Ledgers,
-    PATIENCE, SILENCED, Timer, UNHEARD,
+    CallPurpose, FENCING_DELAY, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerPick,
+    LedgerTicket, Ledgers, NO_QUORUM_TIMEOUT, RETRY_DELAY, TIMEOUT, Timer,
 };
 use crate::calls::{CallOutcome, NotDone};
 use crate::members::{Instance, Name};
 use crate::time::Time;
-pub(super) use choosing::MISSING;
-use choosing::{Wanted, has_writer};
+pub(super) use selection::MAX_SILENT;
+use selection::{Wanted, has_writer};
 
 /// Instances that ended recently, and when this member learned of it.
 type Ended = BTreeMap<Name, (Instance, Time)>;
@@ -28,31 +28,31 @@ type Ended = BTreeMap<Name, (Instance, Time)>;
 pub(super) const NEAREST: usize = 8;
 
 /// How long a listing waits for all members to answer.
-const LIST: std::time::Duration = std::time::Duration::from_secs(2);
+const LIST_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(2);
 
 #[derive(Debug)]
 pub(super) struct Search {
     task: Task,
     since: Time,
     until: Time,
-    asked: BTreeMap<Holder, Asked>,
+    asked: BTreeMap<Holder, RequestState>,
     /// The entries received, by ledger and by sender.
     found: BTreeMap<LedgerId, BTreeMap<Holder, Entry>>,
-    reach: Reach,
+    scope: Scope,
     /// When the current round of requests began.
     began: Time,
     /// The search pauses until then, because the writer may still acknowledge a write, or because
     /// the ledger is reserved.
-    rests_until: Option<Time>,
+    paused_until: Option<Time>,
     wanted: Wanted,
     step: Step,
     /// Counts the steps, so that a late response to an earlier one is ignored.
-    turn: u32,
+    step_number: u32,
 }
 
 /// Which members are asked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reach {
+enum Scope {
     /// Only the writer.
     Writer,
     /// The members nearest to the writer.
@@ -69,11 +69,11 @@ enum Task {
 }
 
 #[derive(Debug, PartialEq, Eq)]
-enum Asked {
+enum RequestState {
     Waiting,
     /// The request must be sent (again) at this time.
-    Again(Time),
-    Heard,
+    Retry(Time),
+    Answered,
 }
 
 /// The current step of a search.
@@ -84,11 +84,11 @@ enum Step {
     Fetching {
         id: LedgerId,
         from: Holder,
-        is_asked: bool,
+        is_in_flight: bool,
     },
     /// Sending these members the newest version, or the deletion, before answering.
-    Telling {
-        open: BTreeMap<Holder, Asked>,
+    Updating {
+        open: BTreeMap<Holder, RequestState>,
         request: Request,
         answer: LedgerAnswer,
     },
@@ -97,58 +97,58 @@ enum Step {
 /// The result of advancing a search.
 enum Next {
     Wait,
-    Over(Result<LedgerAnswer, LedgerError>),
+    Done(Result<LedgerAnswer, LedgerError>),
 }
 
 impl Ledgers {
     /// Lists all orphaned ledgers.
-    pub(crate) fn list(&mut self, cx: &Scene<'_>) -> LedgerTicket {
+    pub(crate) fn list(&mut self, cx: &LedgerContext<'_>) -> LedgerTicket {
         self.search(Task::List, cx)
     }
 
     /// Reads a member's last write.
-    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &Scene<'_>) -> LedgerTicket {
+    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &LedgerContext<'_>) -> LedgerTicket {
         self.search(Task::Read(pick), cx)
     }
 
     /// Deletes a ledger from all its holders.
-    pub(crate) fn be_done(&mut self, pick: LedgerPick, cx: &Scene<'_>) -> LedgerTicket {
+    pub(crate) fn delete(&mut self, pick: LedgerPick, cx: &LedgerContext<'_>) -> LedgerTicket {
         self.search(Task::Drop(pick), cx)
     }
 
-    fn search(&mut self, task: Task, cx: &Scene<'_>) -> LedgerTicket {
+    fn search(&mut self, task: Task, cx: &LedgerContext<'_>) -> LedgerTicket {
         let ticket = LedgerTicket(self.next());
-        let reach = match &task {
-            Task::List => Reach::All,
+        let scope = match &task {
+            Task::List => Scope::All,
             // Earlier instances may have left ledgers too.
-            Task::Read(pick) | Task::Drop(pick) if pick.instance.is_none() => Reach::Near,
-            Task::Read(_) | Task::Drop(_) => Reach::Writer,
+            Task::Read(pick) | Task::Drop(pick) if pick.instance.is_none() => Scope::Near,
+            Task::Read(_) | Task::Drop(_) => Scope::Writer,
         };
         let search = Search {
             task,
             since: cx.now,
-            until: cx.now + PATIENCE,
+            until: cx.now + TIMEOUT,
             asked: BTreeMap::new(),
             found: BTreeMap::new(),
-            reach,
+            scope,
             began: cx.now,
-            rests_until: None,
+            paused_until: None,
             wanted: Wanted::Unhindered,
             step: Step::Asking,
-            turn: 0,
+            step_number: 0,
         };
         self.searches.insert(ticket, search);
-        self.search_on(ticket, cx);
+        self.advance_search(ticket, cx);
         ticket
     }
 
     /// Advances a search as far as possible.
-    pub(super) fn search_on(&mut self, ticket: LedgerTicket, cx: &Scene<'_>) {
+    pub(super) fn advance_search(&mut self, ticket: LedgerTicket, cx: &LedgerContext<'_>) {
         let Some(mut search) = self.searches.remove(&ticket) else {
             return;
         };
         let next = if !cx.lifecycle.stays() {
-            Next::Over(Err(LedgerError::Stopped))
+            Next::Done(Err(LedgerError::Stopped))
         } else if cx.roster.is_none() {
             self.confirm(search.since, cx);
             Next::Wait
@@ -156,17 +156,17 @@ impl Ledgers {
             self.step(ticket, &mut search, cx)
         };
         let next = match next {
-            Next::Wait if cx.now >= search.until => Next::Over(search.give_up(cx)),
-            next @ (Next::Wait | Next::Over(_)) => next,
+            Next::Wait if cx.now >= search.until => Next::Done(search.time_out(cx)),
+            next @ (Next::Wait | Next::Done(_)) => next,
         };
         match next {
             Next::Wait => {
-                let again = search.wakes_at().filter(|at| *at > cx.now);
-                let at = again.map_or(search.until, |at| at.min(search.until));
+                let retry_at = search.wakes_at().filter(|at| *at > cx.now);
+                let at = retry_at.map_or(search.until, |at| at.min(search.until));
                 self.timers.set(Timer::Search(ticket), at);
                 self.searches.insert(ticket, search);
             }
-            Next::Over(result) => {
+            Next::Done(result) => {
                 self.timers.cancel(&Timer::Search(ticket));
                 self.answer(ticket, result);
             }
@@ -174,8 +174,8 @@ impl Ledgers {
     }
 
     /// Fails the searches that have waited too long for the coordinator to confirm the view.
-    pub(super) fn give_up_searches(&mut self, cx: &Scene<'_>) {
-        let is_late = |search: &Search| cx.now.since(search.since) >= UNHEARD;
+    pub(super) fn time_out_searches(&mut self, cx: &LedgerContext<'_>) {
+        let is_late = |search: &Search| cx.now.since(search.since) >= NO_QUORUM_TIMEOUT;
         let waiting = self.searches.iter();
         let waiting = waiting.filter(|(_, search)| search.asked.is_empty() && is_late(search));
         let waiting: Vec<LedgerTicket> = waiting.map(|(ticket, _)| *ticket).collect();
@@ -186,7 +186,7 @@ impl Ledgers {
         }
     }
 
-    fn step(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &Scene<'_>) -> Next {
+    fn step(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &LedgerContext<'_>) -> Next {
         loop {
             match &mut search.step {
                 Step::Asking => {
@@ -194,63 +194,71 @@ impl Ledgers {
                     if !self.confirm(search.since, cx) {
                         return Next::Wait;
                     }
-                    if search.rests_until.is_some_and(|until| cx.now < until) {
+                    if search.paused_until.is_some_and(|until| cx.now < until) {
                         return Next::Wait;
                     }
                     if search.asked.is_empty() {
                         search.began = cx.now;
                         if matches!(search.task, Task::List) {
-                            search.until = cx.now + LIST;
+                            search.until = cx.now + LIST_TIMEOUT;
                         }
                     }
-                    let are_all = self.ask_all(ticket, search, cx);
-                    if !are_all && !search.knows_enough(cx) {
+                    let have_all_answered = self.ask_all(ticket, search, cx);
+                    if !have_all_answered && !search.can_finish_early(cx) {
                         return Next::Wait;
                     }
                     if let Some(next) = search.decide(&self.ended, cx) {
                         return next;
                     }
                 }
-                Step::Fetching { id, from, is_asked } => {
+                Step::Fetching {
+                    id,
+                    from,
+                    is_in_flight,
+                } => {
                     let (me, request) = (cx.myself(), Request::Fetch { id: id.clone() });
                     if *from == me {
                         let response = self.respond(request, cx);
                         search.on_fetched(&me, response);
-                    } else if !cx.stands(from) {
-                        search.begin_anew();
+                    } else if !cx.is_in_view(from) {
+                        search.restart();
                     } else {
-                        if !std::mem::replace(is_asked, true) {
-                            self.call(Errand::Search(ticket, search.turn), from, &request);
+                        if !std::mem::replace(is_in_flight, true) {
+                            self.call(
+                                CallPurpose::Search(ticket, search.step_number),
+                                from,
+                                &request,
+                            );
                         }
                         return Next::Wait;
                     }
                 }
-                Step::Telling {
+                Step::Updating {
                     open,
                     request,
                     answer,
                 } => {
-                    open.retain(|to, state| *state != Asked::Heard && cx.stands(to));
+                    open.retain(|to, state| *state != RequestState::Answered && cx.is_in_view(to));
                     if open.is_empty() {
-                        return Next::Over(Ok(answer.clone()));
+                        return Next::Done(Ok(answer.clone()));
                     }
                     let me = cx.myself();
                     let request = request.clone();
-                    let mut tells = Vec::new();
+                    let mut recipients = Vec::new();
                     for (to, state) in open.iter_mut().filter(|(_, state)| state.is_due(cx.now)) {
-                        *state = Asked::Waiting;
-                        tells.push(to.clone());
+                        *state = RequestState::Waiting;
+                        recipients.push(to.clone());
                     }
-                    let own = tells.contains(&me);
-                    let turn = search.turn;
-                    for to in tells.iter().filter(|to| **to != me) {
-                        self.call(Errand::Search(ticket, turn), to, &request);
+                    let own = recipients.contains(&me);
+                    let step_number = search.step_number;
+                    for to in recipients.iter().filter(|to| **to != me) {
+                        self.call(CallPurpose::Search(ticket, step_number), to, &request);
                     }
                     if !own {
                         return Next::Wait;
                     }
                     self.respond(request, cx);
-                    if let Step::Telling { open, .. } = &mut search.step {
+                    if let Step::Updating { open, .. } = &mut search.step {
                         open.remove(&me);
                     }
                 }
@@ -259,39 +267,51 @@ impl Ledgers {
     }
 
     /// Sends the requests that are due, and returns whether all members have answered.
-    fn ask_all(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &Scene<'_>) -> bool {
+    fn ask_all(
+        &mut self,
+        ticket: LedgerTicket,
+        search: &mut Search,
+        cx: &LedgerContext<'_>,
+    ) -> bool {
         let me = cx.myself();
         search
             .asked
-            .retain(|holder, _| *holder == me || cx.stands(holder));
-        for holder in search.circle(cx) {
+            .retain(|holder, _| *holder == me || cx.is_in_view(holder));
+        for holder in search.targets(cx) {
             let is_due = |search: &Search| {
                 let known = search.asked.get(&holder);
                 known.is_none_or(|state| state.is_due(cx.now))
             };
             while holder == me && is_due(search) {
-                let request = search.question(&me, &self.ended, cx);
+                let request = search.request_for(&me, &self.ended, cx);
                 let response = self.respond(request, cx);
                 search.on_found(&me, response);
             }
             if is_due(search) {
-                let request = search.question(&holder, &self.ended, cx);
-                search.asked.insert(holder.clone(), Asked::Waiting);
-                self.call(Errand::Search(ticket, search.turn), &holder, &request);
+                let request = search.request_for(&holder, &self.ended, cx);
+                search.asked.insert(holder.clone(), RequestState::Waiting);
+                self.call(
+                    CallPurpose::Search(ticket, search.step_number),
+                    &holder,
+                    &request,
+                );
             }
         }
-        search.asked.values().all(|state| *state == Asked::Heard)
+        search
+            .asked
+            .values()
+            .all(|state| *state == RequestState::Answered)
     }
 
     pub(super) fn on_searched(
         &mut self,
-        (ticket, turn): (LedgerTicket, u32),
+        (ticket, step_number): (LedgerTicket, u32),
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) {
         let search = self.searches.get_mut(&ticket);
-        let Some(search) = search.filter(|search| search.turn == turn) else {
+        let Some(search) = search.filter(|search| search.step_number == step_number) else {
             return;
         };
         let response = match result {
@@ -306,19 +326,19 @@ impl Ledgers {
         match (&mut search.step, response) {
             (Step::Asking, Some(response)) => search.on_found(to, response),
             (Step::Fetching { .. }, Some(response)) => search.on_fetched(to, response),
-            (Step::Telling { open, .. }, Some(_)) => {
+            (Step::Updating { open, .. }, Some(_)) => {
                 open.remove(to);
             }
             (Step::Asking, None) => {
-                let again = Asked::Again(cx.now + AGAIN);
-                search.asked.insert(to.clone(), again);
+                let retry_at = RequestState::Retry(cx.now + RETRY_DELAY);
+                search.asked.insert(to.clone(), retry_at);
             }
-            (Step::Fetching { .. }, None) => search.begin_anew(),
-            (Step::Telling { open, .. }, None) => {
-                open.insert(to.clone(), Asked::Again(cx.now + AGAIN));
+            (Step::Fetching { .. }, None) => search.restart(),
+            (Step::Updating { open, .. }, None) => {
+                open.insert(to.clone(), RequestState::Retry(cx.now + RETRY_DELAY));
             }
         }
-        self.search_on(ticket, cx);
+        self.advance_search(ticket, cx);
     }
 }
 
@@ -331,9 +351,9 @@ impl LedgerPick {
     }
 }
 
-impl Asked {
+impl RequestState {
     fn is_due(&self, now: Time) -> bool {
-        matches!(self, Asked::Again(at) if *at <= now)
+        matches!(self, RequestState::Retry(at) if *at <= now)
     }
 }
 
@@ -347,39 +367,39 @@ impl Search {
 
     /// The time of the next retry, or the end of the pause.
     fn wakes_at(&self) -> Option<Time> {
-        let again = |state: &Asked| match state {
-            Asked::Again(at) => Some(*at),
-            Asked::Waiting | Asked::Heard => None,
+        let retry_at = |state: &RequestState| match state {
+            RequestState::Retry(at) => Some(*at),
+            RequestState::Waiting | RequestState::Answered => None,
         };
         let open = match &self.step {
-            Step::Telling { open, .. } => open.values(),
+            Step::Updating { open, .. } => open.values(),
             Step::Asking | Step::Fetching { .. } => self.asked.values(),
         };
-        open.filter_map(again).chain(self.rests_until).min()
+        open.filter_map(retry_at).chain(self.paused_until).min()
     }
 
     /// The members to ask.
-    fn circle(&self, cx: &Scene<'_>) -> BTreeSet<Holder> {
+    fn targets(&self, cx: &LedgerContext<'_>) -> BTreeSet<Holder> {
         let me = cx.myself();
         let Some(pick) = self.pick() else {
             let mut all: BTreeSet<Holder> = cx.others(&me.name).into_iter().collect();
             all.insert(me);
             return all;
         };
-        let life = cx.life(&pick.member);
-        let is_there = life.is_some_and(|life| pick.instance.is_none_or(|of| of == life));
-        if let (Reach::Writer, true, Some(instance)) = (self.reach, is_there, life) {
+        let current = cx.instance_of(&pick.member);
+        let is_live = current.is_some_and(|current| pick.instance.is_none_or(|of| of == current));
+        if let (Scope::Writer, true, Some(instance)) = (self.scope, is_live, current) {
             let name = pick.member.clone();
             return BTreeSet::from([Holder { name, instance }]);
         }
         let others = cx.others(&pick.member);
-        let nearest = match self.reach {
-            Reach::Writer | Reach::Near => NEAREST,
-            Reach::All => others.len(),
+        let nearest = match self.scope {
+            Scope::Writer | Scope::Near => NEAREST,
+            Scope::All => others.len(),
         };
         let named = self.found.values().flat_map(BTreeMap::values);
         let named: BTreeSet<&Holder> = named.flat_map(|entry| &entry.holders).collect();
-        let mut circle: BTreeSet<Holder> = others
+        let mut targets: BTreeSet<Holder> = others
             .into_iter()
             .enumerate()
             .filter(|(at, other)| {
@@ -387,29 +407,29 @@ impl Search {
             })
             .map(|(_, other)| other)
             .collect();
-        circle.insert(me);
-        circle
+        targets.insert(me);
+        targets
     }
 
-    fn question(&self, holder: &Holder, ended: &Ended, cx: &Scene<'_>) -> Request {
+    fn request_for(&self, holder: &Holder, ended: &Ended, cx: &LedgerContext<'_>) -> Request {
         let told = self.found.iter().rev();
         let mut told = told.filter(|(_, by)| by.contains_key(holder));
         let after = told.next().map(|(id, _)| id.clone());
         let of = self
             .pick()
             .map(|pick| (pick.member.clone(), cx.last_gone(&pick.member)));
-        let lately = ended.iter().take(ENDED);
-        let lately = lately.map(|(name, (instance, _))| Holder {
+        let recent = ended.iter().take(ENDED);
+        let recent = recent.map(|(name, (instance, _))| Holder {
             name: name.clone(),
             instance: *instance,
         });
-        let ended = lately.collect();
+        let ended = recent.collect();
         Request::Find { of, after, ended }
     }
 
     fn on_found(&mut self, by: &Holder, response: Response) {
         let Response::Found { entries, more } = response else {
-            self.asked.insert(by.clone(), Asked::Heard);
+            self.asked.insert(by.clone(), RequestState::Answered);
             return;
         };
         for entry in entries {
@@ -417,31 +437,31 @@ impl Search {
             of_id.insert(by.clone(), entry);
         }
         let state = if more {
-            Asked::Again(Time::ZERO)
+            RequestState::Retry(Time::ZERO)
         } else {
-            Asked::Heard
+            RequestState::Answered
         };
         self.asked.insert(by.clone(), state);
     }
 
     /// Decides how to continue once enough members have answered. `None` means that the search has
     /// moved to another step, or must ask more members.
-    fn decide(&mut self, ended: &Ended, cx: &Scene<'_>) -> Option<Next> {
+    fn decide(&mut self, ended: &Ended, cx: &LedgerContext<'_>) -> Option<Next> {
         let Some(pick) = self.pick().cloned() else {
             // An instance ended during the listing, so earlier answers may omit its ledgers.
             let mut heard = ended.values().map(|(_, heard)| *heard);
             if heard.any(|heard| heard > self.began) {
-                self.begin_anew();
+                self.restart();
                 return None;
             }
-            return Some(Next::Over(Ok(self.all_left(Vec::new(), cx))));
+            return Some(Next::Done(Ok(self.all_orphans(Vec::new(), cx))));
         };
         if self.waits_for_reservation(&pick, cx) {
             return Some(Next::Wait);
         }
         // The answers may have named more holders.
-        let mut circle = self.circle(cx).into_iter();
-        if !circle.all(|one| self.asked.contains_key(&one)) {
+        let mut targets = self.targets(cx).into_iter();
+        if !targets.all(|one| self.asked.contains_key(&one)) {
             return None;
         }
         let candidates = self.candidates(cx);
@@ -449,13 +469,13 @@ impl Search {
             let of_it = |id: &LedgerId| id.member == pick.member && id.name == pick.name;
             if pick.instance.is_none() && self.found.keys().any(of_it) {
                 // The ledger was deleted.
-                return Some(Next::Over(Err(pick.no_such())));
+                return Some(Next::Done(Err(pick.no_such())));
             }
             return self.widen(&pick, false, ended, cx);
         };
         let is_drop = matches!(self.task, Task::Drop(_));
         if is_drop && let Err(error) = pick.is_exact(&candidates, cx) {
-            return Some(Next::Over(Err(error)));
+            return Some(Next::Done(Err(error)));
         }
         let holding = by.iter().filter(|(_, entry)| entry.part.has_body());
         let newest = holding.max_by_key(|(_, entry)| (entry.part.writes(), entry.version));
@@ -463,14 +483,14 @@ impl Search {
             id.clone(),
             newest.map_or(u64::MAX, |(_, entry)| entry.version),
         );
-        if is_drop && (newest.is_some() || self.reach == Reach::All) {
+        if is_drop && (newest.is_some() || self.scope == Scope::All) {
             let holders = by.values().flat_map(|entry| &entry.holders);
             let mut open: BTreeSet<Holder> = holders.chain(by.keys()).cloned().collect();
             // Witnesses must forget the ledger too.
             open.extend(self.asked.keys().cloned());
             let others = cx.others(&pick.member);
             open.extend(others.into_iter().take(NEAREST));
-            return self.go_to(Step::Telling {
+            return self.go_to(Step::Updating {
                 open: waiting(open),
                 request: Request::Done { id, version },
                 answer: LedgerAnswer::Dropped,
@@ -479,13 +499,17 @@ impl Search {
         let Some(from) = newest.map(|(holder, _)| holder.clone()) else {
             return self.widen(&pick, true, ended, cx);
         };
-        let is_asked = false;
-        self.go_to(Step::Fetching { id, from, is_asked })
+        let is_in_flight = false;
+        self.go_to(Step::Fetching {
+            id,
+            from,
+            is_in_flight,
+        })
     }
 
     fn go_to(&mut self, step: Step) -> Option<Next> {
         self.step = step;
-        self.turn += 1;
+        self.step_number += 1;
         None
     }
 
@@ -493,29 +517,31 @@ impl Search {
     fn widen(
         &mut self,
         pick: &LedgerPick,
-        was_there: bool,
+        has_existed: bool,
         ended: &Ended,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Option<Next> {
-        if self.reach != Reach::All {
-            self.reach = match self.reach {
-                Reach::Writer => Reach::Near,
-                Reach::Near | Reach::All => Reach::All,
+        if self.scope != Scope::All {
+            self.scope = match self.scope {
+                Scope::Writer => Scope::Near,
+                Scope::Near | Scope::All => Scope::All,
             };
             return None;
         }
-        let ended = ended.get(&pick.member).map(|(_, heard)| *heard + SILENCED);
+        let ended = ended
+            .get(&pick.member)
+            .map(|(_, heard)| *heard + FENCING_DELAY);
         if let Some(until) = ended.filter(|until| cx.now < *until) {
-            self.rests_until = Some(until);
-            self.begin_anew();
+            self.paused_until = Some(until);
+            self.restart();
             return Some(Next::Wait);
         }
-        Some(Next::Over(Err(if was_there {
+        Some(Next::Done(Err(if has_existed {
             let (member, name) = (pick.member.clone(), pick.name.clone());
             LedgerError::Lost { member, name }
         } else {
             let knows = cx.members.get(pick.member.as_str()).is_some();
-            if knows || cx.life(&pick.member).is_some() {
+            if knows || cx.instance_of(&pick.member).is_some() {
                 pick.no_such()
             } else {
                 LedgerError::NoSuchMember(pick.member.clone())
@@ -523,7 +549,7 @@ impl Search {
         })))
     }
 
-    fn begin_anew(&mut self) {
+    fn restart(&mut self) {
         self.asked.clear();
         self.found.clear();
         self.go_to(Step::Asking);
@@ -535,7 +561,7 @@ impl Search {
             return;
         };
         let Response::Body { version, body } = response else {
-            return self.begin_anew();
+            return self.restart();
         };
         if from != by {
             return;
@@ -550,7 +576,7 @@ impl Search {
         let holding = held.iter().filter(|(_, entry)| entry.part.has_body());
         let copies = holding.clone().map(|(_, entry)| entry.copies).max();
         let holders = holding.map(|(holder, _)| holder.clone()).collect();
-        self.go_to(Step::Telling {
+        self.go_to(Step::Updating {
             open,
             request: Request::Keep(Keep {
                 id: id.clone(),
@@ -565,15 +591,17 @@ impl Search {
     }
 
     /// The result of a search that has timed out.
-    fn give_up(&self, cx: &Scene<'_>) -> Result<LedgerAnswer, LedgerError> {
+    fn time_out(&self, cx: &LedgerContext<'_>) -> Result<LedgerAnswer, LedgerError> {
         let open = match &self.step {
-            Step::Telling { open, .. } => open,
+            Step::Updating { open, .. } => open,
             Step::Asking | Step::Fetching { .. } => &self.asked,
         };
-        let silent = open.iter().filter(|(_, state)| **state != Asked::Heard);
+        let silent = open
+            .iter()
+            .filter(|(_, state)| **state != RequestState::Answered);
         let mut silent: Vec<Name> = silent.map(|(holder, _)| holder.name.clone()).collect();
         if matches!(self.task, Task::List) && !self.asked.is_empty() {
-            return Ok(self.all_left(silent, cx));
+            return Ok(self.all_orphans(silent, cx));
         }
         let reserved = self.pick().filter(|_| self.wanted != Wanted::Unhindered);
         let writer = reserved.map(|pick| pick.member.clone());
@@ -584,7 +612,7 @@ impl Search {
     }
 }
 
-fn waiting(to: impl IntoIterator<Item = Holder>) -> BTreeMap<Holder, Asked> {
-    let due = |holder| (holder, Asked::Again(Time::ZERO));
+fn waiting(to: impl IntoIterator<Item = Holder>) -> BTreeMap<Holder, RequestState> {
+    let due = |holder| (holder, RequestState::Retry(Time::ZERO));
     to.into_iter().map(due).collect()
 }

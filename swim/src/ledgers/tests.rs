@@ -129,7 +129,7 @@ pub(crate) fn samples() -> Vec<(String, String, Vec<u8>)> {
 }
 
 #[test]
-fn what_is_cut_short_or_too_long_is_no_message() {
+fn truncated_and_oversized_messages_are_rejected() {
     for (file, _, bytes) in samples() {
         let is_one = |bytes: &[u8]| match file.starts_with("ask") {
             true => decode::<Request>(bytes).is_some(),

@@ -6,11 +6,12 @@
 
 use std::collections::BTreeMap;
 
+use super::context::LedgerContext;
 use super::message::{Entry, Keep, Part, Refusal, Request, Response};
-use super::scene::Scene;
 use super::{
-    AGAIN, AVOIDED, CONFIRMED, Errand, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerOutput,
-    LedgerTicket, Ledgers, NO_ROOM, NewLedger, PATIENCE, SILENT, Timer, UNHEARD, why,
+    AVOID_DURATION, CONFIRMATION_VALIDITY, CallPurpose, Holder, LedgerAnswer, LedgerError,
+    LedgerId, LedgerOutput, LedgerTicket, Ledgers, NO_ANSWER, NO_QUORUM_TIMEOUT, NO_ROOM,
+    NewLedger, RETRY_DELAY, TIMEOUT, Timer, why,
 };
 use crate::agreement::Ticket;
 use crate::calls::CallOutcome;
@@ -29,24 +30,24 @@ pub(super) struct Own {
     /// The requested number of copies.
     copies: usize,
     /// All members that may have some version of it.
-    pub(super) holders: BTreeMap<Name, Place>,
+    pub(super) holders: BTreeMap<Name, HolderState>,
     has_witnesses: bool,
     pub(super) waiting: Vec<Write>,
     /// When its app ended.
-    pub(super) left: Option<Time>,
+    pub(super) orphaned_at: Option<Time>,
 }
 
 /// The replication state of one holder.
 #[derive(Debug)]
-pub(super) struct Place {
+pub(super) struct HolderState {
     pub(super) instance: Instance,
     /// The latest version that it has acknowledged, or 0.
-    kept: u64,
+    stored: u64,
     /// Whether it may have a version, because a request had an unknown outcome.
     may_have: bool,
-    is_asked: bool,
+    is_in_flight: bool,
     /// The earliest time for the next request.
-    again: Time,
+    retry_at: Time,
 }
 
 /// A pending write.
@@ -65,37 +66,37 @@ impl Own {
         copy: Keep,
         holders: impl Iterator<Item = &'a Holder>,
     ) -> Own {
-        let place = |holder: &Holder| Place {
+        let state = |holder: &Holder| HolderState {
             instance: holder.instance,
-            kept: version - 1,
+            stored: version - 1,
             may_have: true,
-            is_asked: false,
-            again: Time::ZERO,
+            is_in_flight: false,
+            retry_at: Time::ZERO,
         };
         Own {
             version,
             body: copy.body,
             copies: usize::from(copy.copies).min(limits::LEDGER_COPIES),
-            holders: holders.map(|one| (one.name.clone(), place(one))).collect(),
+            holders: holders.map(|one| (one.name.clone(), state(one))).collect(),
             has_witnesses: false,
             waiting: Vec::new(),
-            left: None,
+            orphaned_at: None,
         }
     }
 
     pub(super) fn is_stored_anywhere(&self) -> bool {
-        self.holders.values().any(|place| place.kept > 0)
+        self.holders.values().any(|state| state.stored > 0)
     }
 
     pub(super) fn is_stored_everywhere(&self) -> bool {
-        self.holders.values().all(|place| place.kept > 0)
+        self.holders.values().all(|state| state.stored > 0)
     }
 
     pub(super) fn holders(&self) -> Vec<Holder> {
         let holders = self.holders.iter();
-        let holders = holders.map(|(name, place)| Holder {
+        let holders = holders.map(|(name, state)| Holder {
             name: name.clone(),
-            instance: place.instance,
+            instance: state.instance,
         });
         holders.collect()
     }
@@ -123,7 +124,7 @@ impl Ledgers {
         &mut self,
         new: NewLedger,
         attachment: Attachment,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         if new.body.len() > limits::LEDGER_BYTES {
             return Err(LedgerError::TooLong(new.body.len()));
@@ -131,7 +132,7 @@ impl Ledgers {
         if !(1..=limits::LEDGER_COPIES).contains(&new.copies) {
             return Err(LedgerError::Copies(new.copies));
         }
-        if !cx.lifecycle.stays() || self.leaves {
+        if !cx.lifecycle.stays() || self.is_leaving {
             return Err(LedgerError::Stopped);
         }
         let id = LedgerId {
@@ -153,7 +154,7 @@ impl Ledgers {
         id: &LedgerId,
         new: NewLedger,
         ticket: Option<LedgerTicket>,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         self.check_room(id)?;
         let version = self.next();
@@ -165,7 +166,7 @@ impl Ledgers {
             holders: BTreeMap::new(),
             has_witnesses: false,
             waiting: Vec::new(),
-            left: None,
+            orphaned_at: None,
         });
         (own.version, own.body) = (version, new.body);
         own.copies = own.copies.max(new.copies);
@@ -175,9 +176,9 @@ impl Ledgers {
             copies: new.copies,
             since: cx.now,
         });
-        self.timers.set(Timer::Write(ticket), cx.now + PATIENCE);
-        self.is_member_still(cx);
-        self.pursue(id, cx);
+        self.timers.set(Timer::Write(ticket), cx.now + TIMEOUT);
+        self.is_membership_confirmed(cx);
+        self.replicate(id, cx);
         Ok(ticket)
     }
 
@@ -190,11 +191,11 @@ impl Ledgers {
             return Ok(());
         }
         let of_name = self.own.iter().filter(|(known, _)| known.name == id.name);
-        let left = of_name.filter(|(_, own)| own.left.is_some()).count();
+        let left = of_name.filter(|(_, own)| own.orphaned_at.is_some()).count();
         if left >= limits::LEDGERS_LEFT {
             return Err(LedgerError::TooManyLeft(id.name.clone()));
         }
-        let written = self.own.iter().filter(|(_, own)| own.left.is_none());
+        let written = self.own.iter().filter(|(_, own)| own.orphaned_at.is_none());
         let written: Vec<Name> = written.map(|(id, _)| id.name.clone()).collect();
         if written.len() >= limits::LEDGERS {
             return Err(LedgerError::TooManyNames(written));
@@ -204,7 +205,7 @@ impl Ledgers {
 
     /// Whether this member has the latest view, as confirmed by a request to the coordinator made
     /// at or after `since`. If not, requests a confirmation.
-    pub(super) fn confirm(&mut self, since: Time, cx: &Scene<'_>) -> bool {
+    pub(super) fn confirm(&mut self, since: Time, cx: &LedgerContext<'_>) -> bool {
         let is_known = self.confirmed.is_some_and(|asked| asked >= since);
         if !is_known && self.confirming.is_none() {
             self.confirming = Some(cx.now);
@@ -215,8 +216,8 @@ impl Ledgers {
 
     /// Whether this instance's membership was confirmed recently. Only then may it acknowledge
     /// writes.
-    pub(super) fn is_member_still(&mut self, cx: &Scene<'_>) -> bool {
-        let nanos = u64::try_from(CONFIRMED.as_nanos()).unwrap_or(u64::MAX);
+    pub(super) fn is_membership_confirmed(&mut self, cx: &LedgerContext<'_>) -> bool {
+        let nanos = u64::try_from(CONFIRMATION_VALIDITY.as_nanos()).unwrap_or(u64::MAX);
         let since = cx.now.as_nanos().saturating_sub(nanos);
         self.confirm(Time::from_nanos(since), cx)
     }
@@ -233,35 +234,35 @@ impl Ledgers {
 
     /// Handles the result of a confirmation. If `is_known`, this member has everything that was
     /// agreed before the request.
-    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &Scene<'_>) {
+    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &LedgerContext<'_>) {
         let asked = self.confirming.take();
         if is_known {
             self.confirmed = asked;
         }
         if is_known {
-            return self.go_on(cx);
+            return self.advance(cx);
         }
         // Keep retrying for a while: this member may have just started, or the coordinator may have
         // failed.
-        let is_late = |write: &mut Write| cx.now.since(write.since) >= UNHEARD;
+        let is_late = |write: &mut Write| cx.now.since(write.since) >= NO_QUORUM_TIMEOUT;
         let own = self.own.values_mut();
         let late = own.flat_map(|own| own.waiting.extract_if(.., is_late));
         let late: Vec<Write> = late.collect();
         self.refuse_writes(late, &LedgerError::NoQuorum);
-        self.give_up_searches(cx);
+        self.time_out_searches(cx);
         if self.is_awaited() {
-            self.wake_at(cx.now + AGAIN);
+            self.wake_at(cx.now + RETRY_DELAY);
         } else if !self.held.is_empty() {
-            self.wake_at(cx.now + AVOIDED);
+            self.wake_at(cx.now + AVOID_DURATION);
         }
     }
 
     /// Orphans the ledger of an app that has ended.
-    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let own = self.own.iter_mut();
         let of_app = own.filter(|(id, _)| id.attachment == attachment);
         for (_, own) in of_app {
-            own.left.get_or_insert(cx.now);
+            own.orphaned_at.get_or_insert(cx.now);
         }
         self.end_resumed(attachment);
         self.sweep_later(cx.now);
@@ -269,28 +270,29 @@ impl Ledgers {
 
     /// Sends a ledger to the holders that lack its latest version, and acknowledges completed
     /// writes. A node that is not in the view yet cannot choose holders.
-    pub(super) fn pursue(&mut self, id: &LedgerId, cx: &Scene<'_>) {
-        if !cx.stands(&cx.myself()) {
-            return self.wait_to_be_taken_in(id, cx);
+    pub(super) fn replicate(&mut self, id: &LedgerId, cx: &LedgerContext<'_>) {
+        if !cx.is_in_view(&cx.myself()) {
+            return self.wait_for_admission(id, cx);
         }
         let Some(mut own) = self.own.remove(id) else {
             return;
         };
-        let stands = |name: &Name, place: &Place| cx.life(name) == Some(place.instance);
-        own.holders.retain(|name, place| stands(name, place));
+        let is_in_view =
+            |name: &Name, state: &HolderState| cx.instance_of(name) == Some(state.instance);
+        own.holders.retain(|name, state| is_in_view(name, state));
         self.find_holders(id, &mut own, cx);
-        for place in own.holders.values() {
-            if place.kept < own.version && !place.is_asked && place.again > cx.now {
-                self.wake_at(place.again);
+        for state in own.holders.values() {
+            if state.stored < own.version && !state.is_in_flight && state.retry_at > cx.now {
+                self.wake_at(state.retry_at);
             }
         }
-        let behind = own.holders.iter_mut().filter(|(_, place)| {
-            place.kept < own.version && !place.is_asked && place.again <= cx.now
+        let behind = own.holders.iter_mut().filter(|(_, state)| {
+            state.stored < own.version && !state.is_in_flight && state.retry_at <= cx.now
         });
         let mut asked = Vec::new();
-        for (name, place) in behind {
-            place.is_asked = true;
-            let instance = place.instance;
+        for (name, state) in behind {
+            state.is_in_flight = true;
+            let instance = state.instance;
             let name = name.clone();
             asked.push(Holder { name, instance });
         }
@@ -298,21 +300,25 @@ impl Ledgers {
             let id = id.clone();
             let version = own.version;
             let request = Request::Keep(own.keep(&id));
-            self.call(Errand::Write { id, version }, &holder, &request);
+            self.call(CallPurpose::Write { id, version }, &holder, &request);
         }
-        self.tell_written(id, &mut own, cx);
+        self.acknowledge_writes(id, &mut own, cx);
         self.own.insert(id.clone(), own);
     }
 
     /// Delays writes until this member is admitted, which is quick after a start and slower after a
     /// removal.
-    fn wait_to_be_taken_in(&mut self, id: &LedgerId, cx: &Scene<'_>) {
+    fn wait_for_admission(&mut self, id: &LedgerId, cx: &LedgerContext<'_>) {
         let Some(own) = self.own.get_mut(id) else {
             return;
         };
-        let is_late = |write: &mut Write| cx.now.since(write.since) >= UNHEARD;
+        let is_late = |write: &mut Write| cx.now.since(write.since) >= NO_QUORUM_TIMEOUT;
         let late: Vec<Write> = own.waiting.extract_if(.., is_late).collect();
-        let next = own.waiting.iter().map(|write| write.since + UNHEARD).min();
+        let next = own
+            .waiting
+            .iter()
+            .map(|write| write.since + NO_QUORUM_TIMEOUT)
+            .min();
         self.refuse_writes(late, &LedgerError::NoMember);
         if let Some(next) = next {
             self.wake_at(next);
@@ -320,7 +326,7 @@ impl Ledgers {
     }
 
     /// Adds holders until there are enough, and notifies the witnesses once.
-    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &Scene<'_>) {
+    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &LedgerContext<'_>) {
         if own.has_witnesses && own.holders.len() >= own.copies {
             return;
         }
@@ -331,38 +337,38 @@ impl Ledgers {
         while own.holders.len() < own.copies
             && let Some(other) = others.next()
         {
-            own.holders.entry(other.name).or_insert(Place {
+            own.holders.entry(other.name).or_insert(HolderState {
                 instance: other.instance,
-                kept: 0,
+                stored: 0,
                 may_have: false,
-                is_asked: false,
-                again: cx.now,
+                is_in_flight: false,
+                retry_at: cx.now,
             });
         }
         if !std::mem::replace(&mut own.has_witnesses, true) {
             let witnesses: Vec<Holder> = others.take(WITNESSES).collect();
             for witness in witnesses {
                 let id = id.clone();
-                self.call(Errand::Witness, &witness, &Request::Witness { id });
+                self.call(CallPurpose::Witness, &witness, &Request::Witness { id });
             }
         }
     }
 
     /// Acknowledges the writes that all holders have stored, provided that there are enough
     /// holders.
-    fn tell_written(&mut self, id: &LedgerId, own: &mut Own, cx: &Scene<'_>) {
+    fn acknowledge_writes(&mut self, id: &LedgerId, own: &mut Own, cx: &LedgerContext<'_>) {
         if own.waiting.is_empty() {
             return;
         }
         let others = cx.others_count();
-        let held = own.holders.values().map(|place| place.kept).min();
+        let held = own.holders.values().map(|state| state.stored).min();
         let held = held.unwrap_or(own.version);
         let count = own.holders.len();
         let is_written = |write: &Write| write.version <= held && count >= write.copies.min(others);
         if !own.waiting.iter().any(is_written) {
-            return self.refuse_hopeless(own, cx);
+            return self.fail_if_no_holder_is_left(own, cx);
         }
-        if !self.is_member_still(cx) {
+        if !self.is_membership_confirmed(cx) {
             return;
         }
         let (written, waiting) = std::mem::take(&mut own.waiting)
@@ -384,7 +390,7 @@ impl Ledgers {
     }
 
     /// Fails the pending writes immediately if no other member can take the missing copies.
-    fn refuse_hopeless(&mut self, own: &mut Own, cx: &Scene<'_>) {
+    fn fail_if_no_holder_is_left(&mut self, own: &mut Own, cx: &LedgerContext<'_>) {
         let others = cx.others_count();
         let wanted = own.copies.min(others);
         let refusing: Vec<(Name, &'static str)> = self
@@ -397,9 +403,9 @@ impl Ledgers {
             return;
         }
         let version = own.version;
-        let places = own.holders.values();
+        let states = own.holders.values();
         let error = LedgerError::TooFew {
-            held: places.filter(|place| place.kept == version).count(),
+            held: states.filter(|state| state.stored == version).count(),
             wanted,
             why: refusing,
         };
@@ -420,20 +426,20 @@ impl Ledgers {
         version: u64,
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) {
         let Some(own) = self.own.get_mut(id) else {
             return;
         };
-        let place = own.holders.get_mut(&to.name);
-        let Some(place) = place.filter(|place| place.instance == to.instance) else {
+        let state = own.holders.get_mut(&to.name);
+        let Some(state) = state.filter(|state| state.instance == to.instance) else {
             return;
         };
-        place.is_asked = false;
-        let is_free = place.kept == 0 && !place.may_have;
+        state.is_in_flight = false;
+        let is_free = state.stored == 0 && !state.may_have;
         let refused = match result {
             Ok(Response::Done) => {
-                place.kept = place.kept.max(version);
+                state.stored = state.stored.max(version);
                 None
             }
             Ok(Response::Refused(Refusal::Closed)) => {
@@ -452,7 +458,7 @@ impl Ledgers {
             Ok(Response::Refused(Refusal::Full)) => Some(NO_ROOM),
             Ok(Response::Refused(Refusal::Leaving)) => Some("is leaving"),
             // The holder has restarted, and the verdict on its old instance will arrive soon.
-            Ok(Response::Refused(Refusal::OtherLife)) => Some(SILENT),
+            Ok(Response::Refused(Refusal::OtherInstance)) => Some(NO_ANSWER),
             Ok(
                 Response::Refused(Refusal::None)
                 | Response::Found { .. }
@@ -461,32 +467,32 @@ impl Ledgers {
             ) => Some("sent an invalid response"),
             Err(outcome @ CallOutcome::NotDone(_)) => Some(why(outcome)),
             Err(_) => {
-                place.may_have = true;
-                place.again = cx.now + AGAIN;
+                state.may_have = true;
+                state.retry_at = cx.now + RETRY_DELAY;
                 None
             }
         };
         if let Some(why) = refused {
-            place.again = cx.now + AGAIN;
+            state.retry_at = cx.now + RETRY_DELAY;
             if is_free {
                 own.holders.remove(&to.name);
                 self.avoid(&to.name, why, cx.now);
             }
         }
-        self.pursue(id, cx);
+        self.replicate(id, cx);
     }
 
     /// Fails a write that has timed out.
-    pub(super) fn give_up_write(&mut self, ticket: LedgerTicket) {
+    pub(super) fn time_out_write(&mut self, ticket: LedgerTicket) {
         for own in self.own.values_mut() {
             let Some(at) = own.waiting.iter().position(|write| write.ticket == ticket) else {
                 continue;
             };
             let write = own.waiting.remove(at);
-            let behind = |place: &Place| place.kept < write.version;
-            let silent = own.holders.iter().filter(|(_, place)| behind(place));
+            let behind = |state: &HolderState| state.stored < write.version;
+            let silent = own.holders.iter().filter(|(_, state)| behind(state));
             let mut why: Vec<(Name, &'static str)> =
-                silent.map(|(name, _)| (name.clone(), SILENT)).collect();
+                silent.map(|(name, _)| (name.clone(), NO_ANSWER)).collect();
             let held = own.holders.len() - why.len();
             let avoided = self.avoided.iter();
             let avoided = avoided.filter(|(name, _)| !own.holders.contains_key(*name));
@@ -503,8 +509,8 @@ impl Ledgers {
 
 impl Own {
     pub(super) fn entry(&self, id: &LedgerId) -> Entry {
-        let part = match self.left {
-            Some(_) => Part::Heir,
+        let part = match self.orphaned_at {
+            Some(_) => Part::FormerWriter,
             None => Part::Writer,
         };
         Entry {

@@ -103,7 +103,7 @@ impl Node {
         };
         self.parting.hands_on_since = Some(since);
         let took = now.since(since);
-        let hands_on = self.ledgers.hands_on(now) && took < self.config.leave_timeout;
+        let hands_on = self.ledgers.is_handing_over(now) && took < self.config.leave_timeout;
         let lets_go = self.locks.is_releasing() && took < LETS_GO.min(self.config.leave_timeout);
         if hands_on || lets_go {
             return self.set_timer(Timer::Leave, now + REPLACED);

@@ -6,8 +6,8 @@ use super::{Node, Timer};
 use crate::agreement::{Surroundings, Ticket};
 use crate::calls::Service;
 use crate::ledgers::{
-    LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerOutput, LedgerPick, LedgerTicket,
-    Ledgers, NewLedger, Scene,
+    LedgerAnswer, LedgerContext, LedgerError, LedgerHistory, LedgerId, LedgerOutput, LedgerPick,
+    LedgerTicket, Ledgers, NewLedger,
 };
 use crate::members::{App, AppError, AppHealth, Attachment, Instance, Name};
 use crate::time::Time;
@@ -197,7 +197,7 @@ impl Node {
     /// Deletes a ledger from all its holders, after its work has been taken over.
     pub fn drop_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
         self.enter(now);
-        self.ledgers_do(|ledgers, cx| ledgers.be_done(pick, cx))
+        self.ledgers_do(|ledgers, cx| ledgers.delete(pick, cx))
     }
 
     /// The next answer to a ledger request. There are none unless ledgers are used.
@@ -220,20 +220,23 @@ impl Node {
     }
 
     /// Runs `act` on the ledger state and executes its outputs.
-    pub(super) fn ledgers_do<T>(&mut self, act: impl FnOnce(&mut Ledgers, &Scene<'_>) -> T) -> T {
+    pub(super) fn ledgers_do<T>(
+        &mut self,
+        act: impl FnOnce(&mut Ledgers, &LedgerContext<'_>) -> T,
+    ) -> T {
         let mut ledgers = std::mem::take(&mut self.ledgers);
-        let scene = Scene {
+        let context = LedgerContext {
             around: self.around(self.now),
             roster: self.replica.roster(),
         };
-        let result = act(&mut ledgers, &scene);
+        let result = act(&mut ledgers, &context);
         self.ledgers = ledgers;
         for output in self.ledgers.take_outputs() {
             match output {
-                LedgerOutput::Call { errand, to, body } => {
+                LedgerOutput::Call { call_id, to, body } => {
                     let call = |calls: &mut crate::calls::Calls, cx: &Surroundings<'_>| {
                         let to = (&to.name, Some(to.instance));
-                        calls.call_internal((Service::Ledgers, errand), to, (body, ANSWERS), cx);
+                        calls.call_internal((Service::Ledgers, call_id), to, (body, ANSWERS), cx);
                     };
                     self.calls_do(call);
                 }

@@ -244,7 +244,7 @@ impl Node {
         self.me.instance = instance.next().later_by(step as u64);
         let life = self.me.instance;
         self.calls_do(|calls, cx| calls.handle_new_instance(life, cx.now));
-        self.ledgers_do(|ledgers, cx| ledgers.handle_new_life(cx));
+        self.ledgers_do(|ledgers, cx| ledgers.handle_new_instance(cx));
         self.publish(Some(Incarnation::default()), now);
         let me = self.me();
         self.tell(me, EventKind::Updated, now);

@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Resumed, State};
+use crate::ledgers::context::LedgerContext;
 use crate::ledgers::message::{Keep, Refusal, Request, Response, Vote};
-use crate::ledgers::scene::Scene;
-use crate::ledgers::search::{MISSING, NEAREST};
+use crate::ledgers::search::{MAX_SILENT, NEAREST};
 use crate::ledgers::{
-    Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, UNHEARD, writer::Own,
+    Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NO_QUORUM_TIMEOUT, NewLedger, writer::Own,
 };
 use crate::members::Attachment;
 use crate::time::Time;
 
 /// How long a claim waits for members that no copy names as a holder.
-const BYSTANDERS: Duration = Duration::from_millis(500);
+const NON_HOLDER_TIMEOUT: Duration = Duration::from_millis(500);
 
 #[derive(Debug)]
 pub(super) struct Claim {
@@ -93,26 +93,28 @@ impl Claim {
     }
 
     /// The result of the vote, once enough members have answered.
-    fn result(&self, cx: &Scene<'_>) -> Option<Tally> {
+    fn result(&self, cx: &LedgerContext<'_>) -> Option<Tally> {
         let silent = self.votes.iter();
-        let silent = silent.filter(|(member, votes)| votes.is_none() && cx.stands(member));
+        let silent = silent.filter(|(member, votes)| votes.is_none() && cx.is_in_view(member));
         let silent: Vec<&Holder> = silent.map(|(member, _)| member).collect();
         let tally = self.tally();
         let can_skip = tally != Tally::Lost
-            && silent.len() <= MISSING
+            && silent.len() <= MAX_SILENT
             && silent.iter().all(|member| !self.named.contains(member))
-            && self.began.is_some_and(|began| cx.now >= began + BYSTANDERS);
+            && self
+                .began
+                .is_some_and(|began| cx.now >= began + NON_HOLDER_TIMEOUT);
         (silent.is_empty() || can_skip).then_some(tally)
     }
 }
 
 impl Ledgers {
-    pub(super) fn advance_claim(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    pub(super) fn advance_claim(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let Some(created) = self.claim_mut(attachment).map(|claim| claim.created) else {
             return;
         };
         // Only a member that knows all verdicts so far knows which holders count.
-        let is_informed = cx.stands(&cx.myself()) && self.confirm(created, cx);
+        let is_informed = cx.is_in_view(&cx.myself()) && self.confirm(created, cx);
         if is_informed {
             self.request_votes(attachment, cx);
             self.flush_outbox(cx);
@@ -121,16 +123,16 @@ impl Ledgers {
         self.expire_delayed_writes(attachment, cx);
     }
 
-    fn request_votes(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    fn request_votes(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let claim = self.claim_mut(attachment);
         let Some(claim) = claim.filter(|claim| claim.replacing.is_empty()) else {
             return;
         };
         // No holder would accept a claim for any other instance.
         claim.from.retain(|id| id.instance < cx.me.instance);
-        let skip_at = *claim.began.get_or_insert(cx.now) + BYSTANDERS;
+        let skip_at = *claim.began.get_or_insert(cx.now) + NON_HOLDER_TIMEOUT;
         let nearest = cx.others(&cx.me.name).into_iter().take(NEAREST);
-        let named = claim.named.iter().filter(|holder| cx.stands(holder));
+        let named = claim.named.iter().filter(|holder| cx.is_in_view(holder));
         let mut members: BTreeSet<Holder> = nearest.chain(named.cloned()).collect();
         members.insert(cx.myself());
         members.retain(|member| !claim.votes.contains_key(member));
@@ -190,7 +192,7 @@ impl Ledgers {
         claim.votes.insert(member, Some(votes));
     }
 
-    fn decide_claim(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    fn decide_claim(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let Some(claim) = self.claim_mut(attachment) else {
             return;
         };
@@ -206,7 +208,7 @@ impl Ledgers {
         };
         // The grant of a holder that is gone no longer keeps takers away.
         let answers = claim.replacing.iter();
-        let answers = answers.filter(|(holder, _)| cx.stands(holder));
+        let answers = answers.filter(|(holder, _)| cx.is_in_view(holder));
         let answers: Option<Vec<bool>> = answers.map(|(_, answer)| *answer).collect();
         match answers.map(|answers| answers.contains(&true)) {
             Some(true) => self.settle(attachment, Tally::Granted, cx),
@@ -215,7 +217,7 @@ impl Ledgers {
         }
     }
 
-    fn request_replacement(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    fn request_replacement(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let version = self.next();
         self.outbox.retain(|_, one| one.claim != Some(attachment));
         let Some(claim) = self.claim_mut(attachment) else {
@@ -225,7 +227,7 @@ impl Ledgers {
             return;
         };
         let granting = claim.votes.iter().filter(|(holder, votes)| {
-            cx.stands(holder) && votes.iter().flatten().any(|vote| *vote == Vote::Granted)
+            cx.is_in_view(holder) && votes.iter().flatten().any(|vote| *vote == Vote::Granted)
         });
         let holders: Vec<Holder> = granting.map(|(holder, _)| holder.clone()).collect();
         claim.replacing = holders.iter().map(|one| (one.clone(), None)).collect();
@@ -243,7 +245,7 @@ impl Ledgers {
         }
     }
 
-    fn settle(&mut self, attachment: Attachment, tally: Tally, cx: &Scene<'_>) {
+    fn settle(&mut self, attachment: Attachment, tally: Tally, cx: &LedgerContext<'_>) {
         let Some(Resumed {
             earlier,
             state: State::Claiming(mut claim),
@@ -267,7 +269,7 @@ impl Ledgers {
                 let holders = holders.filter(|(_, answer)| **answer == Some(true));
                 let own = Own::adopted(self.next(), copy, holders.map(|(holder, _)| holder));
                 self.own.insert(claim.id.clone(), own);
-                self.pursue(&claim.id, cx);
+                self.replicate(&claim.id, cx);
                 let delete = claim.known().into_iter().map(|id| Request::Done {
                     id: id.clone(),
                     version: u64::MAX,
@@ -310,22 +312,23 @@ impl Ledgers {
         }
     }
 
-    fn expire_delayed_writes(&mut self, attachment: Attachment, cx: &Scene<'_>) {
+    fn expire_delayed_writes(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
         let Some(claim) = self.claim_mut(attachment) else {
             return;
         };
         let voters = claim.votes.iter().filter(|(_, votes)| votes.is_none());
         let holders = claim.replacing.iter().filter(|(_, done)| done.is_none());
         let mut silent = (holders.map(|(one, _)| one)).chain(voters.map(|(one, _)| one));
-        let error = match silent.find(|member| cx.stands(member)) {
+        let error = match silent.find(|member| cx.is_in_view(member)) {
             Some(member) => LedgerError::Silent(member.name.clone()),
-            None if cx.stands(&cx.myself()) => LedgerError::NoQuorum,
+            None if cx.is_in_view(&cx.myself()) => LedgerError::NoQuorum,
             None => LedgerError::NoMember,
         };
-        let late = (claim.writes).extract_if(.., |(_, since, _)| cx.now >= *since + UNHEARD);
+        let late =
+            (claim.writes).extract_if(.., |(_, since, _)| cx.now >= *since + NO_QUORUM_TIMEOUT);
         let late: Vec<LedgerTicket> = late.map(|(ticket, ..)| ticket).collect();
         if let Some((_, since, _)) = claim.writes.first() {
-            let at = *since + UNHEARD;
+            let at = *since + NO_QUORUM_TIMEOUT;
             self.wake_at(at);
         }
         for ticket in late {

@@ -9,13 +9,13 @@ use super::{Holder, LedgerId};
 use crate::agreement::{Roster, Standing, Surroundings};
 use crate::members::{Instance, Name};
 
-pub(crate) struct Scene<'a> {
+pub(crate) struct LedgerContext<'a> {
     pub(crate) around: Surroundings<'a>,
     /// `None` while this member belongs to no cluster.
     pub(crate) roster: Option<&'a Roster>,
 }
 
-impl<'a> Deref for Scene<'a> {
+impl<'a> Deref for LedgerContext<'a> {
     type Target = Surroundings<'a>;
 
     fn deref(&self) -> &Surroundings<'a> {
@@ -23,7 +23,7 @@ impl<'a> Deref for Scene<'a> {
     }
 }
 
-impl Scene<'_> {
+impl LedgerContext<'_> {
     /// This member's current instance.
     pub(super) fn myself(&self) -> Holder {
         Holder {
@@ -33,13 +33,13 @@ impl Scene<'_> {
     }
 
     /// The instance of `name` that is in the view.
-    pub(super) fn life(&self, name: &Name) -> Option<Instance> {
+    pub(super) fn instance_of(&self, name: &Name) -> Option<Instance> {
         let standing = self.roster?.standing(name.as_str());
         standing.map(|standing| standing.instance)
     }
 
-    pub(super) fn stands(&self, holder: &Holder) -> bool {
-        self.life(&holder.name) == Some(holder.instance)
+    pub(super) fn is_in_view(&self, holder: &Holder) -> bool {
+        self.instance_of(&holder.name) == Some(holder.instance)
     }
 
     /// Whether a verdict has removed the instance that wrote a ledger.
@@ -67,7 +67,7 @@ impl Scene<'_> {
     /// The number of other members in the view.
     pub(super) fn others_count(&self) -> usize {
         let standings = self.roster.map_or(0, |roster| roster.standings().len());
-        standings - usize::from(self.life(&self.me.name).is_some())
+        standings - usize::from(self.instance_of(&self.me.name).is_some())
     }
 
     /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.

@@ -3,19 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::{Asked, Search};
+use super::{RequestState, Search};
+use crate::ledgers::context::LedgerContext;
 use crate::ledgers::message::{Entry, Part};
-use crate::ledgers::scene::Scene;
-use crate::ledgers::{AGAIN, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick};
+use crate::ledgers::{
+    Holder, LedgerAnswer, LedgerError, LedgerId, LedgerInfo, LedgerPick, RETRY_DELAY,
+};
 use crate::members::Name;
 
 /// How many of the asked members may be silent when a search returns its result. The rest are
 /// enough to know of every ledger.
-pub(in crate::ledgers) const MISSING: usize = 2;
+pub(in crate::ledgers) const MAX_SILENT: usize = 2;
 
 /// How long a search may take if its ledger is reserved: longer than the default grace period, and
 /// shorter than the timeout of the client libraries.
-const RESERVED: Duration = Duration::from_secs(15);
+const RESERVED_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How a reservation has affected a search.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,12 +32,16 @@ pub(super) enum Wanted {
 }
 
 /// Each member's entry for one ledger.
-type Told = BTreeMap<Holder, Entry>;
+type Entries = BTreeMap<Holder, Entry>;
 
 impl Search {
     /// If the ledger is reserved, schedules another round of requests and returns true.
-    pub(super) fn waits_for_reservation(&mut self, pick: &LedgerPick, cx: &Scene<'_>) -> bool {
-        let has = |by: &Told, part| by.values().any(|entry| entry.part == part);
+    pub(super) fn waits_for_reservation(
+        &mut self,
+        pick: &LedgerPick,
+        cx: &LedgerContext<'_>,
+    ) -> bool {
+        let has = |by: &Entries, part| by.values().any(|entry| entry.part == part);
         let reserved = self.found.iter().rev();
         let mut reserved = reserved
             .filter(|(id, by)| pick.matches(id) && has(by, Part::Reserved) && !has(by, Part::Done));
@@ -43,24 +49,24 @@ impl Search {
             return false;
         };
         if self.wanted == Wanted::Unhindered {
-            let is_back = cx.stands(&newest.writer());
+            let is_back = cx.is_in_view(&newest.writer());
             self.wanted = if is_back { Wanted::Any } else { Wanted::Orphan };
         }
-        self.until = self.since + RESERVED;
-        self.rests_until = Some(cx.now + AGAIN);
-        self.begin_anew();
+        self.until = self.since + RESERVED_TIMEOUT;
+        self.paused_until = Some(cx.now + RETRY_DELAY);
+        self.restart();
         true
     }
 
     /// Whether the search can finish before all members have answered. That is safe if the ledger's
     /// holders have answered, because several of the nearest members know of each ledger.
-    pub(super) fn knows_enough(&self, cx: &Scene<'_>) -> bool {
+    pub(super) fn can_finish_early(&self, cx: &LedgerContext<'_>) -> bool {
         let is_silent = |holder: &Holder| {
             let state = self.asked.get(holder);
-            cx.stands(holder) && state.is_none_or(|state| *state != Asked::Heard)
+            cx.is_in_view(holder) && state.is_none_or(|state| *state != RequestState::Answered)
         };
         let silent = self.asked.keys().filter(|holder| is_silent(holder));
-        if self.pick().is_none() || silent.count() > MISSING {
+        if self.pick().is_none() || silent.count() > MAX_SILENT {
             return false;
         }
         // Only the member itself knows which of its apps have ended.
@@ -69,39 +75,39 @@ impl Search {
             return false;
         }
         let candidates = self.candidates(cx);
-        let has_body = |by: &Told| by.values().any(|one| one.part.has_body());
+        let has_body = |by: &Entries| by.values().any(|one| one.part.has_body());
         let named = candidates.iter().flat_map(|(_, by)| by.values());
         let mut named = named.flat_map(|entry| &entry.holders);
         candidates.first().is_some_and(|(_, by)| has_body(by)) && !named.any(is_silent)
     }
 
     /// The matching ledgers, newest first: the orphaned ones, or else those being written.
-    pub(super) fn candidates(&self, cx: &Scene<'_>) -> Vec<(&LedgerId, &Told)> {
+    pub(super) fn candidates(&self, cx: &LedgerContext<'_>) -> Vec<(&LedgerId, &Entries)> {
         let Some(pick) = self.pick() else {
             return Vec::new();
         };
         let is_done =
-            |by: &Told| by.values().any(|entry| entry.part == Part::Done) && !has_writer(by);
+            |by: &Entries| by.values().any(|entry| entry.part == Part::Done) && !has_writer(by);
         let known = self.found.iter().rev();
         let known = known.filter(|(id, by)| pick.matches(id) && !is_done(by));
-        let (left, written): (Vec<_>, Vec<_>) = known.partition(|(id, by)| is_left(id, by, cx));
+        let (left, written): (Vec<_>, Vec<_>) = known.partition(|(id, by)| is_orphaned(id, by, cx));
         match left.is_empty() && self.wanted != Wanted::Orphan {
             true => written,
             false => left,
         }
     }
 
-    pub(super) fn all_left(&self, silent: Vec<Name>, cx: &Scene<'_>) -> LedgerAnswer {
+    pub(super) fn all_orphans(&self, silent: Vec<Name>, cx: &LedgerContext<'_>) -> LedgerAnswer {
         let left = self.found.iter().filter_map(|(id, by)| {
             let is_done = by.values().any(|entry| entry.part == Part::Done);
-            let heir = by.values().find(|entry| entry.part == Part::Heir);
-            if is_done || !is_left(id, by, cx) {
+            let former_writer = by.values().find(|entry| entry.part == Part::FormerWriter);
+            if is_done || !is_orphaned(id, by, cx) {
                 return None;
             }
             let holding = by.values().filter(|entry| entry.part.has_body());
             let newest = holding.clone().max_by_key(|entry| entry.version);
-            let count = match heir {
-                Some(heir) => heir.holders.len() + 1,
+            let count = match former_writer {
+                Some(former_writer) => former_writer.holders.len() + 1,
                 None => holding.count(),
             };
             Some(LedgerInfo {
@@ -129,13 +135,13 @@ impl LedgerPick {
     /// Checks that a deletion identifies exactly one ledger.
     pub(super) fn is_exact(
         &self,
-        candidates: &[(&LedgerId, &Told)],
-        cx: &Scene<'_>,
+        candidates: &[(&LedgerId, &Entries)],
+        cx: &LedgerContext<'_>,
     ) -> Result<(), LedgerError> {
         let (member, name) = (self.member.clone(), self.name.clone());
         match candidates {
             [] => Ok(()),
-            [(id, by)] if self.instance.is_none() && !is_left(id, by, cx) => {
+            [(id, by)] if self.instance.is_none() && !is_orphaned(id, by, cx) => {
                 let instance = id.instance;
                 Err(LedgerError::StillWritten {
                     member,
@@ -155,20 +161,20 @@ impl LedgerPick {
 
 impl Part {
     pub(super) fn has_body(self) -> bool {
-        matches!(self, Part::Writer | Part::Heir | Part::Holder)
+        matches!(self, Part::Writer | Part::FormerWriter | Part::Holder)
     }
 
     pub(super) fn writes(self) -> bool {
-        matches!(self, Part::Writer | Part::Heir)
+        matches!(self, Part::Writer | Part::FormerWriter)
     }
 }
 
 /// Whether the ledger's writer or app has ended.
-fn is_left(id: &LedgerId, by: &Told, cx: &Scene<'_>) -> bool {
-    !cx.stands(&id.writer()) || by.values().any(|entry| entry.part == Part::Heir)
+fn is_orphaned(id: &LedgerId, by: &Entries, cx: &LedgerContext<'_>) -> bool {
+    !cx.is_in_view(&id.writer()) || by.values().any(|entry| entry.part == Part::FormerWriter)
 }
 
 /// Whether the writer itself answered. Its entry is authoritative.
-pub(super) fn has_writer(by: &Told) -> bool {
+pub(super) fn has_writer(by: &Entries) -> bool {
     by.values().any(|entry| entry.part.writes())
 }

@@ -5,9 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
+use super::context::{LedgerContext, distance};
 use super::message::{Entry, FOUND_BYTES, HOLDERS, Keep, Part, Refusal, Request, Response};
-use super::scene::{Scene, distance};
-use super::{Errand, Holder, LedgerId, Ledgers, NO_ROOM, SILENT, SWEEP, Timer, why};
+use super::{
+    CallPurpose, Holder, LedgerId, Ledgers, NO_ANSWER, NO_ROOM, SWEEP_INTERVAL, Timer, why,
+};
 use crate::calls::CallOutcome;
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -16,13 +18,13 @@ use crate::time::Time;
 /// This member's entry for another member's ledger.
 #[derive(Debug)]
 pub(super) struct Held {
-    pub(super) what: What,
+    pub(super) content: Content,
     /// When this member learned that the writer is gone. No writes are accepted after that.
-    over: Option<Time>,
+    closed_at: Option<Time>,
 }
 
 #[derive(Debug)]
-pub(super) enum What {
+pub(super) enum Content {
     Copy(Copy),
     /// The ledger exists, but other members hold it.
     Witness,
@@ -39,27 +41,28 @@ pub(super) struct Copy {
 }
 
 /// The maximum number of ledgers that are being forwarded at a time.
-const REFILLS: usize = 16;
+const MAX_REFILLS: usize = 16;
 
 impl Ledgers {
     /// Handles a request from another member, or from this one.
-    pub(super) fn respond(&mut self, request: Request, cx: &Scene<'_>) -> Response {
+    pub(super) fn respond(&mut self, request: Request, cx: &LedgerContext<'_>) -> Response {
         match request {
             Request::Keep(keep) => outcome(self.store(keep, true, cx)),
             Request::Witness { id } => {
                 let is_new = !self.held.contains_key(&id) && !self.own.contains_key(&id);
                 if is_new && self.held.len() < limits::LEDGERS_HELD {
-                    let (what, over) = (What::Witness, cx.is_over(&id).then_some(cx.now));
-                    self.held.insert(id, Held { what, over });
+                    let (content, closed_at) =
+                        (Content::Witness, cx.is_over(&id).then_some(cx.now));
+                    self.held.insert(id, Held { content, closed_at });
                 }
                 Response::Done
             }
             Request::Find { of, after, ended } => {
-                for life in ended {
-                    self.close_life(&life.name, life.instance, cx.now);
+                for holder in ended {
+                    self.close_instance(&holder.name, holder.instance, cx.now);
                 }
                 if let Some((name, Some(gone))) = &of {
-                    self.close_life(name, *gone, cx.now);
+                    self.close_instance(name, *gone, cx.now);
                 }
                 let is_list = of.is_none();
                 let (mut entries, more) = self.found(of.map(|(name, _)| name), after);
@@ -68,9 +71,9 @@ impl Ledgers {
             }
             Request::Fetch { id } => {
                 let own = self.own.get(&id).map(|own| (own.version, &own.body));
-                let held = self.held.get(&id).and_then(|held| match &held.what {
-                    What::Copy(copy) => Some((copy.version, &copy.body)),
-                    What::Witness | What::Done(_) => None,
+                let held = self.held.get(&id).and_then(|held| match &held.content {
+                    Content::Copy(copy) => Some((copy.version, &copy.body)),
+                    Content::Witness | Content::Done(_) => None,
                 });
                 match own.or(held) {
                     Some((version, body)) => Response::Body {
@@ -102,39 +105,39 @@ impl Ledgers {
         &mut self,
         keep: Keep,
         needs_room: bool,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) -> Result<(), Refusal> {
-        if self.leaves {
+        if self.is_leaving {
             return Err(Refusal::Leaving);
         }
         // The copy is meant for an earlier instance of this member, whose copies ended with it.
         if !keep.holders.contains(&cx.myself()) {
-            return Err(Refusal::OtherLife);
+            return Err(Refusal::OtherInstance);
         }
         let mut held = self.held.get_mut(&keep.id);
         if let Some(held) = held.as_mut().filter(|_| keep.is_over) {
-            held.over.get_or_insert(cx.now);
+            held.closed_at.get_or_insert(cx.now);
         }
-        let was_over = held.as_ref().and_then(|held| held.over);
-        let is_over = was_over.is_some() || cx.is_over(&keep.id);
+        let was_closed_at = held.as_ref().and_then(|held| held.closed_at);
+        let is_over = was_closed_at.is_some() || cx.is_over(&keep.id);
         if is_over && !keep.is_over {
             return Err(Refusal::Closed);
         }
         let mut holders: BTreeSet<Holder> = keep.holders.into_iter().collect();
         let mut before = 0;
-        match held.map(|held| &held.what) {
-            Some(What::Done(done)) if is_over || keep.version <= *done => {
+        match held.map(|held| &held.content) {
+            Some(Content::Done(done)) if is_over || keep.version <= *done => {
                 return Err(Refusal::Closed);
             }
-            Some(What::Copy(copy)) if keep.version <= copy.version => return Ok(()),
-            Some(What::Copy(copy)) => {
+            Some(Content::Copy(copy)) if keep.version <= copy.version => return Ok(()),
+            Some(Content::Copy(copy)) => {
                 before = copy.body.len();
-                let stand = copy.holders.iter().filter(|holder| cx.stands(holder));
-                holders.extend(stand.cloned());
+                let in_view = copy.holders.iter().filter(|holder| cx.is_in_view(holder));
+                holders.extend(in_view.cloned());
             }
-            Some(What::Witness | What::Done(_)) | None => {
+            Some(Content::Witness | Content::Done(_)) | None => {
                 if needs_room {
-                    self.check_place(&keep.id, &keep.body)?;
+                    self.check_capacity(&keep.id, &keep.body)?;
                 }
                 if keep.is_over {
                     self.note_forwarded(&keep.id, cx.now);
@@ -145,28 +148,31 @@ impl Ledgers {
             holders.pop_first();
         }
         self.held_bytes = self.held_bytes + keep.body.len() - before;
-        let over = was_over.or(keep.is_over.then_some(cx.now));
-        let what = What::Copy(Copy {
+        let closed_at = was_closed_at.or(keep.is_over.then_some(cx.now));
+        let content = Content::Copy(Copy {
             version: keep.version,
             copies: keep.copies,
             holders,
             body: keep.body,
         });
-        self.held.insert(keep.id, Held { what, over });
+        self.held.insert(keep.id, Held { content, closed_at });
         self.sweep_later(cx.now);
         Ok(())
     }
 
     /// Checks that there is room for a new copy. Existing copies may grow regardless.
-    fn check_place(&self, id: &LedgerId, body: &[u8]) -> Result<(), Refusal> {
+    fn check_capacity(&self, id: &LedgerId, body: &[u8]) -> Result<(), Refusal> {
         let is_full = self.held.len() >= limits::LEDGERS_HELD
             || self.held_bytes + body.len() > limits::LEDGERS_HELD_BYTES;
         if is_full {
             return Err(Refusal::Full);
         }
         let same = self.held.iter().filter(|(known, held)| {
-            let is_copy = matches!(held.what, What::Copy(_));
-            known.member == id.member && known.name == id.name && is_copy && held.over.is_some()
+            let is_copy = matches!(held.content, Content::Copy(_));
+            known.member == id.member
+                && known.name == id.name
+                && is_copy
+                && held.closed_at.is_some()
         });
         if same.count() >= limits::LEDGERS_LEFT {
             return Err(Refusal::TooMany);
@@ -185,36 +191,38 @@ impl Ledgers {
         let from = after.clone().map_or(Bound::Unbounded, Bound::Excluded);
         let is_wanted = |id: &LedgerId| of.as_ref().is_none_or(|name| id.member == *name);
         let held = self.held.range((from.clone(), Bound::Unbounded));
-        let held = held.filter(|(id, held)| is_wanted(id) && (of.is_some() || held.over.is_some()));
+        let held =
+            held.filter(|(id, held)| is_wanted(id) && (of.is_some() || held.closed_at.is_some()));
         let held = held.map(|(id, held)| held.entry(id));
         let own = self.own.range((from, Bound::Unbounded));
-        let own = own.filter(|(id, own)| is_wanted(id) && (of.is_some() || own.left.is_some()));
+        let own =
+            own.filter(|(id, own)| is_wanted(id) && (of.is_some() || own.orphaned_at.is_some()));
         let own = own.map(|(id, own)| own.entry(id));
         let mut all: Vec<Entry> = held.chain(own).chain(claimed).collect();
         all.sort_by(|one, other| one.id.cmp(&other.id));
         for entry in all {
-            let weight = entry.weight();
-            if weight > room {
+            let max_encoded_size = entry.max_encoded_size();
+            if max_encoded_size > room {
                 return (entries, true);
             }
-            room -= weight;
+            room -= max_encoded_size;
             entries.push(entry);
         }
         (entries, false)
     }
 
     /// Closes the ledgers of all instances of `name` up to `gone`, which have ended.
-    pub(super) fn close_life(&mut self, name: &Name, gone: Instance, now: Time) {
+    pub(super) fn close_instance(&mut self, name: &Name, gone: Instance, now: Time) {
         let held = self.held.iter_mut();
-        let of_life = held.filter(|(id, _)| id.member == *name && id.instance <= gone);
-        for (_, held) in of_life {
-            held.over.get_or_insert(now);
+        let of_instance = held.filter(|(id, _)| id.member == *name && id.instance <= gone);
+        for (_, held) in of_instance {
+            held.closed_at.get_or_insert(now);
         }
         self.lapse_reservations(name, gone, now);
     }
 
     /// Deletes a ledger, unless this member has a version newer than `version`.
-    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &Scene<'_>) {
+    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &LedgerContext<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
             && let Some(own) = self.own.remove(id)
         {
@@ -224,40 +232,41 @@ impl Ledgers {
             return;
         }
         let held = self.held.get(id);
-        if let Some(What::Copy(copy)) = held.map(|held| &held.what) {
+        if let Some(Content::Copy(copy)) = held.map(|held| &held.content) {
             if copy.version > version {
                 return;
             }
             self.held_bytes -= copy.body.len();
         }
-        let over = held.and_then(|held| held.over);
-        let over = over.or(cx.is_over(id).then_some(cx.now));
-        if over.is_some() {
+        let closed_at = held.and_then(|held| held.closed_at);
+        let closed_at = closed_at.or(cx.is_over(id).then_some(cx.now));
+        if closed_at.is_some() {
             self.note_deleted(id, cx.now);
         }
-        let what = What::Done(version);
-        self.held.insert(id.clone(), Held { what, over });
+        let content = Content::Done(version);
+        self.held.insert(id.clone(), Held { content, closed_at });
         self.sweep_later(cx.now);
     }
 
     /// Forwards the orphaned ledgers that have too few copies. The nearest remaining holder does
     /// this, and so does any holder that is leaving.
-    pub(super) fn refill(&mut self, cx: &Scene<'_>) {
+    pub(super) fn refill(&mut self, cx: &LedgerContext<'_>) {
         let me = cx.myself();
         let mut others: BTreeMap<Name, Vec<Holder>> = BTreeMap::new();
         let mut wanted = Vec::new();
         for (id, held) in &self.held {
-            let What::Copy(copy) = &held.what else {
+            let Content::Copy(copy) = &held.content else {
                 continue;
             };
-            if held.over.is_none() || self.refills.len() + wanted.len() >= REFILLS {
+            if held.closed_at.is_none() || self.refills.len() + wanted.len() >= MAX_REFILLS {
                 continue;
             }
-            let stay = |holder: &&Holder| cx.stands(holder) && !(self.leaves && **holder == me);
+            let stay =
+                |holder: &&Holder| cx.is_in_view(holder) && !(self.is_leaving && **holder == me);
             let stay: Vec<&Holder> = copy.holders.iter().filter(stay).collect();
             let mut ranked = stay.iter().map(|holder| distance(&id.member, &holder.name));
             let mine = distance(&id.member, &me.name);
-            let is_first = self.leaves || ranked.all(|rank| rank >= mine);
+            let is_first = self.is_leaving || ranked.all(|rank| rank >= mine);
             if stay.len() >= usize::from(copy.copies) || !is_first || self.refills.contains(id) {
                 continue;
             }
@@ -279,7 +288,7 @@ impl Ledgers {
         for (keep, next) in wanted {
             let id = keep.id.clone();
             self.refills.insert(id.clone());
-            self.call(Errand::Refill { id }, &next, &Request::Keep(keep));
+            self.call(CallPurpose::Refill { id }, &next, &Request::Keep(keep));
         }
     }
 
@@ -288,12 +297,14 @@ impl Ledgers {
         id: &LedgerId,
         to: Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &Scene<'_>,
+        cx: &LedgerContext<'_>,
     ) {
         self.refills.remove(id);
         let refused = match result {
             Ok(Response::Done) => {
-                if let Some(What::Copy(copy)) = self.held.get_mut(id).map(|held| &mut held.what) {
+                if let Some(Content::Copy(copy)) =
+                    self.held.get_mut(id).map(|held| &mut held.content)
+                {
                     copy.holders.insert(to);
                 }
                 return self.refill(cx);
@@ -304,7 +315,7 @@ impl Ledgers {
                 return self.refill(cx);
             }
             Ok(Response::Refused(Refusal::Leaving)) => "is leaving",
-            Ok(Response::Refused(Refusal::OtherLife)) => SILENT,
+            Ok(Response::Refused(Refusal::OtherInstance)) => NO_ANSWER,
             Ok(_) => NO_ROOM,
             Err(outcome) => why(outcome),
         };
@@ -313,41 +324,43 @@ impl Ledgers {
     }
 
     /// Starts handing this member's copies to others, before it leaves.
-    pub(crate) fn begin_leaving(&mut self, cx: &Scene<'_>) {
-        self.leaves = true;
+    pub(crate) fn begin_leaving(&mut self, cx: &LedgerContext<'_>) {
+        self.is_leaving = true;
         self.refill(cx);
     }
 
     /// Whether a leaving member should still wait for its handovers or reservations.
-    pub(crate) fn hands_on(&self, now: Time) -> bool {
-        (self.leaves && !self.refills.is_empty()) || self.is_reserving(now)
+    pub(crate) fn is_handing_over(&self, now: Time) -> bool {
+        (self.is_leaving && !self.refills.is_empty()) || self.is_reserving(now)
     }
 
     /// The number of copies that this member holds.
     #[cfg(feature = "sim")]
     pub(crate) fn held(&self) -> usize {
         let copies = self.held.values();
-        let copies = copies.filter(|held| matches!(held.what, What::Copy(_)));
+        let copies = copies.filter(|held| matches!(held.content, Content::Copy(_)));
         copies.count()
     }
 
     pub(super) fn sweep_later(&mut self, now: Time) {
         if !self.timers.is_set(&Timer::Sweep) {
-            self.timers.set(Timer::Sweep, now + SWEEP);
+            self.timers.set(Timer::Sweep, now + SWEEP_INTERVAL);
         }
     }
 
     /// Expires the ledgers that were orphaned long ago.
-    pub(super) fn sweep(&mut self, cx: &Scene<'_>) {
+    pub(super) fn sweep(&mut self, cx: &LedgerContext<'_>) {
         let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
             // A verdict may have been missed.
-            if !cx.stands(&id.writer()) {
-                held.over.get_or_insert(cx.now);
+            if !cx.is_in_view(&id.writer()) {
+                held.closed_at.get_or_insert(cx.now);
             }
         }
-        self.held.retain(|_, held| !held.over.is_some_and(is_old));
-        self.own.retain(|_, own| !own.left.is_some_and(is_old));
+        self.held
+            .retain(|_, held| !held.closed_at.is_some_and(is_old));
+        self.own
+            .retain(|_, own| !own.orphaned_at.is_some_and(is_old));
         let bytes = self.held.values().map(Held::bytes);
         self.held_bytes = bytes.sum();
         self.sweep_reservations(cx);
@@ -377,24 +390,24 @@ impl Copy {
 
 impl Held {
     pub(super) fn is_over(&self) -> bool {
-        self.over.is_some()
+        self.closed_at.is_some()
     }
 
     fn bytes(&self) -> usize {
-        match &self.what {
-            What::Copy(copy) => copy.body.len(),
-            What::Witness | What::Done(_) => 0,
+        match &self.content {
+            Content::Copy(copy) => copy.body.len(),
+            Content::Witness | Content::Done(_) => 0,
         }
     }
 
     fn entry(&self, id: &LedgerId) -> Entry {
-        let (part, version, copies, holders) = match &self.what {
-            What::Copy(copy) => {
+        let (part, version, copies, holders) = match &self.content {
+            Content::Copy(copy) => {
                 let holders = copy.holders.iter().cloned().collect();
                 (Part::Holder, copy.version, copy.copies, holders)
             }
-            What::Witness => (Part::Witness, 0, 0, Vec::new()),
-            What::Done(version) => (Part::Done, *version, 0, Vec::new()),
+            Content::Witness => (Part::Witness, 0, 0, Vec::new()),
+            Content::Done(version) => (Part::Done, *version, 0, Vec::new()),
         };
         Entry {
             id: id.clone(),
