@@ -1,4 +1,4 @@
-//! Questions to all sidecars at once about what is agreed.
+//! Checks that all agents agree on the view, the coordinator and the verdicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,7 +9,7 @@ use crate::log::Mark;
 use crate::view::{Agreed, CoordinatorView};
 
 impl Cluster {
-    /// Waits until all running sidecars agree that just these are the members.
+    /// Waits until [`Cluster::all_agree`] succeeds.
     pub fn wait_all_agree(&self) -> Agreed {
         let mut agreed = None;
         self.wait(Duration::from_secs(120), "all agree", |cluster| {
@@ -19,11 +19,11 @@ impl Cluster {
         agreed.expect("the wait ended with a view")
     }
 
-    /// What all running sidecars agree on: they are the members, in one view of one term, and one
-    /// of them decides.
+    /// Checks that the running agents are exactly the members, and have the same view, epoch and
+    /// coordinator.
     ///
     /// # Errors
-    /// Who sees it otherwise.
+    /// Describes the first disagreement.
     pub fn all_agree(&self) -> Result<Agreed, String> {
         let agreed = self.same_view()?;
         let mut names: Vec<&String> = agreed.up.keys().collect();
@@ -35,28 +35,31 @@ impl Cluster {
         names.sort();
         running.sort();
         if !names.iter().copied().eq(&running) {
-            return Err(format!("members are {names:?}, and {running:?} run"));
+            return Err(format!(
+                "members are {names:?}, but {running:?} are running"
+            ));
         }
         let coordinator = self.same_coordinator()?;
         if coordinator.epoch != agreed.epoch {
-            return Err(format!("{coordinator:?} of {agreed:?}"));
+            return Err(format!(
+                "the epochs of {coordinator:?} and {agreed:?} differ"
+            ));
         }
         Ok(agreed)
     }
 
-    /// The view that all running sidecars have: the same number, term and members with the same
-    /// lives.
+    /// Returns the view that all running agents share: the same number, epoch and member instances.
     ///
     /// # Errors
-    /// Two that differ.
+    /// Two agents have different views.
     pub fn same_view(&self) -> Result<Agreed, String> {
         self.same("view", |host| host.view().map(|view| view.agreed()))
     }
 
-    /// Whom all running sidecars name as the coordinator.
+    /// Returns the coordinator that all running agents report.
     ///
     /// # Errors
-    /// One knows none, or two differ.
+    /// An agent knows no coordinator, or two agents disagree.
     pub fn same_coordinator(&self) -> Result<CoordinatorView, String> {
         self.same("coordinator", |host| {
             let coordinator = host.coordinator()?;
@@ -89,13 +92,13 @@ impl Cluster {
         }
         first
             .map(|(_, answer)| answer)
-            .ok_or("nobody runs".to_owned())
+            .ok_or("no agent is running".to_owned())
     }
 
-    /// Whether each running sidecar, these excepted, has this verdict on these.
+    /// Checks that all other running agents have this verdict on the given hosts.
     ///
     /// # Errors
-    /// Who has another one.
+    /// Names an agent that has a different verdict.
     pub fn others_agree(&self, numbers: &[usize], verdict: &str) -> Result<(), String> {
         for host in self.others(numbers) {
             let view = host.view()?;
@@ -105,8 +108,8 @@ impl Cluster {
                 if found != verdict {
                     let state = view.state(name);
                     return Err(format!(
-                        "{} has the verdict {found} on {name} ({state}), expected is {verdict}; all \
-                         it sees: {view}",
+                        "{} has the verdict {found} on {name} ({state}), expected {verdict}; \
+                         its view: {view}",
                         host.name()
                     ));
                 }
@@ -115,7 +118,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// The running hosts without these.
+    /// The running hosts, except the given ones.
     pub fn others(&self, numbers: &[usize]) -> impl Iterator<Item = &Host> {
         let names: Vec<&str> = numbers
             .iter()
@@ -125,13 +128,13 @@ impl Cluster {
             .filter(move |host| !names.contains(&host.name()))
     }
 
-    /// The histories that the running sidecars are in: one, when all is well.
+    /// The lineages of the running agents. A healthy cluster has exactly one.
     pub fn lineages(&self) -> BTreeSet<String> {
         let lineage = |host: &Host| {
             let status = host.status().expect("a running sidecar answers");
             assert!(
                 status["conflict"].is_null(),
-                "{} met another history",
+                "{} reports a history conflict",
                 host.name()
             );
             status["lineage"].to_string()
@@ -139,8 +142,8 @@ impl Cluster {
         self.running().map(lineage).collect()
     }
 
-    /// Panics unless all logs, from the first line on, tell of one history: in one epoch one
-    /// coordinator, in one view one verdict on one life.
+    /// Panics unless all logs are consistent: one coordinator per epoch, and one verdict per
+    /// instance and view.
     pub fn one_history(&self) {
         let mut deciders: BTreeMap<u64, (String, u64)> = BTreeMap::new();
         let mut verdicts: BTreeMap<(u64, String, u64), String> = BTreeMap::new();
@@ -165,18 +168,18 @@ impl Cluster {
             };
             if !is_one {
                 self.fail(&format!(
-                    "another sidecar tells it otherwise: {}",
+                    "another agent's log contradicts this line: {}",
                     line.text
                 ));
             }
         }
         assert!(
             !deciders.is_empty() && !verdicts.is_empty(),
-            "the logs tell of decisions"
+            "the logs contain no decisions"
         );
     }
 
-    /// The number of the host whose sidecar decides, as all say.
+    /// Waits until all agents report the same coordinator, and returns its host number.
     pub fn coordinator(&self) -> usize {
         let mut found = None;
         self.wait(
@@ -190,10 +193,10 @@ impl Cluster {
         number_of(&found.expect("the wait ended with a name").name)
     }
 
-    /// The numbers of the hosts that vote, as one of them says.
+    /// The host numbers of the voters, according to host `asked`.
     ///
     /// # Errors
-    /// It does not answer.
+    /// The agent does not respond.
     pub fn voters(&self, asked: usize) -> Result<Vec<usize>, String> {
         let status = self.host(asked).status()?;
         let voters = status["voters"].as_array().ok_or("status has no voters")?;
@@ -204,18 +207,18 @@ impl Cluster {
             .collect())
     }
 
-    /// Waits until that many vote and all agree; gives their numbers.
+    /// Waits until all agents agree and report `count` voters. Returns their host numbers.
     pub fn wait_voters(&self, count: usize) -> Vec<usize> {
         let mut voters = Vec::new();
         self.wait(
             Duration::from_secs(60),
-            &format!("{count} vote"),
+            &format!("there are {count} voters"),
             |cluster| {
                 cluster.all_agree()?;
                 for &number in &cluster.running_numbers() {
                     voters = cluster.voters(number)?;
                     if voters.len() != count {
-                        return Err(format!("n{number} says that {voters:?} vote"));
+                        return Err(format!("n{number} reports the voters {voters:?}"));
                     }
                 }
                 Ok(())
@@ -230,5 +233,5 @@ fn number_of(name: &str) -> usize {
     let number = name
         .strip_prefix('n')
         .and_then(|digits| digits.parse().ok());
-    number.unwrap_or_else(|| panic!("{name:?} is no host of the harness"))
+    number.unwrap_or_else(|| panic!("{name:?} is not the name of a test host"))
 }

@@ -1,4 +1,4 @@
-//! A command that `muster attach` runs beside a host's sidecar.
+//! An app that runs under `muster attach`.
 
 use std::fs;
 use std::path::PathBuf;
@@ -9,19 +9,19 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{Host, binary, wait};
 
-/// The longest that starting a command may take.
+/// How long a command may take to start.
 const START: Duration = Duration::from_secs(60);
 
-/// `muster attach` and its command, which does nothing. Both end when this is dropped.
+/// `muster attach` with an idle command. Both are killed on drop.
 #[derive(Debug)]
 pub struct Attached {
     attach: Child,
-    /// Where the command says its number.
+    /// The file to which the command writes its process id.
     note: PathBuf,
 }
 
 impl Attached {
-    /// Attaches a command to the sidecar of a host, with these further arguments.
+    /// Attaches a command to a host's agent, with extra arguments for `muster attach`.
     pub fn start(host: &Host, app: &str, arguments: &[&str]) -> Attached {
         let note = host.socket().with_extension(format!("{app}.pid"));
         let _ = fs::remove_file(&note);
@@ -50,15 +50,17 @@ impl Attached {
         kill_process(command, signal).expect("it runs");
     }
 
-    /// The exit status of `muster attach`, once its command has ended.
+    /// Waits for `muster attach` to exit, and returns its exit status.
     ///
     /// # Errors
-    /// It runs still.
+    /// It is still running after the timeout.
     pub fn wait_exit(&mut self, patience: Duration) -> Result<Option<i32>, String> {
         let mut ended = None;
         wait::until(patience, || {
             ended = self.attach.try_wait().map_err(|error| error.to_string())?;
-            ended.map(drop).ok_or_else(|| "it runs still".to_owned())
+            ended
+                .map(drop)
+                .ok_or_else(|| "it is still running".to_owned())
         })?;
         Ok(ended.and_then(|status| status.code()))
     }
@@ -72,7 +74,7 @@ impl Attached {
 impl Drop for Attached {
     fn drop(&mut self) {
         if matches!(self.attach.try_wait(), Ok(None)) {
-            // Its number is its own as long as its parent has not waited for it.
+            // The process id cannot be reused until the parent has reaped the command.
             if let Some(command) = self.command() {
                 let _ = kill_process(command, Signal::KILL);
             }

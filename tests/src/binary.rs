@@ -1,17 +1,17 @@
-//! Where the sidecar under test is.
+//! Locates the binary under test.
 
 use std::env;
 use std::path::PathBuf;
 
-/// The binary `muster` under test: `MUSTER_BIN`, else the one that cargo put beside this test.
+/// The `muster` binary under test: `MUSTER_BIN`, or else the one in this test's target directory.
 ///
-/// Panics when there is none, saying how to build it.
+/// Panics if there is none.
 pub fn muster_binary() -> PathBuf {
     if let Some(path) = env::var_os("MUSTER_BIN") {
         let path = PathBuf::from(path);
         assert!(
             path.is_file(),
-            "MUSTER_BIN is {}, which is no file",
+            "MUSTER_BIN is {}, which is not a file",
             path.display()
         );
         return path;

@@ -1,4 +1,4 @@
-//! Many hosts, each with a sidecar of one cluster, and the questions that tests ask of all at once.
+//! A cluster with one agent per host, and assertions about all agents.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -13,14 +13,14 @@ use crate::log::Mark;
 use crate::network::Network;
 use crate::{keys, sweep, wait};
 
-/// Where every sidecar listens.
+/// The port on which every agent listens.
 pub const PORT: u16 = 7946;
 const LOG_LINES: usize = 12;
 
-/// Of one that has ended by itself: the message of a panic stands before its stack.
+/// Log lines to show for a crashed agent: enough for a panic message and its backtrace.
 const LAST_LINES: usize = 60;
 
-/// The addresses that a cluster uses.
+/// The address family of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Family {
     /// IPv4.
@@ -32,20 +32,20 @@ pub enum Family {
 /// How a cluster is set up.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Hosts, from 1.
+    /// The number of hosts.
     pub hosts: usize,
-    /// The addresses used.
+    /// The address family.
     pub family: Family,
-    /// How many must find each other to begin; more than half, so that only one history can begin,
-    /// when nothing is said.
+    /// The value of `--expect`. Defaults to a majority of the hosts, so that only one cluster can
+    /// form.
     pub expect: Option<usize>,
-    /// Hosts whose sidecars never vote.
+    /// Hosts whose agents run with `--non-voting`.
     pub non_voting: Vec<usize>,
-    /// Whether those that may vote have a data directory.
+    /// Whether the agents that may vote have a data directory.
     pub memory: bool,
-    /// Whether every sidecar has a file of settings, in which its key file stands if it has one.
+    /// Whether each agent reads a settings file. If so, `--key-file` is not passed.
     pub settings: bool,
-    /// Arguments of every `muster agent`, beside name, addresses, seeds, socket and data directory.
+    /// Extra arguments for every `muster agent`.
     pub arguments: Vec<String>,
 }
 
@@ -64,7 +64,7 @@ impl Default for Options {
 }
 
 impl Options {
-    /// A small cluster.
+    /// The default options, with this many hosts.
     pub fn of(hosts: usize) -> Options {
         Options {
             hosts,
@@ -72,7 +72,7 @@ impl Options {
         }
     }
 
-    /// The same with these further arguments of every `muster agent`.
+    /// Adds arguments for every `muster agent`.
     #[must_use]
     pub fn with(mut self, arguments: &[&str]) -> Options {
         self.arguments
@@ -85,25 +85,25 @@ fn key_file(folder: &Path, number: usize) -> PathBuf {
     folder.join(format!("n{number}.etc")).join("keys")
 }
 
-/// A network of hosts with sidecars. Hosts are numbered from 1 and called `n1`, `n2`…
+/// A network of hosts with agents. Hosts are numbered from 1 and named `n1`, `n2`…
 #[derive(Debug)]
 pub struct Cluster {
     options: Options,
-    // Dropped in this order: processes first, then what they stand on.
+    // Fields are dropped in order: the processes must go before their network and files.
     hosts: Vec<Host>,
     network: Network,
     folder: TempDir,
 }
 
 impl Cluster {
-    /// The hosts without any sidecar.
+    /// Creates the hosts without starting any agent.
     pub fn new(options: Options) -> Cluster {
         let prefix = sweep::owned("run-");
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir();
         let folder = folder.expect("the temporary folder can be written");
         for number in 1..=options.hosts {
             let file = key_file(folder.path(), number);
-            let etc = file.parent().expect("it stands in a folder");
+            let etc = file.parent().expect("it has a parent");
             fs::create_dir(etc).expect("the temporary folder can be written");
             keys::write(&file);
         }
@@ -124,7 +124,7 @@ impl Cluster {
         }
     }
 
-    /// A cluster in which every sidecar runs and sees every other, and all agree on that.
+    /// Starts all agents, and waits until they see each other and agree on the view.
     pub fn formed(options: Options) -> Cluster {
         let mut cluster = Cluster::new(options);
         for number in 1..=cluster.options.hosts {
@@ -135,12 +135,12 @@ impl Cluster {
         cluster
     }
 
-    /// The network, to hurt it.
+    /// The network, for injecting faults.
     pub fn network(&self) -> &Network {
         &self.network
     }
 
-    /// The numbers of the hosts whose sidecars run.
+    /// The numbers of the hosts whose agents are running.
     pub fn running_numbers(&self) -> Vec<usize> {
         let numbers = 1..=self.options.hosts;
         numbers
@@ -166,17 +166,17 @@ impl Cluster {
         &self.hosts[number - 1]
     }
 
-    /// One host, to hurt it.
+    /// One host, for starting or killing its agent.
     pub fn host_mut(&mut self, number: usize) -> &mut Host {
         &mut self.hosts[number - 1]
     }
 
-    /// The hosts whose sidecars run.
+    /// The hosts whose agents are running.
     pub fn running(&self) -> impl Iterator<Item = &Host> {
         self.hosts.iter().filter(|host| host.is_running())
     }
 
-    /// The address of a host's sidecar; `second` is the other one that the host has.
+    /// The address of a host's agent. `second` selects the host's alternate IP address.
     pub fn address(&self, number: usize, second: bool) -> SocketAddr {
         let ip: IpAddr = match self.options.family {
             Family::V4 => Network::ipv4(number, second),
@@ -185,14 +185,13 @@ impl Cluster {
         SocketAddr::new(ip, PORT)
     }
 
-    /// Starts the sidecar of a host under its usual name and address, with the first three hosts as
-    /// seeds.
+    /// Starts a host's agent with its default name and address, and the first three hosts as seeds.
     pub fn start(&mut self, number: usize) {
         let name = format!("n{number}");
         self.start_as(number, &name, false);
     }
 
-    /// Starts the sidecar of a host under any name, on one of its two addresses.
+    /// Starts a host's agent with the given name, on one of its two addresses.
     pub fn start_as(&mut self, number: usize, name: &str, second: bool) {
         let seeds = self.seeds(false);
         self.start_with(number, name, second, &seeds);
@@ -206,13 +205,13 @@ impl Cluster {
             .collect()
     }
 
-    /// The key file of a host; all begin with the same key.
+    /// The key file of a host. All hosts start with the same key.
     pub fn key_file(&self, number: usize) -> String {
         let path = key_file(self.folder.path(), number);
         path.display().to_string()
     }
 
-    /// Writes the file of settings of a host.
+    /// Writes a host's settings file.
     pub fn write_settings(&self, number: usize, text: &str) {
         fs::write(self.settings_file(number), text).expect("the test's folder can be written");
     }
@@ -221,7 +220,7 @@ impl Cluster {
         self.folder.path().join(format!("n{number}.toml"))
     }
 
-    /// Starts the sidecar of a host with these seeds.
+    /// Starts a host's agent with the given seeds.
     pub fn start_with(&mut self, number: usize, name: &str, second: bool, seeds: &[String]) {
         let mut arguments = vec!["--name".to_owned(), name.to_owned(), "--bind".to_owned()];
         arguments.push(self.address(number, second).to_string());
@@ -251,7 +250,7 @@ impl Cluster {
         self.host_mut(number).start(&arguments);
     }
 
-    /// Waits until `check` is fine; panics with what everyone sees when it is not in time.
+    /// Waits until `check` succeeds. On timeout, panics with every agent's view and log.
     pub fn wait(
         &self,
         patience: Duration,
@@ -260,12 +259,11 @@ impl Cluster {
     ) {
         match wait::until(patience, || self.alive().and_then(|()| check(self))) {
             Ok(took) => println!("{what}: after {took:.1?}"),
-            Err(why) => self.fail(&format!("not within {patience:?}: {what}: {why}")),
+            Err(why) => self.fail(&format!("timed out after {patience:?}: {what}: {why}")),
         }
     }
 
-    /// Checks again and again during all of `span`; panics with what everyone sees at the first
-    /// complaint.
+    /// Runs `check` repeatedly for `span`. On failure, panics with every agent's view and log.
     pub fn hold(
         &self,
         span: Duration,
@@ -277,8 +275,7 @@ impl Cluster {
         }
     }
 
-    /// Waits until each running sidecar sees all running ones alive, and no host's sidecar that it
-    /// does not.
+    /// Waits until [`Cluster::all_see_all`] succeeds.
     pub fn wait_all_see_all(&self) {
         self.wait(
             Duration::from_secs(120),
@@ -287,20 +284,20 @@ impl Cluster {
         );
     }
 
-    /// Whether each running sidecar sees all running ones alive.
+    /// Checks that every running agent sees all running agents as alive.
     ///
     /// # Errors
-    /// Who does not see whom.
+    /// Describes the first member that is not seen as alive.
     pub fn all_see_all(&self) -> Result<(), String> {
         let names: Vec<&str> = self.running().map(Host::name).collect();
         self.running()
             .try_for_each(|host| sees(host, &names, "alive"))
     }
 
-    /// Whether each running sidecar, these excepted, sees these in that state.
+    /// Checks that all other running agents see the given hosts in this state.
     ///
     /// # Errors
-    /// Who sees whom otherwise.
+    /// Describes the first member that is seen in another state.
     pub fn others_see(&self, numbers: &[usize], state: &str) -> Result<(), String> {
         let names: Vec<&str> = numbers
             .iter()
@@ -310,15 +307,15 @@ impl Cluster {
         others.try_for_each(|host| sees(host, &names, state))
     }
 
-    /// The present ends of all logs.
+    /// The current end of each host's log.
     pub fn marks(&self) -> Vec<Mark> {
         self.hosts.iter().map(Host::mark).collect()
     }
 
-    /// Whether each running sidecar, these excepted, has logged events of this kind about these.
+    /// Checks that all other running agents have logged a `kind` event for each given host.
     ///
     /// # Errors
-    /// Who has not.
+    /// Describes the first missing event.
     pub fn others_logged(
         &self,
         marks: &[Mark],
@@ -331,8 +328,7 @@ impl Cluster {
         }
     }
 
-    /// Who of the running sidecars, these excepted, has not logged an event of this kind about
-    /// which of these.
+    /// Describes each `kind` event for the given hosts that another running agent has not logged.
     pub fn not_logged(&self, marks: &[Mark], kind: &str, numbers: &[usize]) -> Vec<String> {
         let mut lacks = Vec::new();
         for host in self.others(numbers) {
@@ -348,11 +344,11 @@ impl Cluster {
         lacks
     }
 
-    /// Whether each running sidecar, these excepted, has logged since `marks` first a hint against
-    /// each of these and then the verdict `dead`.
+    /// Checks that all other running agents have logged a hint and then the verdict `dead` for each
+    /// given host, since `marks`.
     ///
     /// # Errors
-    /// Who has not.
+    /// Names an agent that has not.
     pub fn others_were_warned(&self, marks: &[Mark], numbers: &[usize]) -> Result<(), String> {
         let hints = ["member-suspect", "member-unreachable"];
         for host in self.others(numbers) {
@@ -373,10 +369,10 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether all links that running sidecars open stand.
+    /// Checks that every running agent has outgoing links, and that all of them are up.
     ///
     /// # Errors
-    /// Whose does not.
+    /// Describes the first link that is missing or down.
     pub fn all_linked(&self) -> Result<(), String> {
         for host in self.running() {
             let ring = host.get::<serde_json::Value>("/v1/ring")?;
@@ -392,9 +388,9 @@ impl Cluster {
         Ok(())
     }
 
-    /// How many ends of links stand, at all running sidecars together.
+    /// Counts the links that are up, once at each end.
     ///
-    /// Panics when one does not answer.
+    /// Panics if an agent does not respond.
     pub fn link_ends(&self) -> u64 {
         let of = |host: &Host| {
             let ring: serde_json::Value = host.get("/v1/ring").expect("it answers");
@@ -404,11 +400,11 @@ impl Cluster {
         self.running().map(of).sum()
     }
 
-    /// Complains about each event of this kind since `marks`, in any log of a running sidecar, that
-    /// is about someone else than `expected`.
+    /// Checks that since `marks`, `kind` events were logged only about the `expected` hosts. The
+    /// logs of those hosts, and of stopped ones, are ignored.
     ///
     /// # Errors
-    /// The first such line.
+    /// Returns the first unexpected line.
     pub fn none_but(&self, marks: &[Mark], kind: &str, expected: &[usize]) -> Result<(), String> {
         let expected: Vec<&str> = expected
             .iter()
@@ -428,25 +424,22 @@ impl Cluster {
         Ok(())
     }
 
-    /// Panics when a sidecar has ended by itself: no wait would help.
+    /// Panics if an agent has exited unexpectedly, because further waiting is pointless.
     fn alive(&self) -> Result<(), String> {
         match self.running().find(|host| host.has_ended()) {
             None => Ok(()),
-            Some(host) => self.fail(&format!(
-                "the sidecar of {} has ended by itself",
-                host.name()
-            )),
+            Some(host) => self.fail(&format!("the agent on {} exited unexpectedly", host.name())),
         }
     }
 
-    /// Panics with what everyone sees and has logged.
+    /// Panics with every agent's view and the end of its log.
     pub fn fail(&self, why: &str) -> ! {
         let mut report = String::new();
         for host in &self.hosts {
             let (seen, lines) = if !host.is_running() {
                 ("not running".to_owned(), LOG_LINES)
             } else if host.has_ended() {
-                ("ended".to_owned(), LAST_LINES)
+                ("exited".to_owned(), LAST_LINES)
             } else {
                 let view = host.view();
                 (
@@ -470,7 +463,7 @@ fn sees(host: &Host, names: &[&str], state: &str) -> Result<(), String> {
     match names.iter().find(|name| view.state(name) != state) {
         None => Ok(()),
         Some(name) => Err(format!(
-            "{} sees {name} {} where {state} was expected; all it sees: {view}",
+            "{} sees {name} {} where {state} was expected; its view: {view}",
             host.name(),
             view.state(name)
         )),

@@ -1,10 +1,10 @@
-//! Disks of sidecars that can be full.
+//! Simulates a full disk.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// A disk that is full at will (`full_disk.c`).
+/// A disk that a test can fill and free. See `full_disk.c`.
 #[derive(Debug)]
 pub(crate) struct Disk {
     library: PathBuf,
@@ -29,13 +29,13 @@ impl Disk {
         }
     }
 
-    /// Gives this disk to a process that is about to start.
+    /// Makes a command use this disk.
     pub(crate) fn give(&self, command: &mut Command) {
         command.env("LD_PRELOAD", &self.library);
         command.env("FULL_DISK", &self.mark);
     }
 
-    /// From now on nothing can be written, until there is room again.
+    /// Makes all writes fail, or succeed again.
     pub(crate) fn fill(&self, full: bool) {
         if full {
             File::create(&self.mark).expect("the test's folder can be written");

@@ -1,7 +1,7 @@
-// Preloaded into a sidecar: its disk is full while the file that FULL_DISK names exists.
+// Preloaded into an agent: writes fail with ENOSPC while the file named by FULL_DISK exists.
 //
-// A small file system that is really full does not do: the store goes on in the pages that it
-// has freed, for as long as they last. That case is tested where the store is alone.
+// A file system that is really full would not fail reliably, because the store reuses its free pages. The store's own
+// tests cover that case.
 #define _GNU_SOURCE
 #include <dlfcn.h>
 #include <errno.h>

@@ -1,4 +1,4 @@
-//! What clients hear while the coordinator stops in order.
+//! Observes a coordinator handover from the clients' side.
 
 use std::path::Path;
 use std::thread;
@@ -9,17 +9,17 @@ use crate::{Cluster, CoordinatorView};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// What came of asking every member who decides, again and again without a pause.
+/// The result of continuously polling every member for the coordinator.
 #[derive(Debug)]
 pub struct Handover {
-    /// All answers that named no coordinator.
+    /// All responses that named no coordinator.
     pub refusals: Vec<String>,
-    /// From the last question that the old one answered with itself to the first such answer of the
-    /// next one. `None`: they came in the other order, so two decided.
+    /// The time from the last request that the old coordinator answered with itself, to the first
+    /// such response from its successor. `None` if their terms overlapped.
     pub gap: Option<Duration>,
 }
 
-/// What one member answered.
+/// The responses of one member.
 #[derive(Default)]
 struct Heard {
     refusals: Vec<String>,
@@ -28,10 +28,10 @@ struct Heard {
 }
 
 impl Cluster {
-    /// Stops the coordinator in order, and waits until it has ended.
+    /// Stops the coordinator gracefully, and waits until it has exited.
     ///
     /// # Panics
-    /// When no other member takes over.
+    /// If no other member takes over.
     pub fn stop_coordinator(&mut self) -> Handover {
         let (old, epoch) = (self.coordinator(), self.wait_all_agree().epoch);
         let start = Instant::now();
@@ -50,7 +50,7 @@ impl Cluster {
         ended.expect("it leaves when it is asked to");
         let last = heard.iter().filter_map(|heard| heard.decided).max();
         let next = heard.iter().filter_map(|heard| heard.decides).min();
-        let next = next.expect("another member decides");
+        let next = next.expect("another member takes over");
         Handover {
             gap: next.checked_duration_since(last.unwrap_or(start)),
             refusals: heard.into_iter().flat_map(|heard| heard.refusals).collect(),
@@ -58,7 +58,7 @@ impl Cluster {
     }
 }
 
-/// Asks until a later epoch is named, or the agent has ended.
+/// Polls until the agent reports a later epoch or exits.
 fn ask(socket: &Path, epoch: u64) -> Heard {
     let (mut heard, start) = (Heard::default(), Instant::now());
     while start.elapsed() < PATIENCE {

@@ -1,4 +1,4 @@
-//! One host of the network and the sidecar on it.
+//! One host in the network, and its agent.
 
 use std::fs::{self, OpenOptions};
 use std::os::unix::process::ExitStatusExt;
@@ -17,16 +17,16 @@ use crate::log::{Line, Log, Mark};
 use crate::view::{CoordinatorView, View};
 use crate::{binary, http, wait};
 
-/// How a process ended.
+/// How a process terminated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Exit {
-    /// By itself, with this code.
+    /// It exited with this status.
     Code(i32),
-    /// By this signal.
+    /// It was killed by this signal.
     Signal(i32),
 }
 
-/// What a process takes.
+/// The resource usage of a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Footprint {
     /// Open file descriptors.
@@ -35,22 +35,22 @@ pub struct Footprint {
     pub resident_kib: u64,
 }
 
-/// What a sidecar is of.
+/// The binary and protocol version that an agent runs.
 #[derive(Clone, Debug)]
 pub struct Release {
-    /// `muster`.
+    /// The path of `muster`.
     pub program: PathBuf,
-    /// Which protocol it is told to speak, if it is.
+    /// Restricts the agent to an earlier protocol version.
     protocol: Option<u8>,
 }
 
 impl Release {
-    /// The program under test.
+    /// The binary under test.
     pub fn today() -> Release {
         Release::built(binary::muster_binary())
     }
 
-    /// The program under test, which speaks as an earlier release did.
+    /// The binary under test, restricted to an earlier protocol version.
     pub fn speaking(protocol: u8) -> Release {
         Release {
             protocol: Some(protocol),
@@ -58,7 +58,7 @@ impl Release {
         }
     }
 
-    /// Another program.
+    /// Another binary.
     pub fn built(program: PathBuf) -> Release {
         Release {
             program,
@@ -67,7 +67,7 @@ impl Release {
     }
 }
 
-/// A host; its sidecar may run, be paused, or be gone.
+/// A host, whose agent may be running, paused or absent.
 #[derive(Debug)]
 pub struct Host {
     name: String,
@@ -94,58 +94,58 @@ impl Host {
         }
     }
 
-    /// The name of the host; its sidecar bears the same unless started otherwise.
+    /// The host's name, which is also its agent's default name.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Where its sidecar listens for local clients.
+    /// The agent's local socket.
     pub fn socket(&self) -> &Path {
         &self.socket
     }
 
-    /// The data directory of its sidecars, one life after the other, if they vote.
+    /// The agent's data directory, which survives restarts.
     pub fn data(&self) -> &Path {
         &self.data
     }
 
-    /// The sidecars of this host, from the next one on, are of this release.
+    /// Selects the release for the next start of the agent.
     pub fn run_release(&mut self, release: &Release) {
         self.release = release.clone();
     }
 
-    /// Gives the sidecars of this host, from the next one on, a disk that can be full.
+    /// Gives the agent a disk that can be filled, from its next start on.
     pub fn give_disk(&mut self) {
         self.disk = Some(Disk::new(&self.data.with_extension("disk")));
     }
 
-    /// Fills the disk of this host, or makes room on it.
+    /// Fills the host's disk, or frees it.
     pub fn fill_disk(&self, full: bool) {
         let disk = self.disk.as_ref().expect("it was given one");
         disk.fill(full);
     }
 
-    /// Whether a sidecar was started and not yet ended by [`Host::kill`] or [`Host::wait_exit`].
+    /// Whether an agent was started, and not yet reaped by [`Host::kill`] or [`Host::wait_exit`].
     pub fn is_running(&self) -> bool {
         self.process.is_some()
     }
 
-    /// Starts a sidecar: `muster agent` with these arguments, in this host's namespace.
+    /// Starts `muster agent` with these arguments, in this host's namespace.
     pub fn start(&mut self, arguments: &[String]) {
-        assert!(self.process.is_none(), "{} runs already", self.name);
+        assert!(self.process.is_none(), "{} is already running", self.name);
         let mut file = OpenOptions::new();
         let file = file.create(true).append(true).open(self.log.path());
         let file = file.expect("the test's folder can be written");
-        let copy = file.try_clone().expect("a file descriptor is to be had");
+        let copy = file.try_clone().expect("a file descriptor is available");
         let mut command = self.inside();
         command
             .arg("agent")
-            // `ip netns exec` becomes the sidecar, so this process is its parent.
+            // `ip netns exec` execs the agent, so this process is its parent.
             .arg(format!("--exit-with-parent={}", std::process::id()))
             .arg("--socket")
             .arg(&self.socket)
             .args(arguments)
-            // It remembers only where the test gives it a disk.
+            // Disable the default data directory, so that only `--data-dir` persists state.
             .env("STATE_DIRECTORY", "/dev/null")
             .stdin(Stdio::null())
             .stdout(file)
@@ -159,36 +159,36 @@ impl Host {
         self.process = Some(command.spawn().expect("`ip` of iproute2 is installed"));
     }
 
-    /// Ends the sidecar as a crash does (signal 9).
+    /// Kills the agent with SIGKILL.
     pub fn kill(&mut self) {
         self.signal(Signal::KILL);
         self.reap();
     }
 
-    /// Asks the sidecar to leave (signal 15).
+    /// Asks the agent to leave, with SIGTERM.
     pub fn terminate(&self) {
         self.signal(Signal::TERM);
     }
 
-    /// Has the sidecar read its settings and keys again (signal 1).
+    /// Makes the agent reload its settings and keys, with SIGHUP.
     pub fn reload(&self) {
         self.signal(Signal::HUP);
     }
 
-    /// Stops the sidecar without ending it.
+    /// Pauses the agent with SIGSTOP.
     pub fn pause(&self) {
         self.signal(Signal::STOP);
     }
 
-    /// Lets a paused sidecar go on.
+    /// Resumes a paused agent.
     pub fn resume(&self) {
         self.signal(Signal::CONT);
     }
 
-    /// Waits for the sidecar to end by itself.
+    /// Waits for the agent to exit.
     ///
     /// # Errors
-    /// It runs still.
+    /// It is still running after the timeout.
     pub fn wait_exit(&mut self, patience: Duration) -> Result<Exit, String> {
         let name = self.name.clone();
         let process = self.process.as_mut().expect("a sidecar was started");
@@ -197,7 +197,7 @@ impl Host {
             status = process.try_wait().map_err(|error| error.to_string())?;
             status
                 .map(|_| ())
-                .ok_or_else(|| format!("{name} runs still"))
+                .ok_or_else(|| format!("{name} is still running"))
         })?;
         self.process = None;
         let status = status.expect("the wait ended with a status");
@@ -207,7 +207,7 @@ impl Host {
         })
     }
 
-    /// Whether the sidecar has ended though nobody has asked for it or waited for it.
+    /// Whether the agent has exited but was not yet reaped.
     pub(crate) fn has_ended(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let status = |process: &Child| waitid(WaitId::Pid(pid(process)), options);
@@ -216,34 +216,34 @@ impl Host {
             .is_some_and(|process| !matches!(status(process), Ok(None)))
     }
 
-    /// What the sidecar sees.
+    /// The agent's member list.
     ///
     /// # Errors
-    /// Nobody answers on its socket, or not as agreed.
+    /// The request fails, or the response is malformed.
     pub fn view(&self) -> Result<View, String> {
         self.get("/v1/members")
     }
 
-    /// What the sidecar says of itself.
+    /// The agent's status.
     ///
     /// # Errors
-    /// Nobody answers on its socket, or not as agreed.
+    /// The request fails, or the response is malformed.
     pub fn status(&self) -> Result<Value, String> {
         self.get("/v1/status")
     }
 
-    /// Who decides, as the sidecar says.
+    /// The coordinator, according to this agent.
     ///
     /// # Errors
-    /// Nobody answers on its socket, or it knows of none.
+    /// The request fails, or the agent knows no coordinator.
     pub fn coordinator(&self) -> Result<CoordinatorView, String> {
         self.get("/v1/coordinator")
     }
 
-    /// Runs a command of `muster` that asks this host's sidecar; gives what it prints.
+    /// Runs a `muster` command against this host's agent, and returns its standard output.
     ///
     /// # Errors
-    /// What it says when it fails.
+    /// The command's standard error, if it fails.
     pub fn muster(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = Command::new(binary::muster_binary());
         let command = command.args(arguments).arg("--socket").arg(&self.socket);
@@ -257,7 +257,7 @@ impl Host {
         }
     }
 
-    /// Runs a command of `muster` on this host itself; gives its exit status and what it prints.
+    /// Runs a `muster` command in this host's namespace. Returns its exit status and output.
     pub fn muster_inside(&self, arguments: &[&str]) -> (Option<i32>, String) {
         let mut command = self.inside();
         command.args(arguments).arg("--socket").arg(&self.socket);
@@ -267,7 +267,7 @@ impl Host {
         (output.status.code(), text)
     }
 
-    /// `muster`, to be started in this host's namespace without settings of the surroundings.
+    /// A `muster` command in this host's namespace, without inherited settings.
     fn inside(&self) -> Command {
         let mut command = Command::new("ip");
         command
@@ -282,30 +282,30 @@ impl Host {
         command
     }
 
-    /// Sets how many files the sidecar may have open, until that is set again.
+    /// Sets the running agent's limit on open files.
     pub fn limit_files(&self, limit: u64) {
         let process = self.process.as_ref().expect("a sidecar was started");
         let limit = Rlimit {
             current: Some(limit),
-            // It has inherited ours.
+            // Keep the hard limit, which the agent inherited from this process.
             ..getrlimit(Resource::Nofile)
         };
         let set = prlimit(Some(pid(process)), Resource::Nofile, limit);
         set.expect("the limits of a child can be lowered");
     }
 
-    /// Sends a request whose answer is read later.
+    /// Sends a GET request without waiting for the response.
     ///
     /// # Errors
-    /// Nobody listens on its socket.
+    /// The agent is not listening.
     pub fn ask(&self, path: &str) -> Result<Asked, String> {
         http::send(&self.socket, "GET", path)
     }
 
-    /// Sends a request without a body; gives back the body of the answer.
+    /// Sends a request without a body, and returns the response body.
     ///
     /// # Errors
-    /// Nobody answers on its socket, or it refuses.
+    /// The request fails, or the status is not 2xx.
     pub fn request(&self, method: &str, path: &str) -> Result<String, String> {
         let (status, body) = http::request(&self.socket, method, path)?;
         if (200..300).contains(&status) {
@@ -315,16 +315,16 @@ impl Host {
         }
     }
 
-    /// What the sidecar answers to such a request, as JSON.
+    /// Sends a GET request, and parses the response as JSON.
     ///
     /// # Errors
-    /// Nobody answers on its socket, or it refuses, or not as agreed.
+    /// The request fails, or the response is malformed.
     pub fn get<T: serde::de::DeserializeOwned>(&self, path: &str) -> Result<T, String> {
         let body = self.request("GET", path)?;
         serde_json::from_str(&body).map_err(|error| format!("{path}: {error}: {body}"))
     }
 
-    /// The present end of the log.
+    /// The current end of the log.
     pub fn mark(&self) -> Mark {
         self.log.mark()
     }
@@ -334,14 +334,14 @@ impl Host {
         self.log.events(mark)
     }
 
-    /// The kinds of the events about the sidecar itself that it logged since `mark`, in order.
+    /// The kinds of the `self-*` events logged since `mark`, in order.
     pub fn kinds_about_itself(&self, mark: Mark) -> Vec<String> {
         let events = self.events(mark).into_iter();
         let own = events.filter(|line| line.kind.starts_with("self-"));
         own.map(|line| line.kind).collect()
     }
 
-    /// All that this host's sidecars wrote.
+    /// The agent's output, across all restarts.
     pub fn log_text(&self) -> String {
         self.log.text()
     }
@@ -351,7 +351,7 @@ impl Host {
         self.log.tail(lines)
     }
 
-    /// What the sidecar takes now.
+    /// The agent's current resource usage.
     pub fn footprint(&self) -> Footprint {
         let process = self.process.as_ref().expect("a sidecar was started");
         let folder = PathBuf::from(format!("/proc/{}", process.id()));
@@ -369,7 +369,7 @@ impl Host {
         }
     }
 
-    /// The processor time that the sidecar has had (proc(5): fields 14 and 15 of `stat`).
+    /// The agent's CPU time (proc(5): fields 14 and 15 of `stat`).
     pub fn processor_time(&self) -> Duration {
         let process = self.process.as_ref().expect("a sidecar was started");
         let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()));
@@ -377,7 +377,7 @@ impl Host {
         let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields = after_name.split_whitespace().skip(11).take(2);
         let ticks: u64 = fields.filter_map(|field| field.parse::<u64>().ok()).sum();
-        // Hundredths of a second, whatever the kernel counts in (proc(5), USER_HZ).
+        // The unit is 10 ms, regardless of the kernel's tick rate (proc(5), USER_HZ).
         Duration::from_millis(10 * ticks)
     }
 
@@ -397,7 +397,7 @@ impl Host {
 impl Drop for Host {
     fn drop(&mut self) {
         if let Some(process) = self.process.as_mut() {
-            // It may have ended by itself.
+            // It may have exited already.
             let _ = process.kill();
             self.reap();
         }

@@ -1,4 +1,4 @@
-//! As much of HTTP/1.1 over a UNIX socket as the tests need.
+//! A minimal HTTP/1.1 client for UNIX sockets.
 
 use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
@@ -7,21 +7,21 @@ use std::time::Duration;
 
 use crate::view::{CoordinatorView, View};
 
-/// A sidecar that is alive answers far sooner; a stopped one must not hang the test.
+/// Far longer than a live agent needs. It keeps a paused agent from hanging the test.
 const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Sends one request without a body; gives back the status and the body.
+/// Sends a request without a body, and returns the status and the response body.
 ///
 /// # Errors
-/// What went wrong, in words: nobody listens, no answer in time, or no HTTP.
+/// The connection fails or times out, or the response is not HTTP.
 pub(crate) fn request(socket: &Path, method: &str, path: &str) -> Result<(u16, String), String> {
     send(socket, method, path)?.answer()
 }
 
-/// What the sidecar at this socket answers to a `GET` of members, for a thread of its own.
+/// Fetches a member list from a socket, for threads that cannot borrow the host.
 ///
 /// # Errors
-/// What went wrong, in words.
+/// The request fails, or the response is malformed.
 pub fn members_at(socket: &Path, path: &str) -> Result<View, String> {
     let (status, body) = request(socket, "GET", path)?;
     if status != 200 {
@@ -30,10 +30,10 @@ pub fn members_at(socket: &Path, path: &str) -> Result<View, String> {
     serde_json::from_str(&body).map_err(|error| format!("{path}: {error}: {body}"))
 }
 
-/// The epoch of the coordinator, as the sidecar at this socket says, for a thread of its own.
+/// Fetches the coordinator's epoch from a socket, for threads that cannot borrow the host.
 ///
 /// # Errors
-/// What went wrong, in words, or that nobody decides.
+/// The request fails, or there is no coordinator.
 pub fn epoch_at(socket: &Path) -> Result<u64, String> {
     let (status, body) = request(socket, "GET", "/v1/coordinator")?;
     let answer: CoordinatorView = serde_json::from_str(&body).map_err(|_| body)?;
@@ -44,11 +44,10 @@ pub fn epoch_at(socket: &Path) -> Result<u64, String> {
     }
 }
 
-/// Sends one request without a body and does not wait for the answer: a process that stands still
-/// finds it when it goes on.
+/// Sends a request without waiting for the response. A paused agent reads it when it resumes.
 ///
 /// # Errors
-/// Nobody listens.
+/// The agent is not listening.
 pub(crate) fn send(socket: &Path, method: &str, path: &str) -> Result<Asked, String> {
     let what = format!("{method} {path} at {}", socket.display());
     match write(socket, method, path) {
@@ -57,7 +56,7 @@ pub(crate) fn send(socket: &Path, method: &str, path: &str) -> Result<Asked, Str
     }
 }
 
-/// A request that was sent.
+/// A request whose response has not been read yet.
 #[derive(Debug)]
 pub struct Asked {
     what: String,
@@ -65,15 +64,15 @@ pub struct Asked {
 }
 
 impl Asked {
-    /// The status and the body of the answer.
+    /// Reads the status and the body of the response.
     ///
     /// # Errors
-    /// What went wrong, in words: no answer in time, or no HTTP.
+    /// The read times out, or the response is not HTTP.
     pub fn answer(mut self) -> Result<(u16, String), String> {
         let mut answer = String::new();
         let read = self.stream.read_to_string(&mut answer);
         read.map_err(|error| format!("{}: {error}", self.what))?;
-        parse(&answer).ok_or_else(|| format!("{}: this is no HTTP: {answer:.200}", self.what))
+        parse(&answer).ok_or_else(|| format!("{}: not an HTTP response: {answer:.200}", self.what))
     }
 }
 

@@ -1,4 +1,4 @@
-//! A command that `muster lock` runs on each host, on one at a time.
+//! Leader election with `muster lock`: each host runs a command while it holds the lock.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,21 +9,21 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::{Host, binary};
 
-/// What all of them write down, in a folder that they share. The kernel judges whether two run at a
-/// time: each locks a file there as long as it runs.
+/// The record of all leaders, in a shared directory. Each leader holds a `flock` there while it
+/// runs, so the kernel detects any overlap.
 #[derive(Debug)]
 pub struct Leaders {
     folder: PathBuf,
 }
 
-/// One that led, or leads.
+/// One leader's term.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Led {
-    /// On which host.
+    /// The leader's host.
     pub host: String,
-    /// With which token.
+    /// Its fencing token.
     pub token: u64,
-    /// Since 1970, when it began.
+    /// When the term began, as Unix time.
     pub since: Duration,
 }
 
@@ -35,19 +35,19 @@ impl Led {
     }
 }
 
-/// `muster lock` on one host. It ends when this is dropped, and its command with it.
+/// `muster lock` on one host. It is killed on drop, which also terminates its command.
 #[derive(Debug)]
 pub struct Candidate(Child);
 
 impl Leaders {
-    /// None so far.
+    /// Creates an empty record.
     pub fn new(folder: &Path) -> Leaders {
         let folder = folder.join("leaders");
         fs::create_dir_all(&folder).expect("the temporary folder can be written");
         Leaders { folder }
     }
 
-    /// Has a host lead when it is its turn.
+    /// Makes a host compete for the lock.
     pub fn candidate(&self, host: &Host) -> Candidate {
         let script = "exec 9>>alone; flock -n 9 || echo $MUSTER_TOKEN >>two
             echo \"$0 $MUSTER_TOKEN $(date +%s.%N)\" >>led
@@ -62,7 +62,7 @@ impl Leaders {
         Candidate(lock.expect("the binary under test can be run"))
     }
 
-    /// All that have led, in order.
+    /// All terms so far, in order.
     pub fn led(&self) -> Vec<Led> {
         let text = fs::read_to_string(self.folder.join("led")).unwrap_or_default();
         let led = text.lines().filter_map(|line| {
@@ -76,19 +76,21 @@ impl Leaders {
         led.collect()
     }
 
-    /// What is wrong with them.
+    /// Checks mutual exclusion and the order of the fencing tokens.
     ///
     /// # Errors
-    /// Two led at a time, or a later token was not larger.
+    /// Two leaders overlapped, or a token did not increase.
     pub fn check(&self) -> Result<(), String> {
         if let Ok(two) = fs::read_to_string(self.folder.join("two")) {
-            return Err(format!("two led at a time, one of them with {two}"));
+            return Err(format!(
+                "two leaders overlapped, one of them with token {two}"
+            ));
         }
         let led = self.led();
         let grows = led.windows(2).all(|pair| pair[0].token < pair[1].token);
         grows
             .then_some(())
-            .ok_or_else(|| format!("tokens do not grow: {led:?}"))
+            .ok_or_else(|| format!("tokens do not increase: {led:?}"))
     }
 }
 
@@ -96,7 +98,7 @@ impl Candidate {
     /// Sends a signal to `muster lock` itself.
     pub fn signal(&self, signal: Signal) {
         let process = i32::try_from(self.0.id()).ok().and_then(Pid::from_raw);
-        kill_process(process.expect("it has a number"), signal).expect("it runs");
+        kill_process(process.expect("it has a process id"), signal).expect("it runs");
     }
 }
 

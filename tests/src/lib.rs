@@ -1,8 +1,7 @@
-//! A cluster of real sidecars in network namespaces, as one value that a test can hurt and
-//! question.
+//! A test harness for clusters of real agents in network namespaces, with fault injection.
 //!
-//! [`Cluster`] owns everything: a [`Network`] (a switch with one cable per host), the [`Host`]s on
-//! it, the sidecar processes, their sockets and logs. Dropping it, also in a panic, removes it all.
+//! [`Cluster`] owns a [`Network`] (a switch with one cable per host), the [`Host`]s, and their
+//! agent processes, sockets and logs. Dropping it removes all of them, also during a panic.
 
 mod agreed;
 mod attached;

@@ -1,4 +1,4 @@
-//! A program that listens to a sidecar: `muster watch`, which outlives the sidecar's restarts.
+//! Follows an agent's events with `muster watch`, which survives restarts of the agent.
 
 use std::fs::File;
 use std::path::Path;
@@ -15,7 +15,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Listens at this socket, with this program.
+    /// Starts `program watch` on this socket.
     pub fn new(program: &Path, socket: &Path) -> Listener {
         let output = NamedTempFile::new().expect("the temporary folder can be written");
         let file = output.reopen().expect("it was just made");
@@ -41,7 +41,7 @@ impl Listener {
         whole.map(event).collect()
     }
 
-    /// Of which members it was told this, in that order.
+    /// The members named in the events of this kind, in order.
     pub fn told(&self, kind: &str) -> Vec<String> {
         let events = self.events().into_iter();
         let events = events.filter(|event| event["type"] == kind);
@@ -52,7 +52,7 @@ impl Listener {
 
 impl Drop for Listener {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

@@ -1,10 +1,10 @@
-//! The sidecar's log: one line per event, `TIME LEVEL KIND key=value…`.
+//! Parses the agent's log, which has one line per event: `TIME LEVEL KIND key=value…`.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// A place in a log; what comes after it is news.
+/// A position in a log.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Mark(usize);
 
@@ -13,7 +13,7 @@ pub struct Mark(usize);
 pub struct Line {
     /// For instance `member-unreachable`.
     pub kind: String,
-    /// Whom it is about.
+    /// The member that the event is about.
     pub member: String,
     /// The whole line.
     pub text: String,
@@ -25,7 +25,7 @@ impl Line {
         humantime::parse_rfc3339(self.text.split_whitespace().next()?).ok()
     }
 
-    /// The value of a field that is a number.
+    /// The value of a numeric field.
     pub fn number(&self, field: &str) -> Option<u64> {
         let words = self.text.split_whitespace();
         let mut pairs = words.filter_map(|word| word.split_once('='));
@@ -33,7 +33,7 @@ impl Line {
     }
 }
 
-/// Standard output and standard error of one host's sidecars, one life after the other.
+/// The standard output and standard error of a host's agent, across all restarts.
 #[derive(Debug)]
 pub(crate) struct Log(PathBuf);
 

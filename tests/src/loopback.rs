@@ -1,8 +1,8 @@
-//! One namespace in which all members live, each on a loopback address of its own.
+//! A single namespace for all members, each with its own loopback address.
 //!
-//! Whatever they send passes one interface, whose counters see each packet once. Members are told
-//! apart by user id as well: a connection that a program opens without naming its own address comes
-//! from that user's, so a rule against a member meets its streams too.
+//! All traffic crosses one interface, whose counters see each packet once. Each member also has its
+//! own user id, which selects the source address of its unbound connections. A firewall rule for a
+//! member's address therefore also matches its outgoing TCP connections.
 
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
@@ -19,8 +19,7 @@ const FIRST_USER: usize = 20_000;
 /// Routing tables of members count up from here.
 const FIRST_TABLE: usize = 1_000;
 
-/// A namespace with a loopback interface and nothing else. Removed when dropped, with all that runs
-/// in it.
+/// A namespace with only a loopback interface. Dropping it kills the processes in it.
 #[derive(Debug)]
 pub struct Loopback {
     namespace: String,
@@ -29,7 +28,7 @@ pub struct Loopback {
 impl Loopback {
     /// A namespace for that many members, 1 to 250, numbered from 1.
     ///
-    /// Panics without the rights of root.
+    /// Panics unless run as root.
     pub fn new(members: usize) -> Loopback {
         assert!((1..=250).contains(&members), "1 to 250 members");
         assert!(
@@ -41,7 +40,7 @@ impl Loopback {
         let add = format!("netns add {namespace}\n");
         feed(Command::new("ip").args(["-batch", "-"]), &add);
         let network = Loopback { namespace };
-        // The table of local addresses is asked last: it would name 127.0.0.1 as everybody's own.
+        // Consult the `local` table last, or it would make 127.0.0.1 every member's source address.
         let mut script = String::from(
             "link set lo up\nrule add pref 30000 lookup local\nrule del pref 0 lookup local\n",
         );
@@ -61,7 +60,7 @@ impl Loopback {
         network
     }
 
-    /// A folder for what its members keep; a later run removes it when this one is killed.
+    /// A temporary directory. If this run is killed, a later run removes it.
     pub fn folder(&self) -> TempDir {
         let prefix = sweep::owned("run-");
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir();
@@ -83,7 +82,8 @@ impl Loopback {
         u32::try_from(FIRST_USER + member).expect("at most 250 members")
     }
 
-    /// A command that will run as that member, ends with this thread, and may read all files.
+    /// A command that runs as this member, can access all files, and is killed when this thread
+    /// exits.
     pub fn command(&self, member: usize) -> Command {
         let mut command = Command::new("ip");
         command
@@ -98,7 +98,7 @@ impl Loopback {
         command
     }
 
-    /// Replaces the faults by these. Packets vanish after they were sent: nobody is told.
+    /// Replaces the current faults. Packets are dropped on arrival, so senders see no error.
     pub fn impose(&self, cuts: &[Cut]) {
         let rules: String = cuts.iter().map(|cut| cut.rules(from, to)).collect();
         let chain = "type filter hook prerouting priority 0; policy accept;";
@@ -108,7 +108,7 @@ impl Loopback {
         self.load(&script);
     }
 
-    /// Loses so many percent of what these members send.
+    /// Drops this percentage of the packets that these members send.
     pub fn lose_outgoing(&self, percent: u8, members: &[usize]) {
         let from = addresses(members);
         self.load(&format!(

@@ -1,7 +1,7 @@
-//! One switch and a cable to each host, all of it in network namespaces of this process.
+//! A virtual switch with one cable per host, in network namespaces that this process owns.
 //!
-//! Faults are rules of the switch, so a host cannot notice them other than by what does not arrive.
-//! There is no route to anywhere else: what the hosts send stays among them.
+//! Faults are firewall rules on the switch, so hosts notice them only as lost packets. There is no
+//! route to the outside.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -11,32 +11,32 @@ use std::process::{Command, Stdio};
 
 use crate::sweep;
 
-/// With more hosts than this their neighbours are written down: the kernel learns 1024 for all
-/// namespaces together (arp(7), `gc_thresh3`), and drops what goes to any other.
+/// Larger networks use static neighbour entries. The kernel learns at most 1024 across all
+/// namespaces (arp(7), `gc_thresh3`), and drops packets for further addresses.
 const LEARNT_HOSTS: usize = 31;
 
-/// The streams that were opened under a fault: both ends.
+/// The nftables set of connections that were opened during a fault.
 const FRESH: &str =
     "type ipv4_addr . inet_service . ipv4_addr . inet_service; flags dynamic; size 65535;";
 
-/// Something wrong with the switch. Hosts are numbered from 1.
+/// A network fault. Hosts are numbered from 1.
 #[derive(Clone, Debug)]
 pub enum Cut {
-    /// Of all UDP datagrams this many percent are lost.
+    /// Drops this percentage of all UDP datagrams.
     UdpLoss(u8),
-    /// Nothing reaches these hosts.
+    /// Drops all packets to these hosts.
     Incoming(Vec<usize>),
-    /// Nothing gets out of these hosts.
+    /// Drops all packets from these hosts.
     Outgoing(Vec<usize>),
-    /// Nothing passes between the two groups, either way.
+    /// Drops all packets between the two groups, in both directions.
     Between(Vec<usize>, Vec<usize>),
-    /// No datagram passes from the first group to the second.
+    /// Drops UDP from the first group to the second.
     Datagrams(Vec<usize>, Vec<usize>),
-    /// No stream can be opened from the first group to this port of the second.
+    /// Drops TCP from the first group to this port of the second.
     Streams(Vec<usize>, Vec<usize>, u16),
-    /// Of the streams to this port that stand no packet passes any more, as through a NAT that has
-    /// forgotten them; new ones can be opened. For a [`Network`], and the last of its faults: what
-    /// belongs to a new stream is let through at once.
+    /// Drops the packets of existing connections to this port, like a NAT that has lost its state.
+    /// New connections work. Only for a [`Network`], and it must be the last fault, because it
+    /// accepts the packets of new connections without consulting later rules.
     Forgotten(u16),
 }
 
@@ -50,7 +50,7 @@ pub struct Network {
 impl Network {
     /// A network with that many hosts, 1 to 250. Each has two IPv4 and two IPv6 addresses.
     ///
-    /// Panics without the rights of root.
+    /// Panics unless run as root.
     pub fn new(hosts: usize) -> Network {
         assert!((1..=250).contains(&hosts), "1 to 250 hosts");
         assert!(
@@ -85,18 +85,18 @@ impl Network {
         &self.switch
     }
 
-    /// The end of a host's cable at the switch.
+    /// The switch port of a host.
     pub(crate) fn cable(host: usize) -> String {
         port(host)
     }
 
-    /// The IPv4 address of a host; `second` is the other one that it has.
+    /// The IPv4 address of a host. `second` selects its alternate address.
     pub fn ipv4(host: usize, second: bool) -> IpAddr {
         let host = u8::try_from(host).expect("at most 250 hosts");
         IpAddr::V4(Ipv4Addr::new(10, 77, u8::from(second), host))
     }
 
-    /// The IPv6 address of a host; `second` is the other one that it has.
+    /// The IPv6 address of a host. `second` selects its alternate address.
     pub fn ipv6(host: usize, second: bool) -> IpAddr {
         let host = u16::try_from(host).expect("at most 250 hosts");
         IpAddr::V6(Ipv6Addr::new(
@@ -111,7 +111,7 @@ impl Network {
         ))
     }
 
-    /// Replaces the faults of the switch by these.
+    /// Replaces the current faults.
     pub fn impose(&self, cuts: &[Cut]) {
         let rules: String = cuts.iter().map(|cut| cut.rules(from, to)).collect();
         let chain = "type filter hook forward priority 0; policy accept;";
@@ -125,12 +125,12 @@ impl Network {
         );
     }
 
-    /// Ends all faults.
+    /// Removes all faults.
     pub fn heal(&self) {
         self.impose(&[]);
     }
 
-    /// Plugs the cable of a host in, or pulls it out. Unlike faults the host notices that.
+    /// Plugs in or unplugs a host's cable. Unlike with a [`Cut`], the host sees the link go down.
     pub fn set_cable(&self, host: usize, plugged: bool) {
         let state = if plugged { "up" } else { "down" };
         let script = format!("link set {} {state}\n", port(host));
@@ -140,12 +140,11 @@ impl Network {
         );
     }
 
-    /// Ends every connection of a host to the port of the sidecars, as a middlebox does that has
-    /// forgotten them: both ends are reset, no process dies.
+    /// Resets both ends of a host's connections from or to this port, as a middlebox might.
     pub fn reset_streams(&self, host: usize, port: u16) {
         let filter = format!("( sport = :{port} or dport = :{port} )");
         let namespace = self.namespace(host);
-        // Its exit code also says that some were gone before their turn came.
+        // Ignore the exit status: `ss` also fails if a connection closes before it is reset.
         let ended = Command::new("ip")
             .args([
                 "netns",
@@ -161,7 +160,7 @@ impl Network {
         ended.expect("`ip` and `ss` have worked before");
     }
 
-    /// Sets how large the packets may be that go over the cable of a host.
+    /// Sets the MTU of a host's interface.
     pub fn set_mtu(&self, host: usize, bytes: u32) {
         let script = format!("link set eth0 mtu {bytes}\n");
         let namespace = self.namespace(host);
@@ -171,7 +170,7 @@ impl Network {
         );
     }
 
-    /// How many packets the present faults have swallowed.
+    /// The number of packets that the current faults have dropped.
     pub fn swallowed(&self) -> u64 {
         let mut command = Command::new("ip");
         let command = command.args(["netns", "exec", &self.switch, "nft", "list", "ruleset"]);
@@ -189,13 +188,13 @@ impl Network {
         counts.filter_map(count).sum()
     }
 
-    /// Writes the hosts file that programs started later in this host's namespace see; in place, so
-    /// that running ones see the change too.
+    /// Writes /etc/hosts for the programs that later start in this host's namespace. The file is
+    /// rewritten in place, so they also see later changes.
     pub fn set_hosts_file(&self, host: usize, text: &str) {
         let folder = format!("/etc/netns/{}", self.namespace(host));
         fs::create_dir_all(&folder).expect("root may write to /etc/netns");
         fs::write(format!("{folder}/hosts"), text).expect("root may write to /etc/netns");
-        // Without name servers a name that the file lacks fails at once.
+        // Without name servers, looking up an unlisted name fails immediately.
         fs::write(format!("{folder}/resolv.conf"), "").expect("root may write to /etc/netns");
     }
 
@@ -244,7 +243,7 @@ impl Network {
 }
 
 impl Network {
-    /// Gives a host a known hardware address, and it those of all others.
+    /// The `ip` commands that give a host a fixed MAC address and static neighbour entries.
     fn neighbours_of(&self, host: usize) -> String {
         let hardware = |host: usize| format!("02:00:00:00:00:{host:02x}");
         let mut script = format!("link set eth0 address {}\n", hardware(host));
@@ -280,7 +279,7 @@ fn ports(hosts: &[usize]) -> String {
     format!("{{ {} }}", names.join(", "))
 }
 
-/// Packets from these, and packets to them, as rules of this switch say it.
+/// The nftables match for packets from these hosts.
 fn from(hosts: &[usize]) -> String {
     format!("iifname {}", ports(hosts))
 }
@@ -290,7 +289,7 @@ fn to(hosts: &[usize]) -> String {
 }
 
 impl Cut {
-    /// The rules that drop what the cut swallows, where `from` and `to` select the packets of some.
+    /// The nftables rules for this fault. `from` and `to` build the matches for a group of hosts.
     pub(crate) fn rules(
         &self,
         from: impl Fn(&[usize]) -> String,
@@ -326,7 +325,7 @@ impl Cut {
     }
 }
 
-/// Runs a command on a script; panics with its words when it fails.
+/// Runs a command with a script as its input. Panics with its standard error if it fails.
 pub(crate) fn feed(command: &mut Command, script: &str) {
     let piped = command
         .stdin(Stdio::piped())
@@ -336,7 +335,7 @@ pub(crate) fn feed(command: &mut Command, script: &str) {
         panic!("{error}: {command:?} (needs the packages iproute2 and nftables)")
     });
     let mut stdin = child.stdin.take().expect("standard input is a pipe");
-    // A command that ends early says why on its standard error.
+    // If the command exits early, its standard error explains why.
     let _ = stdin.write_all(script.as_bytes());
     drop(stdin);
     let output = child.wait_with_output().expect("the child was started");

@@ -1,4 +1,4 @@
-//! Somebody on the network who has no key: sockets on a host without a sidecar, and what passes by.
+//! Raw access to the test network: sockets in a host's namespace, and packet captures.
 
 use std::fs::{self, File};
 use std::net::IpAddr;
@@ -15,12 +15,12 @@ use crate::network::Network;
 use crate::wait;
 
 impl Network {
-    /// Does this on a host ([`inside`]).
+    /// Runs `act` in a host's namespace. See [`inside`].
     pub fn inside<T: Send>(&self, host: usize, act: impl FnOnce() -> T + Send) -> T {
         inside(self.namespace(host), act)
     }
 
-    /// The bytes that a host has sent and got so far, with all headers.
+    /// The bytes that a host has sent and received, including headers.
     pub fn traffic(&self, host: usize) -> (u64, u64) {
         let count = |what: &str| {
             let path = format!("/sys/class/net/eth0/statistics/{what}_bytes");
@@ -34,49 +34,49 @@ impl Network {
     }
 }
 
-/// Does this in a namespace of the network: sockets that are opened meanwhile stay there.
+/// Runs `act` in a named network namespace. Sockets that it opens stay in that namespace.
 pub fn inside<T: Send>(namespace: &str, act: impl FnOnce() -> T + Send) -> T {
     // `ip netns` keeps its namespaces there.
     within(&Path::new("/var/run/netns").join(namespace), act)
 }
 
-/// Does this in the namespace that this file stands for ([`inside`]).
+/// Like [`inside`], for a namespace given by its path.
 pub fn within<T: Send>(namespace: &Path, act: impl FnOnce() -> T + Send) -> T {
     let enter = || {
         let namespace = File::open(namespace).expect("there is such a namespace");
         let kind = Some(LinkNameSpaceType::Network);
-        move_into_link_name_space(namespace.as_fd(), kind).expect("root may go anywhere");
+        move_into_link_name_space(namespace.as_fd(), kind).expect("root can enter any namespace");
         act()
     };
-    // Only this thread goes there, and ends.
-    thread::scope(|scope| scope.spawn(enter).join()).expect("what is done there succeeds")
+    // Use a temporary thread, so that the caller's namespace is unchanged.
+    thread::scope(|scope| scope.spawn(enter).join()).expect("the closure does not panic")
 }
 
-/// Lets this process have as many files open as it may.
+/// Raises this process's limit on open files to the hard limit.
 pub fn raise_file_limit() {
     let limit = getrlimit(Resource::Nofile);
     let raised = Rlimit {
         current: limit.maximum,
         ..limit
     };
-    setrlimit(Resource::Nofile, raised).expect("up to the maximum everybody may");
+    setrlimit(Resource::Nofile, raised).expect("any process can raise its soft limit");
 }
 
-/// Everything that goes over the cable of a host, written to a file. Ended when it is dropped.
+/// A `tcpdump` capture of a host's traffic. It stops on drop.
 #[derive(Debug)]
 pub struct Capture {
     process: Child,
     file: PathBuf,
 }
 
-/// The head of a file of packets, and of each packet in it (pcap-savefile(5)).
+/// The sizes of the file header and the packet header (pcap-savefile(5)).
 const FILE_HEAD: usize = 24;
 const PACKET_HEAD: usize = 16;
 const ETHERNET_HEAD: usize = 14;
 const UDP_HEAD: usize = 8;
 
 impl Capture {
-    /// Begins; what passes after this call is caught.
+    /// Starts capturing, and returns once `tcpdump` is ready.
     pub fn begin(network: &Network, host: usize, folder: &Path) -> Capture {
         let file = folder.join(format!("{host}.pcap"));
         let mut command = Command::new("ip");
@@ -99,7 +99,7 @@ impl Capture {
         capture
     }
 
-    /// Ends it; all that was caught.
+    /// Stops capturing, and returns the capture file's contents.
     pub fn end(mut self) -> Vec<u8> {
         self.stop();
         self.bytes()
@@ -116,20 +116,20 @@ impl Capture {
         if let Some(pid) = pid
             && matches!(self.process.try_wait(), Ok(None))
         {
-            // It may end at this moment.
+            // It may have just exited.
             let _ = kill_process(pid, Signal::INT);
         }
         let _ = self.process.wait();
     }
 
-    /// The datagrams that went to this address so far.
+    /// The datagrams sent to this address so far.
     pub fn datagrams_to(&self, to: IpAddr) -> Vec<Vec<u8>> {
         let bytes = self.bytes();
         let mut rest = bytes.get(FILE_HEAD..).unwrap_or_default();
         let mut found = Vec::new();
         while let Some((head, after)) = rest.split_at_checked(PACKET_HEAD) {
             let length = u32::from_le_bytes([head[8], head[9], head[10], head[11]]);
-            // The last one may not be whole yet.
+            // The last packet may be incomplete.
             let Some((packet, next)) = after.split_at_checked(length as usize) else {
                 break;
             };
@@ -140,7 +140,7 @@ impl Capture {
     }
 }
 
-/// What a packet carries, if it is a datagram over IPv4 to this address.
+/// The payload of a packet, if it is UDP over IPv4 to this address.
 fn datagram_to(packet: &[u8], to: IpAddr) -> Option<Vec<u8>> {
     let ip = packet.get(ETHERNET_HEAD..)?;
     let is_ipv4 = packet[12..ETHERNET_HEAD] == [0x08, 0x00];

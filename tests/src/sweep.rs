@@ -1,7 +1,7 @@
-//! Names of network namespaces and temporary folders, and the removal of those whose owner is gone.
+//! Names network namespaces and temporary directories, and removes those whose owner has exited.
 //!
-//! Each is called `muster-PID-START-WHAT`: the process that made it and when that started, so that
-//! a recycled process id is not taken for the owner.
+//! Each is named `muster-PID-START-WHAT`. The owner's start time is included so that a reused
+//! process id is not mistaken for the owner.
 
 use std::env;
 use std::fs;
@@ -10,14 +10,14 @@ use std::process::{self, Command};
 
 const PREFIX: &str = "muster";
 
-/// A name that says that something belongs to this process.
+/// A name that marks a resource as owned by this process.
 pub(crate) fn owned(what: &str) -> String {
     let pid = process::id();
     let start = start_time(pid).expect("a running process has a start time");
     format!("{PREFIX}-{pid}-{start}-{what}")
 }
 
-/// Removes what runs that were killed have left: namespaces, the processes in them, and folders.
+/// Removes the namespaces, processes and directories left by killed runs.
 pub(crate) fn sweep() {
     for name in orphans(Path::new("/run/netns")) {
         remove(&name);
@@ -35,13 +35,13 @@ fn orphans(folder: &Path) -> Vec<String> {
     names.filter(|name| is_orphan(name)).collect()
 }
 
-/// Ends what runs in a namespace and removes it; no error when it is gone already.
+/// Kills the processes in a namespace and removes it, if it exists.
 pub(crate) fn remove(name: &str) {
     let pids = Command::new("ip").args(["netns", "pids", name]).output();
     let pids = pids.map(|output| output.stdout).unwrap_or_default();
     for pid in String::from_utf8_lossy(&pids).split_whitespace() {
         if let Some(pid) = pid.parse().ok().and_then(rustix::process::Pid::from_raw) {
-            // It may have ended since: that is what we want.
+            // It may have exited already.
             let _ = rustix::process::kill_process(pid, rustix::process::Signal::KILL);
         }
     }
@@ -75,7 +75,7 @@ mod tests {
 
     #[test]
     fn only_namespaces_of_dead_owners_are_orphans() {
-        assert!(!is_orphan(&owned("n1")), "we live");
+        assert!(!is_orphan(&owned("n1")), "this process is alive");
         assert!(
             is_orphan("muster-4194305-77-n1"),
             "no process id is that large"

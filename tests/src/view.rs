@@ -1,64 +1,64 @@
-//! What a sidecar answers to `GET /v1/members`, as far as the tests ask.
+//! The fields of the API responses that the tests use.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::Deserialize;
 
-/// One member as one sidecar sees it.
+/// One member, as one agent sees it.
 #[derive(Clone, Debug, Deserialize)]
 pub struct MemberView {
     /// Its name.
     pub name: String,
     /// `ip:port` that it advertises.
     pub addr: String,
-    /// The id of its present life.
+    /// The id of its current instance.
     pub instance: u64,
     /// `alive`, `suspect`, `degraded`, `unreachable`, `left` or `dead`.
     pub state: String,
-    /// What was agreed about this life: `up`, `dead`, `left`, or nothing yet.
+    /// The verdict on this instance: `up`, `dead` or `left`, if there is one yet.
     pub verdict: Option<String>,
-    /// The view in which that was agreed.
+    /// The view in which the verdict was committed.
     pub view: u64,
     /// Whether it votes.
     pub voter: bool,
-    /// Whether this is the sidecar that was asked.
+    /// Whether this is the agent that responded.
     #[serde(rename = "self")]
     pub is_self: bool,
     /// Its tags.
     pub tags: BTreeMap<String, String>,
 }
 
-/// Everything that one sidecar sees.
+/// The response to `GET /v1/members`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct View {
-    /// The number of the last view that it knows.
+    /// The number of the agent's latest view.
     pub view: u64,
-    /// The coordinator's term in it.
+    /// The coordinator's term in that view.
     pub epoch: u64,
     /// The members, sorted by name.
     pub members: Vec<MemberView>,
 }
 
-/// The agreed part of what one sidecar sees.
+/// The part of a member list that consensus has committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Agreed {
     /// The number of the view.
     pub view: u64,
     /// The coordinator's term.
     pub epoch: u64,
-    /// The members of the view: by name the life, and the view in which it became a member.
+    /// The instance of each member, and the view in which it was admitted.
     pub up: BTreeMap<String, (u64, u64)>,
 }
 
-/// What a sidecar answers to `GET /v1/coordinator`.
+/// The response to `GET /v1/coordinator`.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct CoordinatorView {
     /// The coordinator's name.
     pub name: String,
     /// Its term.
     pub epoch: u64,
-    /// Whether this is the sidecar that was asked.
+    /// Whether this is the agent that responded.
     #[serde(rename = "self")]
     pub is_self: bool,
 }
@@ -74,7 +74,7 @@ impl View {
         self.member(name).map_or("unknown", |member| &member.state)
     }
 
-    /// What was agreed about a member's present life: a verdict, or `none`.
+    /// The verdict on a member's current instance, or `none`.
     pub fn verdict(&self, name: &str) -> &str {
         let verdict = self
             .member(name)
@@ -82,7 +82,7 @@ impl View {
         verdict.unwrap_or("none")
     }
 
-    /// What is agreed: number and term, and each member of the view with its life and when it came.
+    /// Extracts the committed part.
     pub fn agreed(&self) -> Agreed {
         let up = self.members.iter();
         let up = up.filter(|member| member.verdict.as_deref() == Some("up"));
@@ -96,7 +96,7 @@ impl View {
     }
 }
 
-/// `view 7, epoch 2: 30 alive, 2 left (n3 n4)`: counts, and the names of the few that are not well.
+/// `view 7, epoch 2: 30 alive, 2 left (n3 n4)`: counts by state, with names unless alive.
 impl fmt::Display for View {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "view {}, epoch {}: ", self.view, self.epoch)?;
@@ -110,7 +110,7 @@ impl fmt::Display for View {
             states.entry(state).or_default().push(&member.name);
         }
         if states.is_empty() {
-            return write!(f, "nobody");
+            return write!(f, "no members");
         }
         let mut separator = "";
         for (state, names) in states {

@@ -1,14 +1,14 @@
-//! Waiting for a condition with a deadline: the one place in the tests that sleeps.
+//! Polls a condition with a deadline. Tests use this instead of sleeping.
 
 use std::thread;
 use std::time::{Duration, Instant};
 
 const STEP: Duration = Duration::from_millis(100);
 
-/// Calls `check` until it is fine, at most for `patience`; gives back how long it took.
+/// Calls `check` until it succeeds, and returns how long that took.
 ///
 /// # Errors
-/// What `check` complained about last.
+/// The last error from `check`, on timeout.
 pub fn until(
     patience: Duration,
     mut check: impl FnMut() -> Result<(), String>,
@@ -26,10 +26,10 @@ pub fn until(
     }
 }
 
-/// Calls `check` again and again during all of `span`.
+/// Calls `check` repeatedly for the whole of `span`.
 ///
 /// # Errors
-/// The first complaint of `check`, at once.
+/// The first error from `check`, immediately.
 pub fn throughout(
     span: Duration,
     mut check: impl FnMut() -> Result<(), String>,

@@ -1,4 +1,4 @@
-//! Apps: how they end is known to every member, whatever ended them.
+//! Apps: every member learns how an app terminated.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ fn about(host: &Host, mark: Mark, kind: &str, app: &str) -> Vec<Line> {
     lines
 }
 
-/// Whether each of these has told just this once, of an app of `of`, with these words.
+/// Checks that each host logged exactly one `kind` event for the app on `of`, containing `words`.
 fn told<'a>(
     mut hosts: impl Iterator<Item = (&'a Host, Mark)>,
     kind: &str,
@@ -39,7 +39,7 @@ fn running<'a>(cluster: &'a Cluster, marks: &'a [Mark]) -> impl Iterator<Item = 
 #[test]
 fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     let mut web = Attached::start(cluster.host(4), "web", &[]);
     cluster.wait(SOON, "all know that it is up", |cluster| {
@@ -64,8 +64,8 @@ fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
     let took = last
         .zip(first)
         .and_then(|(last, first)| last.duration_since(*first).ok());
-    println!("from the first to the last that knew: {took:?}");
-    // Its sidecar is killed: the verdict ends the app, though its process goes on.
+    println!("from the first notification to the last: {took:?}");
+    // The agent is killed: the verdict marks the app as down, although its process keeps running.
     let marks = cluster.marks();
     let web = Attached::start(cluster.host(4), "web", &[]);
     cluster.wait(SOON, "all know that it is up again", |cluster| {
@@ -80,7 +80,7 @@ fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
             "cause=member-dead",
         )
     });
-    // A new sidecar is attached to it by itself.
+    // The app reattaches to the restarted agent automatically.
     let marks = cluster.marks();
     cluster.start(4);
     cluster.wait(SOON, "all know that it is back", |cluster| {
@@ -138,7 +138,7 @@ fn a_member_is_tied_to_the_app_that_it_requires_or_that_takes_it_along() {
         told(running(cluster, &marks), "app-down", "n6", "signal=SIGTERM")?;
         cluster.others_logged(&marks, "member-left", &[6])
     });
-    // One that does not require its app goes with it when that is asked for.
+    // With `--leave-on-exit`, a member leaves with an app that it does not require.
     let marks = cluster.marks();
     let mut web = Attached::start(cluster.host(2), "web", &["--leave-on-exit"]);
     web.signal(Signal::KILL);

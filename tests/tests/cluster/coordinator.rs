@@ -1,4 +1,4 @@
-//! Whoever decides ends, or stands still.
+//! The coordinator is killed or paused.
 
 use std::time::{Duration, Instant};
 
@@ -6,7 +6,7 @@ use muster_tests::{Cluster, CoordinatorView, Options, View};
 
 use crate::SOON;
 
-/// A lease of the preset `lan`, an election, and as much again for a busy machine.
+/// The `lan` preset's lease plus an election, doubled for a busy machine.
 const LEASE_AND_ELECTION: Duration = Duration::from_secs(8);
 
 #[test]
@@ -20,7 +20,7 @@ fn a_killed_coordinator_has_a_successor_who_removes_it() {
     cluster.host_mut(old).kill();
     cluster.wait(
         LEASE_AND_ELECTION,
-        "all others name another one",
+        "all others report a new coordinator",
         |cluster| {
             let new = cluster.same_coordinator()?;
             if new.epoch > before.epoch && new.name != cluster.host(old).name() {
@@ -47,8 +47,8 @@ fn a_killed_coordinator_has_a_successor_who_removes_it() {
     cluster.one_history();
 }
 
-/// What is asked of a process that stands still is in its queue when it goes on: it must not answer
-/// from before its sleep.
+/// Requests queue up while the coordinator is paused. After it resumes, it must not answer them
+/// from its stale state.
 #[test]
 fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
     let cluster = Cluster::formed(Options::of(5));
@@ -59,7 +59,7 @@ fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
     let mut committed = 0;
     cluster.wait(
         LEASE_AND_ELECTION,
-        "all others name another one",
+        "all others report a new coordinator",
         |cluster| {
             for host in cluster.others(&[old]) {
                 let (coordinator, view) = (host.coordinator()?, host.view()?);
@@ -81,11 +81,14 @@ fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
     let asked: Vec<_> = (0..10).map(|_| paths.map(ask)).collect();
     cluster.host(old).resume();
     for [coordinator, members] in asked {
-        if let (200, body) = coordinator.answer().expect("it answers when it goes on") {
+        if let (200, body) = coordinator.answer().expect("it answers when it resumes") {
             let told: CoordinatorView = serde_json::from_str(&body).expect("a coordinator");
-            assert!(told.epoch > before.epoch, "a deposed one says {told:?}");
+            assert!(
+                told.epoch > before.epoch,
+                "the deposed coordinator returned {told:?}"
+            );
         }
-        if let (200, body) = members.answer().expect("it answers when it goes on") {
+        if let (200, body) = members.answer().expect("it answers when it resumes") {
             let told: View = serde_json::from_str(&body).expect("members");
             assert!(
                 told.view >= committed,
@@ -97,7 +100,7 @@ fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
         if let Ok(told) = cluster.host(old).coordinator()
             && told.epoch <= before.epoch
         {
-            cluster.fail(&format!("a deposed one says {told:?}"));
+            cluster.fail(&format!("the deposed coordinator returned {told:?}"));
         }
         cluster.all_see_all()?;
         cluster.all_agree().map(|_| ())

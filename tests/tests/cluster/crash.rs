@@ -1,4 +1,4 @@
-//! Processes end without a word.
+//! Agents crash.
 
 use muster_tests::{Cluster, Options};
 
@@ -14,7 +14,7 @@ fn a_killed_member_is_hinted_at_and_then_dead_to_all() {
 fn a_killed_third_is_dead_to_all_and_no_survivor_is_accused() {
     let cluster = Cluster::formed(Options::default());
     let voters = cluster.wait_voters(5);
-    // A majority of the voters lives.
+    // Keep a majority of the voters alive.
     let (some, others): (Vec<usize>, Vec<usize>) =
         (1..=30).rev().partition(|number| voters.contains(number));
     let victims: Vec<usize> = some
@@ -39,7 +39,7 @@ fn killed_and_noticed(mut cluster: Cluster, victims: &[usize]) {
             cluster.others_see(victims, "dead")
         },
     );
-    // Mostly the verdict is there before the hint has reached all.
+    // The verdict usually arrives before the hint has reached every member.
     cluster.wait(SOON, "the verdict is logged by all", |cluster| {
         cluster.others_logged(&marks, "member-dead", victims)
     });

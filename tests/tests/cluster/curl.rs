@@ -48,7 +48,8 @@ fn filtered(host: &Host, path: &str, filter: &str) -> String {
     String::from_utf8_lossy(&jq.stdout).trim().to_owned()
 }
 
-/// The lines of an event stream as they come, and the client to be ended.
+/// Starts `curl` on an event stream. Returns the process, which the caller must kill, and its
+/// lines.
 pub(crate) fn follow(host: &Host, path: &str) -> (Child, Receiver<String>) {
     let mut child = curl(host, path)
         .stdout(Stdio::piped())
@@ -57,7 +58,7 @@ pub(crate) fn follow(host: &Host, path: &str) -> (Child, Receiver<String>) {
     let stream = BufReader::new(child.stdout.take().expect("standard output is a pipe"));
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || {
-        // The channel is closed when the test is over: nobody wants the rest.
+        // The channel closes when the test ends.
         stream
             .lines()
             .map_while(Result::ok)
@@ -102,6 +103,6 @@ fn a_shell_reads_the_members_and_follows_a_crash() {
         ".cases[0].reason",
     );
     assert_eq!(reason, "unreached", "everybody has the evidence");
-    client.kill().expect("it follows until it is ended");
+    client.kill().expect("it follows until it is killed");
     client.wait().expect("it was started");
 }

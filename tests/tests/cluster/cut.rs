@@ -1,4 +1,4 @@
-//! Cables break, both ways or one way.
+//! Network partitions, symmetric and asymmetric.
 
 use muster_tests::{Cluster, Cut, Options};
 
@@ -14,7 +14,7 @@ fn a_member_that_nobody_hears_is_lost_alone_and_found_again() {
     cut_off_and_healed(Cut::Outgoing(vec![7]));
 }
 
-/// Whatever the member behind the cut believes, the others lose only that one.
+/// The other members remove only the member that is cut off, whatever that member reports.
 fn cut_off_and_healed(cut: Cut) {
     let cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
@@ -52,7 +52,7 @@ fn cut_off_and_healed(cut: Cut) {
     assert!(
         told.windows(2)
             .any(|pair| pair == ["self-removed", "self-readmitted"]),
-        "it was told that it was removed and is a member again: {told:?}"
+        "it must log its removal and readmission: {told:?}"
     );
 }
 
@@ -73,7 +73,7 @@ fn two_halves_lose_each_other_and_find_each_other_again() {
         .impose(&[Cut::Between(most.clone(), rest.clone())]);
     cluster.wait(
         PATIENT,
-        "the half with most voters has removed the other, which has only lost it",
+        "the half with most voters has removed the other, which sees it as unreachable",
         |cluster| {
             half_sees(cluster, &most, &rest, "dead")?;
             half_sees(cluster, &rest, &most, "unreachable")
@@ -93,7 +93,7 @@ fn two_halves_lose_each_other_and_find_each_other_again() {
     println!("{losses} losses were logged; each member lost 15");
 }
 
-/// Whether one half sees itself alive and the other in that state.
+/// Checks that `half` sees itself as alive and `other` in the given state.
 fn half_sees(
     cluster: &Cluster,
     half: &[usize],

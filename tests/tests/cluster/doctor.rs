@@ -1,4 +1,4 @@
-//! `muster doctor` on hosts where something was done wrong on purpose.
+//! `muster doctor` on deliberately misconfigured hosts.
 
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
@@ -22,7 +22,7 @@ struct Finding {
     advice: Option<String>,
 }
 
-/// What the doctor says on a host, and its exit status.
+/// Runs `muster doctor` on a host. Returns its exit status and report.
 fn examined(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
     let host = cluster.host(number);
     let (status, text) = host.muster_inside(&["doctor", "--output", "json"]);
@@ -33,9 +33,9 @@ fn examined(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
     )
 }
 
-/// Waits until the doctor on a host says this of a check, in these words, with an advice.
+/// Waits for a finding with this check and grade that contains `words` and has advice.
 fn wait_finding(cluster: &Cluster, number: usize, check: &str, grade: &str, words: &str) {
-    let what = format!("the doctor on n{number} tells of {check}");
+    let what = format!("the doctor on n{number} reports {check}");
     cluster.wait(SOON, &what, |cluster| {
         let (status, report) = examined(cluster, number);
         let mut of_check = report.findings.iter().filter(|found| found.check == check);
@@ -55,7 +55,7 @@ fn wait_finding(cluster: &Cluster, number: usize, check: &str, grade: &str, word
     });
 }
 
-/// Waits until the doctor on each host finds nothing wrong.
+/// Waits until `muster doctor` finds no problem on any host.
 fn wait_well(cluster: &Cluster) {
     cluster.wait(SOON, "the doctors find nothing wrong", |cluster| {
         for number in cluster.running_numbers() {
@@ -71,9 +71,9 @@ fn wait_well(cluster: &Cluster) {
 
 #[test]
 fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
-    // Both are on all rings beside each other.
+    // Two members are neighbours on every ring.
     let cluster = Cluster::formed(Options::of(2).with(&["--period", "1s"]));
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     wait_well(&cluster);
 
     let network = cluster.network();
@@ -103,7 +103,7 @@ fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
     wait_well(&cluster);
 
     network.set_mtu(2, 1000);
-    // Its own side knows at once, the other one by the segments that it is offered.
+    // The host knows its own MTU. Its peer infers it from the TCP segment size.
     wait_finding(&cluster, 2, "mtu", "warn", "carries at most 1000 bytes");
     wait_finding(&cluster, 1, "mtu", "warn", "carries at most 1000 bytes");
     network.set_mtu(2, 1500);

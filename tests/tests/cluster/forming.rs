@@ -1,4 +1,4 @@
-//! Sidecars find each other.
+//! Cluster formation.
 
 use std::collections::BTreeSet;
 

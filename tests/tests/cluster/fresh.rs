@@ -1,4 +1,4 @@
-//! A client goes from sidecar to sidecar.
+//! Monotonic reads: a client switches between agents.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
@@ -27,7 +27,8 @@ fn a_client_that_names_its_view_never_sees_an_older_one_elsewhere() {
                     break;
                 }
                 let path = format!("/v1/members?at_least={view}&timeout=4s");
-                let seen = muster_tests::members_at(socket, &path).expect("every one gets there");
+                let seen =
+                    muster_tests::members_at(socket, &path).expect("every agent reaches the view");
                 assert!(
                     seen.view >= view,
                     "{view} was seen, then at {socket:?}: {seen}"
@@ -53,18 +54,18 @@ fn a_client_that_names_its_view_never_sees_an_older_one_elsewhere() {
     println!("{asked} answers, from view {first} to view {last}");
     assert!(
         last >= first + 2 * ROUNDS as u64,
-        "the client went along with all changes"
+        "the client observed all changes"
     );
 }
 
-/// The client above rarely meets a sidecar that is behind; this one is.
+/// The previous test rarely meets a lagging agent, so this one creates it.
 #[test]
 fn a_sidecar_that_is_behind_waits_until_it_has_the_view_that_is_asked_for() {
     let mut cluster = Cluster::formed(Options {
         non_voting: vec![4, 5],
         ..Options::of(5)
     });
-    // After that nothing more is decided by itself.
+    // Once the voters are chosen, the view stops changing.
     cluster.wait_voters(3);
     let before = cluster.wait_all_agree().view;
     let behind = 4;
@@ -82,7 +83,7 @@ fn a_sidecar_that_is_behind_waits_until_it_has_the_view_that_is_asked_for() {
     });
     let host = cluster.host(behind);
     let known = host.view().expect("it answers").view;
-    assert_eq!(known, before, "it hears nothing");
+    assert_eq!(known, before, "it receives nothing");
     let path = |timeout: &str| format!("/v1/members?at_least={after}&timeout={timeout}");
     let late = host
         .request("GET", &path("300ms"))

@@ -1,4 +1,4 @@
-//! Nothing grows with time.
+//! Checks for memory and descriptor leaks.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,24 @@ use muster_tests::{Cluster, Footprint, Options};
 
 use crate::SOON;
 
-/// Rounds until every buffer had a chance to be full.
+/// Enough rounds to fill every buffer.
 const WARM_UP: usize = 4;
 const ROUNDS: usize = 8;
 
-/// An open stream here or there; a leak would be one per round at least.
+/// Allows for a few open connections. A leak would add at least one per round.
 const SPARE_DESCRIPTORS: usize = 4;
 
-/// Below what a kilobyte lost per round and member would add up to in the allocator's pages.
+/// Less than a leak of a kilobyte per round and member would add, in allocator pages.
 const SPARE_KIB: u64 = 512;
 
 #[test]
 fn descriptors_and_memory_do_not_grow_while_members_come_and_go() {
     let mut cluster = Cluster::formed(Options {
-        // Faster rounds, and a ring of events that is full early.
+        // Faster rounds, and an event buffer that fills early.
         arguments: ["--preset", "local", "--event-buffer", "32"]
             .map(str::to_owned)
             .to_vec(),
-        // Those that come and go.
+        // The members that crash and restart.
         non_voting: (21..=30).collect(),
         ..Options::default()
     });
@@ -41,15 +41,15 @@ fn descriptors_and_memory_do_not_grow_while_members_come_and_go() {
         let descriptors = after.descriptors <= before.descriptors + SPARE_DESCRIPTORS;
         assert!(
             descriptors,
-            "{name} gathers descriptors: {before:?}, later {after:?}"
+            "{name} leaks descriptors: {before:?}, later {after:?}"
         );
         let memory = after.resident_kib <= before.resident_kib + SPARE_KIB;
-        assert!(memory, "{name} gathers memory: {before:?}, later {after:?}");
+        assert!(memory, "{name} leaks memory: {before:?}, later {after:?}");
     }
 }
 
-/// Three members crash, are noticed and come back; which ones changes with the round. The first 20
-/// stay.
+/// Kills three members, waits for their removal, and restarts them. The victims rotate among hosts
+/// 21 to 30.
 fn churn(cluster: &mut Cluster, round: usize) {
     let victims: Vec<usize> = (0..3).map(|index| 21 + (round * 3 + index) % 10).collect();
     for &victim in &victims {

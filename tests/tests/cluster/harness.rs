@@ -61,10 +61,10 @@ fn what_a_killed_run_left_is_swept_and_nothing_else() {
     );
     assert!(
         !present.iter().any(|name| name == orphan),
-        "an orphan stayed: {present:?}"
+        "an orphan was not removed: {present:?}"
     );
     assert!(
         present.iter().any(|name| name == stranger),
-        "a stranger was swept: {present:?}"
+        "an unrelated namespace was removed: {present:?}"
     );
 }

@@ -1,5 +1,5 @@
-//! Attackers on the same network. Without the key they read nothing, move nobody, and cost little;
-//! with it they can lie, and remove nobody by that.
+//! Attackers on the same network. Without the key, they cannot read traffic, change the membership
+//! or use many resources. With the key, they can forge messages but cannot remove a member.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,10 +20,10 @@ use tempfile::TempDir;
 
 use crate::SOON;
 
-/// What a sealed datagram begins with.
+/// The first byte of an encrypted datagram.
 const SEALED: u8 = 0x81;
 
-/// Numbers that are the same in each run (a linear congruential generator of Knuth's).
+/// Deterministic pseudorandom numbers, from Knuth's linear congruential generator.
 struct Numbers(u64);
 
 impl Numbers {
@@ -44,7 +44,7 @@ fn folder() -> TempDir {
     tempfile::tempdir().expect("the temporary folder can be written")
 }
 
-/// What a member has dropped so far for one of these reasons.
+/// The number of messages that a member has dropped for these reasons.
 fn dropped(cluster: &Cluster, number: usize, reasons: &[&str]) -> Result<u64, String> {
     let status = cluster.host(number).status()?;
     let counts = &status["stats"]["dropped"];
@@ -61,7 +61,7 @@ fn wait_dropped(cluster: &Cluster, number: usize, reasons: &[&str], least: u64) 
     });
 }
 
-/// Sends datagrams as fast as that for so long; how many were sent.
+/// Sends datagrams at the given rate for `span`, and returns how many were sent.
 fn flood(
     socket: &UdpSocket,
     to: SocketAddr,
@@ -78,7 +78,7 @@ fn flood(
         }
         while sent < due && start.elapsed() < span {
             let datagram = &datagrams[sent as usize % datagrams.len()];
-            // A full queue is the attacker's loss.
+            // Ignore a full send queue.
             let _ = socket.send_to(datagram, to);
             sent += 1;
         }
@@ -109,7 +109,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     assert!(caught.iter().all(|datagram| datagram[0] == SEALED));
     let marks = cluster.marks();
     let mut before = cluster.network().traffic(ATTACKER);
-    // Nothing is worth more bytes of answers than it has itself.
+    // No amplification: the responses must be smaller than the attacker's traffic.
     let mut compare = |what: &str, cluster: &Cluster| {
         let after = cluster.network().traffic(ATTACKER);
         let (out, back) = (after.0 - before.0, after.1 - before.1);
@@ -121,14 +121,14 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     let bind = || UdpSocket::bind(from).expect("the port is free");
     let socket = cluster.network().inside(ATTACKER, bind);
 
-    // What was heard is not heard again.
+    // Replayed datagrams are dropped.
     let known = dropped(&cluster, 1, &["replayed"]).expect("it answers");
     for datagram in &caught {
         socket.send_to(datagram, to).expect("it can be sent");
     }
     wait_dropped(&cluster, 1, &["replayed"], known + caught.len() as u64);
 
-    // Nor by another member, which has not heard it: it was not for that one.
+    // Another member drops them too, because they are bound to their recipient.
     let known = dropped(&cluster, 2, &["forged"]).expect("it answers");
     for datagram in &caught {
         let other = cluster.address(2, false);
@@ -139,7 +139,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     socket.set_read_timeout(patience).expect("it is not zero");
     assert!(socket.recv(&mut [0; 1500]).is_err(), "nobody answers");
 
-    // Nor is what was changed on its way.
+    // Modified datagrams are dropped.
     let reasons = [
         "forged",
         "key",
@@ -163,7 +163,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
 
     compare("replays and flipped bits", &cluster);
 
-    // Floods: of nothing that could be meant, and of what costs most, to be found out as forged.
+    // Flood with garbage, then with valid headers, which are the most expensive to reject.
     let garbage: Vec<Vec<u8>> = (0..64)
         .map(|_| {
             let length = 1 + numbers.below(1200);
@@ -196,13 +196,13 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
         let spare = 4096;
         assert!(
             after.resident_kib <= memory.resident_kib + spare,
-            "a flood is not remembered"
+            "a flood must not increase memory use"
         );
         assert!(count > 0, "it arrives");
         compare(kind, &cluster);
     }
 
-    // Streams that mean nothing are not worth an answer either.
+    // Garbage on TCP connections is not amplified either.
     for n in 0..100 {
         let bytes = numbers.bytes(200);
         cluster.network().inside(ATTACKER, || {
@@ -223,7 +223,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     cluster.wait_all_agree();
 }
 
-/// The beginnings of a thousand streams, held open and opened again until this is dropped.
+/// Stops the connection flood on drop.
 struct Knocking<'a> {
     over: &'a AtomicBool,
 }
@@ -263,7 +263,8 @@ fn knock(to: SocketAddr, over: &AtomicBool) {
 #[test]
 fn a_thousand_half_open_streams_keep_no_newcomer_out() {
     const ATTACKER: usize = 6;
-    /// At any time: strangers, streams that linger (sidecar/src/agent/streams.rs), and its own.
+    /// The descriptor limit: unauthenticated connections, connections that are being closed
+    /// (sidecar/src/agent/streams.rs), and the agent's own.
     const MOST: usize = limits::STRANGERS + 256 + 64;
     raise_file_limit();
     let mut cluster = Cluster::new(Options {
@@ -289,16 +290,20 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
     thread::scope(|scope| {
         let _knocking = Knocking { over: &over };
         scope.spawn(|| inside(&attacker, || knock(seed, &over)));
-        cluster.wait(SOON, "strangers have all the places", |cluster| {
-            let open = cluster.host(1).footprint().descriptors;
-            let full = open >= before.descriptors + 400;
-            full.then_some(())
-                .ok_or_else(|| format!("{open} descriptors"))
-        });
+        cluster.wait(
+            SOON,
+            "unauthenticated connections fill all slots",
+            |cluster| {
+                let open = cluster.host(1).footprint().descriptors;
+                let full = open >= before.descriptors + 400;
+                full.then_some(())
+                    .ok_or_else(|| format!("{open} descriptors"))
+            },
+        );
         let during = join(&mut cluster, 5);
-        // Those that are being closed are more or fewer from moment to moment, as fast as the
-        // attacker is: they have a maximum of their own.
-        let what = "no more are kept than may be strangers";
+        // The number of connections being closed varies with the attacker's speed, and has its own
+        // limit.
+        let what = "unauthenticated connections stay within their limit";
         cluster.hold(Duration::from_secs(3), what, |cluster| {
             let open = cluster.host(1).footprint().descriptors;
             let few = open <= before.descriptors + MOST;
@@ -306,7 +311,7 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
                 .ok_or_else(|| format!("{open} descriptors"))
         });
         let open = cluster.host(1).footprint();
-        println!("a member joins in {usual:?}, beside a thousand streams in {during:?}");
+        println!("a member joins in {usual:?}, and with a thousand open connections in {during:?}");
         println!("{before:?}, then {open:?}");
         assert!(
             open.resident_kib <= before.resident_kib + 16 * 1024,
@@ -321,14 +326,14 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
     });
 }
 
-/// How often these bytes stand in those.
+/// Counts the occurrences of `word` in `bytes`.
 fn count(bytes: &[u8], word: &str) -> usize {
     let windows = bytes.windows(word.len());
     windows.filter(|window| *window == word.as_bytes()).count()
 }
 
-/// What can be read on the cable of a member, of three with long names, while they form a cluster
-/// and one leaves.
+/// Captures one member's traffic while three members with recognizable names form a cluster and one
+/// leaves.
 fn overheard(folder: &Path, arguments: &[&str]) -> Vec<u8> {
     let common = [
         "--cluster",
@@ -367,7 +372,7 @@ fn nothing_of_a_sealed_cluster_can_be_read_on_its_cables() {
     let bytes = overheard(sealed.path(), &[]);
     assert!(bytes.len() > 4000, "{} bytes were caught", bytes.len());
     assert_eq!(count(&bytes, "confidential"), 0);
-    // The same words are found where they are not sealed.
+    // Control: the same strings are visible in plaintext mode.
     let bytes = overheard(plain.path(), &["--plaintext", "send"]);
     for word in [
         "confidential-1",
@@ -443,7 +448,7 @@ fn another_key_and_another_cluster_of_the_same_key_stay_outside() {
     });
 }
 
-/// A life of a member, as everybody with the key knows it.
+/// A member's current identity, which any holder of the key can learn.
 fn person(cluster: &Cluster, number: usize) -> Result<Person, String> {
     let host = cluster.host(number);
     let status = host.status()?;
@@ -455,7 +460,7 @@ fn person(cluster: &Cluster, number: usize) -> Result<Person, String> {
     })
 }
 
-/// The history that all are in, and its last view.
+/// The cluster's lineage and latest view.
 fn history(cluster: &Cluster) -> Result<(Lineage, View), String> {
     let status = cluster.host(1).status()?;
     let word = status["lineage"].as_str().ok_or("no lineage")?;
@@ -472,9 +477,8 @@ fn history(cluster: &Cluster) -> Result<(Lineage, View), String> {
     Ok((lineage, View(view)))
 }
 
-/// Somebody on another host has the key, and says in the name of a member, and in that of whom it
-/// is about, all that can be said against one after the other: suspicions, goodbyes, reports,
-/// testimonies, and views that remove it.
+/// An attacker with the key impersonates members, and attacks each member in turn with forged
+/// suspicions, leave messages, reports, testimonies, and views that remove it.
 #[test]
 fn whoever_has_the_key_and_lies_removes_nobody() {
     let mut cluster = Cluster::new(Options {
@@ -513,7 +517,7 @@ fn whoever_has_the_key_and_lies_removes_nobody() {
             }
         }
     }
-    assert!(said > 1000, "only {said} lies were told");
+    assert!(said > 1000, "only {said} forged messages were sent");
     for number in 1..=5 {
         // Views that no voter signed.
         wait_dropped(&cluster, number, &["forged"], 10);
@@ -524,7 +528,7 @@ fn whoever_has_the_key_and_lies_removes_nobody() {
             cluster.fail(&line);
         }
     }
-    // Some may have been looked into, and found degraded for a moment.
+    // Some members may have been investigated and briefly marked as degraded.
     assert_eq!(cluster.wait_all_agree().up, before.up);
     cluster.one_history();
     println!("{said} lies in {:?}", start.elapsed());

@@ -1,4 +1,4 @@
-//! The key of a cluster is changed, and encryption is turned on, while all go on.
+//! Rotating the key and enabling encryption in a running cluster.
 
 use std::fs;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use crate::SOON;
 
-/// The document of `muster keys list` at a host.
+/// The JSON output of `muster keys list` on a host.
 fn keys(cluster: &Cluster, number: usize) -> Result<Value, String> {
     let text = cluster
         .host(number)
@@ -48,7 +48,7 @@ fn file(cluster: &Cluster, number: usize) -> String {
 /// The folder of a host's key file.
 fn folder(cluster: &Cluster, number: usize) -> PathBuf {
     let file = PathBuf::from(cluster.key_file(number));
-    file.parent().expect("it stands in a folder").to_owned()
+    file.parent().expect("it has a parent").to_owned()
 }
 
 fn goes_away(cluster: &mut Cluster, number: usize) {
@@ -71,7 +71,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     let marks = cluster.marks();
     let first = primary(&cluster, 1);
 
-    // One that cannot keep the new key is named, and nothing is used that it lacks.
+    // If a member cannot store the new key, the error names it and the key is not used.
     let (there, elsewhere) = (
         folder(&cluster, 4),
         folder(&cluster, 4).with_extension("away"),
@@ -89,7 +89,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     );
     assert!(cluster.host(4).log_text().contains("keys-not-kept"));
     assert_eq!(primary(&cluster, 1), first);
-    // It goes on with the same new key, at another member too.
+    // The rotation resumes with the same key, even from another member.
     let done = cluster.host(2).muster(&["keys", "rotate", "--grace", "1h"]);
     let done = done.unwrap_or_else(|why| cluster.fail(&why));
     assert!(
@@ -108,27 +108,27 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         assert_eq!(cluster.none_but(&marks, kind, &[]), Ok(()));
     }
 
-    // It was away, has the old key, and is given the ring.
+    // The absent member rejoins with the old key and receives the keyring.
     let old = file(&cluster, 5);
     comes_back(&mut cluster, 5);
     assert_eq!(primary(&cluster, 5), primary(&cluster, 1));
     let text = file(&cluster, 5);
     assert!(
         text != old && text.contains("until="),
-        "its key file follows"
+        "its key file is updated"
     );
 
-    // Another rotation, with a grace that ends before it comes back.
+    // Rotate again, with a grace period that expires before the member returns.
     goes_away(&mut cluster, 5);
     let second = primary(&cluster, 1);
-    // Nor does the one before open any more, with which it would get in as well.
+    // Remove the first key too, because the member could also join with it.
     let done = cluster
         .host(1)
         .muster(&["keys", "remove", &first, "--grace", "0s"]);
     done.unwrap_or_else(|why| cluster.fail(&why));
     let done = cluster.host(3).muster(&["keys", "rotate", "--grace", "2s"]);
     done.unwrap_or_else(|why| cluster.fail(&why));
-    cluster.wait(SOON, "the old key is gone by itself", |cluster| {
+    cluster.wait(SOON, "the old key expires", |cluster| {
         (1..=4).try_for_each(|number| {
             let ring = ring(cluster, number)?;
             let has = ring.iter().any(|(id, _)| *id == second);
@@ -137,7 +137,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     });
     let marks = cluster.marks();
     cluster.start(5);
-    cluster.wait(SOON, "both sides say why it does not get in", |cluster| {
+    cluster.wait(SOON, "both sides report why it cannot join", |cluster| {
         let status = cluster.host(5).status()?;
         let error = status["seeds"][0]["last_error"]
             .as_str()
@@ -149,7 +149,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         is(warned, "no seed logs it")
     });
     assert_eq!(cluster.not_logged(&marks, "member-up", &[5]).len(), 4);
-    // As it is told to do: with the file of another member it gets in.
+    // Follow the advice in the error: copy another member's key file.
     cluster.host_mut(5).kill();
     fs::copy(cluster.key_file(1), cluster.key_file(5)).expect("it can be written");
     comes_back(&mut cluster, 5);
@@ -183,11 +183,11 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     for number in 1..=3 {
         give(&cluster, number, "plaintext = \"send\"\n");
     }
-    cluster.wait(SOON, "who lacks the key is named", |cluster| {
+    cluster.wait(SOON, "the member without the key is named", |cluster| {
         says(cluster, "without any of these keys: n4.")
     });
     give(&cluster, 4, "plaintext = \"send\"\n");
-    cluster.wait(SOON, "the next step is told", |cluster| {
+    cluster.wait(SOON, "the next step is shown", |cluster| {
         says(
             cluster,
             "All members have the key. Next, set plaintext = \"accept\"",
@@ -196,20 +196,20 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     for number in 1..=4 {
         give(&cluster, number, "plaintext = \"accept\"\n");
     }
-    cluster.wait(SOON, "the last step is told", |cluster| {
+    cluster.wait(SOON, "the last step is shown", |cluster| {
         says(cluster, "All members encrypt. Next, remove the plaintext")
     });
     for number in 1..=4 {
         give(&cluster, number, "");
     }
-    cluster.wait(SOON, "all is sealed", |cluster| {
+    cluster.wait(SOON, "all traffic is encrypted", |cluster| {
         says(
             cluster,
             "All traffic between the responding members is encrypted.",
         )?;
         is(keys(cluster, 1)?["encrypted"] == true, "not yet")
     });
-    // And the key that was known to whoever wrote the files is replaced.
+    // Finally, replace the initial key, which the operator has seen.
     let done = cluster.host(1).muster(&["keys", "rotate", "--grace", "0s"]);
     done.unwrap_or_else(|why| cluster.fail(&why));
     assert_eq!(states(&cluster, 4), Ok(vec!["primary".into()]));

@@ -1,4 +1,4 @@
-//! Members say goodbye.
+//! Members leave gracefully.
 
 use muster_tests::{Cluster, Exit, Options};
 
@@ -8,7 +8,7 @@ use crate::SOON;
 fn members_that_leave_have_left_and_are_not_lost() {
     let mut cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
-    // One that all know as a seed, one alone, and two at once.
+    // A seed, a single member, and two at once.
     for leavers in [vec![2], vec![13], vec![22, 23]] {
         for &leaver in &leavers {
             cluster.host(leaver).terminate();
@@ -16,7 +16,7 @@ fn members_that_leave_have_left_and_are_not_lost() {
         for &leaver in &leavers {
             let ended = cluster.host_mut(leaver).wait_exit(SOON);
             if ended != Ok(Exit::Code(0)) {
-                cluster.fail(&format!("n{leaver} was to end with code 0: {ended:?}"));
+                cluster.fail(&format!("n{leaver} must exit with status 0: {ended:?}"));
             }
         }
         cluster.wait(SOON, "all see that they left", |cluster| {
@@ -27,11 +27,14 @@ fn members_that_leave_have_left_and_are_not_lost() {
             cluster.others_logged(&marks, "member-left", &leavers)
         });
     }
-    // Who hears of the view before the goodbye tells the verdict alone; others heard the goodbye.
+    // A member that receives the view before the leave message logs only the verdict. At least one
+    // must have received the leave message first.
     for leaver in [2, 13, 22, 23] {
         let lacks = cluster.not_logged(&marks, "member-unreachable", &[leaver]);
         if lacks.len() >= cluster.running_numbers().len() {
-            cluster.fail(&format!("nobody heard the goodbye of n{leaver}"));
+            cluster.fail(&format!(
+                "no member received the leave message of n{leaver}"
+            ));
         }
     }
     cluster.wait(SOON, "the others see each other", Cluster::all_see_all);

@@ -1,4 +1,4 @@
-//! Links between buddies, and what their end means.
+//! Links between buddies, and what happens when they break.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use crate::SOON;
 #[test]
 fn a_reset_of_every_connection_costs_nobody_its_life() {
     let cluster = Cluster::formed(Options::default());
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     let broken = |host: &muster_tests::Host| {
         let status = host.status().expect("it answers");
@@ -32,7 +32,7 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
             cluster.none_but(&marks, "member-unreachable", &[])?;
             cluster.none_but(&marks, "member-dead", &[])
         });
-        cluster.wait(SOON, "all links stand again", Cluster::all_linked);
+        cluster.wait(SOON, "all links are up again", Cluster::all_linked);
         cluster.all_see_all().expect("no suspicion lasts");
     }
 }
@@ -40,7 +40,7 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
 #[test]
 fn a_killed_process_is_told_by_refusals_and_explained_so() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     cluster.host_mut(7).kill();
     cluster.wait(SOON, "all have the verdict", |cluster| {
@@ -52,12 +52,11 @@ fn a_killed_process_is_told_by_refusals_and_explained_so() {
     cluster.wait(SOON, "links follow the rings", Cluster::all_linked);
 }
 
-/// A link that stands says nothing for hours: what is on the way may forget it, and says nothing
-/// either.
+/// A link can be idle for hours, so a middlebox may silently forget it.
 #[test]
 fn links_that_are_swallowed_on_the_way_cost_nobody_its_life_and_hide_no_death() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     cluster.network().impose(&[Cut::Forgotten(PORT)]);
     cluster.hold(Duration::from_secs(10), "nobody is lost", |cluster| {
@@ -68,7 +67,10 @@ fn links_that_are_swallowed_on_the_way_cost_nobody_its_life_and_hide_no_death() 
     cluster.wait(SOON, "all have the verdict", |cluster| {
         cluster.others_logged(&marks, "member-dead", &[7])
     });
-    assert!(cluster.network().swallowed() > 0, "ends of links are lost");
+    assert!(
+        cluster.network().swallowed() > 0,
+        "packets of the old links are dropped"
+    );
     cluster.hold(Duration::from_secs(3), "nobody else is lost", |cluster| {
         cluster.none_but(&marks, "member-dead", &[7])
     });

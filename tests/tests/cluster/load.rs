@@ -1,4 +1,4 @@
-//! Every core is busy with something else.
+//! All CPU cores are saturated by other processes.
 
 use std::fs;
 use std::process::{Child, Command, Stdio};
@@ -12,14 +12,14 @@ use crate::SOON;
 /// Busy processes for each core.
 const EACH: usize = 2;
 
-/// Processes that do nothing but take time. They end when this is dropped.
+/// Busy-looping processes, which are killed on drop.
 struct Load(Vec<Child>);
 
 impl Load {
     fn start() -> Load {
         let cores = thread::available_parallelism().map_or(1, usize::from);
         let busy = |_| {
-            // Its own limit ends it should this process be killed.
+            // The CPU limit terminates it even if this process is killed.
             let child = Command::new("sh")
                 .args(["-c", "ulimit -t 120; while :; do :; done"])
                 .stdin(Stdio::null())
@@ -29,7 +29,7 @@ impl Load {
         Load((0..cores * EACH).map(busy).collect())
     }
 
-    /// The processor time that each has had, in clock ticks (proc(5): field 14 of `stat`).
+    /// The CPU time of each process, in clock ticks (proc(5): field 14 of `stat`).
     fn ticks(&self) -> Vec<u64> {
         let of = |child: &Child| {
             let stat = fs::read_to_string(format!("/proc/{}/stat", child.id())).ok()?;
@@ -37,7 +37,7 @@ impl Load {
             after_name.split_whitespace().nth(11)?.parse().ok()
         };
         let all = self.0.iter().map(of);
-        all.map(|ticks| ticks.expect("it runs until it is ended"))
+        all.map(|ticks| ticks.expect("it runs until it is killed"))
             .collect()
     }
 }

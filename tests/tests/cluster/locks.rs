@@ -1,4 +1,4 @@
-//! One of five hosts leads, whatever happens to it, to its sidecar, or to those who decide.
+//! Leader election among five hosts, with faults in the leader, its agent and the coordinator.
 
 use std::time::Duration;
 
@@ -34,13 +34,13 @@ impl Race {
         }
     }
 
-    /// Who leads, by the number of its host.
+    /// The host number of the current leader.
     fn leader(&self) -> usize {
         let led = self.leaders.led();
         led.last().expect("somebody leads").number()
     }
 
-    /// Waits until so many have led.
+    /// Waits until there have been `count` leaders.
     fn wait_led(&self, count: usize, what: &str) {
         self.cluster.wait(SOON, what, |_| {
             let led = self.leaders.led();
@@ -56,7 +56,7 @@ impl Race {
         }
     }
 
-    /// Waits for the next one after something happened to the leader.
+    /// Waits for the next leader after a fault.
     fn next(&self, before: &[Led], what: &str) {
         self.wait_led(before.len() + 1, what);
     }
@@ -69,16 +69,16 @@ impl Race {
 #[test]
 fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     let mut race = Race::new();
-    race.wait_led(1, "one leads");
+    race.wait_led(1, "there is a leader");
 
     let (led, leader) = (race.leaders.led(), race.leader());
     race.candidates[leader - 1].signal(Signal::KILL);
-    race.next(&led, "another one leads when the first is killed");
+    race.next(&led, "there is a new leader when the first is killed");
     race.again(leader);
 
     let (led, leader) = (race.leaders.led(), race.leader());
     race.candidates[leader - 1].signal(Signal::STOP);
-    race.next(&led, "another one leads when the first is stopped");
+    race.next(&led, "there is a new leader when the first is stopped");
     race.candidates[leader - 1].signal(Signal::CONT);
     race.again(leader);
 
@@ -86,7 +86,7 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     race.cluster.host(leader).pause();
     race.next(
         &led,
-        "another one leads when the sidecar of the first is stopped",
+        "there is a new leader when the sidecar of the first is stopped",
     );
     race.cluster.host(leader).resume();
 
@@ -95,7 +95,7 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     race.cluster.network().impose(&cuts);
     race.next(
         &led,
-        "another one leads when the host of the first is cut off",
+        "there is a new leader when the host of the first is cut off",
     );
     race.cluster.network().heal();
 
@@ -103,19 +103,20 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     race.cluster.host_mut(leader).kill();
     race.next(
         &led,
-        "another one leads when the sidecar of the first is killed",
+        "there is a new leader when the sidecar of the first is killed",
     );
     race.cluster.start(leader);
-    race.cluster
-        .hold(LEASE, "a sidecar that is back gives nothing back", |_| {
-            race.leaders.check()
-        });
+    race.cluster.hold(
+        LEASE,
+        "the restarted agent does not restore the lost lock",
+        |_| race.leaders.check(),
+    );
 }
 
 #[test]
 fn the_leader_keeps_its_lock_while_its_own_agent_restarts() {
     let mut race = Race::new();
-    race.wait_led(1, "one leads");
+    race.wait_led(1, "there is a leader");
     let (led, leader) = (race.leaders.led(), race.leader());
     race.cluster.host(leader).terminate();
     let host = race.cluster.host_mut(leader);
@@ -129,13 +130,13 @@ fn the_leader_keeps_its_lock_while_its_own_agent_restarts() {
         (now == led).then_some(()).ok_or_else(|| format!("{now:?}"))
     });
     race.candidates[leader - 1].signal(Signal::KILL);
-    race.next(&led, "another one leads when the first is killed");
+    race.next(&led, "there is a new leader when the first is killed");
 }
 
 #[test]
 fn who_leads_goes_on_while_all_others_are_restarted() {
     let mut race = Race::new();
-    race.wait_led(1, "one leads");
+    race.wait_led(1, "there is a leader");
     let (led, leader) = (race.leaders.led(), race.leader());
     for number in (1..=HOSTS).filter(|number| *number != leader) {
         race.cluster.host(number).terminate();
@@ -150,7 +151,7 @@ fn who_leads_goes_on_while_all_others_are_restarted() {
     };
     race.cluster
         .hold(LEASE, "the leader stays", |_| stays(&race));
-    // Whoever decides is killed, unless it is beside the leader.
+    // Kill the coordinator, unless it is on the leader's host.
     let decides = race.cluster.coordinator();
     if decides != leader {
         race.cluster.host_mut(decides).kill();
@@ -164,6 +165,6 @@ fn who_leads_goes_on_while_all_others_are_restarted() {
     race.candidates[leader - 1].signal(Signal::KILL);
     race.next(
         &led,
-        "one leads that has waited since before its sidecar was restarted",
+        "a waiter whose agent was restarted becomes the leader",
     );
 }

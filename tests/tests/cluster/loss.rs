@@ -1,4 +1,4 @@
-//! Datagrams get lost.
+//! Packet loss.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
-//! Thirty real sidecars, each on a host of its own, through what networks and machines do to them;
-//! and smaller clusters, through what can happen to those who decide.
+//! Tests clusters of up to thirty real agents, each in its own network namespace, under network,
+//! host and coordinator failures.
 //!
-//! Every deadline is generous: it says that something happens at all, the benches say how soon.
+//! Timeouts are generous. These tests check that something happens, and the benchmarks measure how
+//! soon.
 
 mod apps;
 mod coordinator;
@@ -33,8 +34,8 @@ mod voters;
 
 use std::time::Duration;
 
-/// For what takes seconds on an idle machine.
+/// The timeout for anything that takes seconds on an idle machine.
 const SOON: Duration = Duration::from_secs(60);
 
-/// For what takes a few rounds of low-rate contacts.
+/// The timeout for anything that takes several reconnection intervals.
 const PATIENT: Duration = Duration::from_secs(150);

@@ -1,4 +1,4 @@
-//! What a voter remembers: kept over restarts, full, or not its own.
+//! Persistent state: restarts, full disks, and data directories that are damaged or foreign.
 
 use std::fs;
 
@@ -36,7 +36,7 @@ fn all_killed_at_once_go_on_at_new_addresses_with_the_same_history() {
         cluster.wait_all_see_all();
         let after = cluster.wait_all_agree();
         if let Some((before, lineages)) = before {
-            assert_eq!(cluster.lineages(), lineages, "one history goes on");
+            assert_eq!(cluster.lineages(), lineages, "the history continues");
             assert!(after.view > before.view, "{after:?} after {before:?}");
             assert!(after.epoch > before.epoch, "{after:?} after {before:?}");
         }
@@ -51,7 +51,7 @@ fn all_killed_at_once_go_on_at_new_addresses_with_the_same_history() {
     cluster.one_history();
 }
 
-/// Five members, four of which may vote, on disks that can be full; the fifth comes and goes.
+/// Five members on disks that can be filled. Four may vote, and tests kill and restart the fifth.
 fn on_disks() -> Cluster {
     let mut cluster = Cluster::new(Options {
         non_voting: vec![5],
@@ -64,9 +64,9 @@ fn on_disks() -> Cluster {
     cluster
 }
 
-/// The member says that it votes no more, to whoever asks and in its log.
+/// Waits until the member reports its storage failure, in its status and in its log.
 fn wait_failed(cluster: &mut Cluster, victim: usize) {
-    cluster.wait(SOON, "it says that it votes no more", |cluster| {
+    cluster.wait(SOON, "it reports the storage failure", |cluster| {
         let status = cluster.host(victim).status()?;
         let log = cluster.host(victim).log_text();
         let told = log
@@ -75,12 +75,12 @@ fn wait_failed(cluster: &mut Cluster, victim: usize) {
         if status["memory_failed"] == true && told {
             Ok(())
         } else {
-            Err(format!("told {told}; {status}"))
+            Err(format!("logged: {told}; {status}"))
         }
     });
 }
 
-/// With room on its disk a member that is started again votes as before.
+/// Frees the disk and restarts the member, which must then recover.
 fn wait_well(cluster: &mut Cluster, victim: usize) {
     cluster.host(victim).fill_disk(false);
     cluster.host_mut(victim).kill();
@@ -88,7 +88,10 @@ fn wait_well(cluster: &mut Cluster, victim: usize) {
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
     let status = cluster.host(victim).status().expect("it answers");
-    assert_eq!(status["memory_failed"], false, "with room it is well again");
+    assert_eq!(
+        status["memory_failed"], false,
+        "it recovers with free space"
+    );
     cluster.one_history();
 }
 
@@ -114,7 +117,7 @@ fn a_voter_whose_disk_is_full_votes_no_more_and_the_others_go_on() {
     cluster.start(5);
     cluster.wait_all_see_all();
     let after = cluster.wait_all_agree();
-    assert_eq!(after.epoch, before.epoch, "the coordinator goes on");
+    assert_eq!(after.epoch, before.epoch, "the coordinator is unchanged");
     let name = cluster.host(victim).name();
     assert_eq!(after.up[name], before.up[name], "it is a member as before");
     wait_well(&mut cluster, victim);
@@ -129,7 +132,7 @@ fn a_coordinator_whose_disk_is_full_makes_way_for_another() {
     cluster.host(victim).fill_disk(true);
     cluster.host_mut(5).kill();
     wait_failed(&mut cluster, victim);
-    cluster.wait(SOON, "another one decides", |cluster| {
+    cluster.wait(SOON, "a new coordinator takes over", |cluster| {
         cluster.others_agree(&[5], "dead")?;
         cluster.all_agree().map(|_| ())
     });
@@ -190,7 +193,7 @@ fn the_memory_of_another_or_a_damaged_one_is_refused_with_a_clear_text() {
     );
 }
 
-/// Starts a sidecar on the third host, which must end by itself with code 1 and these words.
+/// Starts an agent on host 3, which must exit with status 1 and print the `expected` strings.
 fn refused(cluster: &mut Cluster, arguments: &[String], expected: &[&str]) {
     let host = cluster.host_mut(3);
     host.start(arguments);

@@ -1,4 +1,4 @@
-//! An operator asks why, and decides.
+//! Operator commands: `muster remove` and `muster explain`.
 
 use muster_tests::{Cluster, Options};
 
@@ -20,11 +20,15 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
         let waits = status.contains("for admission to the agreed view");
         waits.then_some(()).ok_or(status)
     });
-    cluster.wait(SOON, "it is told and comes back as a new life", |cluster| {
-        cluster.others_logged(&marks, "member-dead", &[4])?;
-        cluster.all_see_all()?;
-        cluster.all_agree().map(|_| ())
-    });
+    cluster.wait(
+        SOON,
+        "it is notified and rejoins as a new instance",
+        |cluster| {
+            cluster.others_logged(&marks, "member-dead", &[4])?;
+            cluster.all_see_all()?;
+            cluster.all_agree().map(|_| ())
+        },
+    );
     let told = cluster.host(4).kinds_about_itself(marks[3]);
     assert_eq!(told, ["self-removed", "self-readmitted"]);
     let after = cluster.wait_all_agree();
@@ -49,8 +53,8 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
 #[test]
 fn a_removal_is_explained_by_every_member() {
     let mut cluster = Cluster::formed(Options::of(4));
-    // Their end tells that the process is gone.
-    cluster.wait(SOON, "all links stand", Cluster::all_linked);
+    // The links must be up, because their closing shows that the process is gone.
+    cluster.wait(SOON, "all links are up", Cluster::all_linked);
     cluster.host_mut(4).kill();
     cluster.wait(SOON, "all agree that it is dead", |cluster| {
         cluster.others_agree(&[4], "dead")
@@ -75,6 +79,6 @@ fn a_removal_is_explained_by_every_member() {
     let unknown = cluster
         .host(1)
         .muster(&["explain", "n9"])
-        .expect_err("nobody bears that name");
+        .expect_err("no member has that name");
     assert!(unknown.contains("n9"), "{unknown}");
 }

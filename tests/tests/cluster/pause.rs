@@ -1,4 +1,4 @@
-//! Processes stand still: a long collection of garbage, a starved virtual machine.
+//! Agents are paused, as by a long garbage collection or a starved virtual machine.
 
 use std::time::{Duration, Instant, SystemTime};
 
@@ -7,7 +7,7 @@ use muster_tests::{Cluster, Mark, Options};
 use crate::SOON;
 use crate::curl::follow;
 
-/// What a member that stalls on a live host is given by default.
+/// The default `stall_timeout`.
 const STALL_TIMEOUT: Duration = Duration::from_secs(6);
 
 #[test]
@@ -25,7 +25,7 @@ fn a_pause_of_a_second_is_harmless() {
         nobody_is_lost,
     );
     cluster.host(11).resume();
-    // Suspicions that the pause left behind would end in this time.
+    // Long enough for any suspicion caused by the pause to time out.
     cluster.hold(Duration::from_secs(15), "after the pause", nobody_is_lost);
     cluster.wait(SOON, "all see all again", Cluster::all_see_all);
 }
@@ -59,11 +59,11 @@ fn a_long_pause_removes_and_its_end_brings_back_as_a_new_life() {
     }
     let told = cluster.host(11).kinds_about_itself(marks[10]);
     assert_eq!(told, ["self-removed", "self-readmitted"]);
-    assert!(instance(11) > old, "a verdict is final for a life");
+    assert!(instance(11) > old, "a verdict is final for an instance");
     assert_eq!(instance(1), instance(11), "all know its new one");
 }
 
-/// The coordinator stands still for a second, another member for three, a third one for thirty.
+/// The coordinator is paused for one second, a second member for three, and a third for thirty.
 #[test]
 fn pauses_within_stall_timeout_cost_nothing_and_one_beyond_it_costs_a_life() {
     let cluster = Cluster::formed(Options::of(10));
@@ -109,21 +109,21 @@ fn pauses_within_stall_timeout_cost_nothing_and_one_beyond_it_costs_a_life() {
     let after = cluster.wait_all_agree();
     for (name, life) in &before.up {
         let is_new = name == cluster.host(long).name();
-        assert_eq!(after.up[name].0 > life.0, is_new, "the life of {name}");
+        assert_eq!(after.up[name].0 > life.0, is_new, "the instance of {name}");
     }
     let all_told = ["self-removed", "self-readmitted"];
     let told = cluster.host(long).kinds_about_itself(marks[long - 1]);
     assert_eq!(told, all_told, "its log");
     let mut told: Vec<String> = Vec::new();
-    cluster.wait(SOON, "its client was told", |_| {
+    cluster.wait(SOON, "its client was notified", |_| {
         told.extend(lines.try_iter());
         let kinds = told.iter().filter_map(|line| line.strip_prefix("event: "));
         let is_told = kinds.eq(all_told);
         is_told.then_some(()).ok_or_else(|| format!("{told:?}"))
     });
-    client.kill().expect("it follows until it is ended");
+    client.kill().expect("it follows until it is killed");
     client.wait().expect("it was started");
-    // A hint may come sooner than a verdict, and was taken back.
+    // The second member may have had a hint, which was then withdrawn.
     let accused = [
         ("member-unreachable", vec![middle, long]),
         ("member-dead", vec![long]),
@@ -135,7 +135,7 @@ fn pauses_within_stall_timeout_cost_nothing_and_one_beyond_it_costs_a_life() {
     }
 }
 
-/// Nobody has told a death earlier than it may.
+/// Checks that no member logged a death before the stall timeout.
 fn assert_patience(cluster: &Cluster, marks: &[Mark], began: SystemTime) {
     for (host, mark) in (1..=10).map(|number| (cluster.host(number), marks[number - 1])) {
         for line in host.events(mark) {

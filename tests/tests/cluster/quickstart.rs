@@ -1,4 +1,4 @@
-//! The quickstart, word for word, on three hosts that look like those of its reader.
+//! Runs the quickstart verbatim on three simulated hosts.
 
 mod hosts;
 mod page;

@@ -1,4 +1,4 @@
-//! Most voters are out of reach, for a while or for good.
+//! A majority of the voters is unreachable, temporarily or permanently.
 
 use muster_tests::{Cluster, Cut, Host, Options};
 
@@ -32,7 +32,7 @@ fn two_of_five_voters_decide_nothing_and_are_removed_by_the_three() {
         for host in cluster.others(&three) {
             has_lost(host)?;
         }
-        // Hints go on, and are no verdicts.
+        // Hints continue, but do not become verdicts.
         cluster.others_see(&three, "unreachable")?;
         cluster.others_agree(&three, "up")
     });
@@ -48,18 +48,18 @@ fn two_of_five_voters_decide_nothing_and_are_removed_by_the_three() {
     let after = cluster.wait_all_agree();
     for (number, name) in (1..=5).map(|number| (number, format!("n{number}"))) {
         let is_same = after.up[&name].0 == before.up[&name].0;
-        assert_eq!(is_same, three.contains(&number), "the life of {name}");
+        assert_eq!(is_same, three.contains(&number), "the instance of {name}");
     }
     cluster.one_history();
 }
 
-/// Complains at once when one of these has gone on deciding.
+/// Panics if one of these hosts has committed a new view.
 fn frozen(cluster: &Cluster, numbers: &[usize], view: u64) -> Result<(), String> {
     for &number in numbers {
         let seen = cluster.host(number).view()?;
         if seen.view != view {
             cluster.fail(&format!(
-                "n{number} had view {view} and goes on alone: {seen}"
+                "n{number} had view {view} and advanced without a quorum: {seen}"
             ));
         }
     }
@@ -133,7 +133,8 @@ fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
     for number in cluster.running_numbers() {
         let events = cluster.host(number).events(marks[number - 1]);
         let audit = events.iter().find(|line| line.kind == "quorum-regained");
-        let audit = audit.unwrap_or_else(|| cluster.fail(&format!("n{number} did not tell")));
+        let audit = audit
+            .unwrap_or_else(|| cluster.fail(&format!("n{number} did not log quorum-regained")));
         assert!(audit.text.contains("recovered=true"), "{}", audit.text);
         let now = self::lineage(cluster.host(number));
         assert!(

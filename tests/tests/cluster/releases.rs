@@ -1,5 +1,5 @@
-//! An upgrade without a second build: today's members, told to speak the protocol of the first
-//! release. `tests/upgrade` runs the same with that release itself.
+//! Upgrade tests that need no second binary: the current one runs an earlier protocol version.
+//! `tests/upgrade` runs the same tests with the real releases.
 
 use muster_tests::Release;
 

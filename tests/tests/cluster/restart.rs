@@ -1,4 +1,4 @@
-//! One name, several lives.
+//! Restarts and duplicate names: several instances with one name.
 
 use std::time::{Duration, SystemTime};
 
@@ -26,10 +26,10 @@ fn a_restart_without_a_data_directory_replaces_the_old_life_at_once() {
     restarted(&options, false);
 }
 
-/// One that was readmitted would have waited for this long.
+/// A readmission would take at least this long.
 const STABLE: Duration = Duration::from_secs(5);
 
-/// A voter is killed and started again at once.
+/// Kills a voter and restarts it immediately.
 fn restarted(options: &Options, elsewhere: bool) {
     let mut cluster = Cluster::formed(options.clone());
     let voters = cluster.wait_voters(5);

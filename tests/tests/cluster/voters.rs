@@ -1,4 +1,4 @@
-//! Voters go for good, lose their memory, and are killed again and again.
+//! Voters fail permanently, lose their storage, or are killed repeatedly.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -76,7 +76,7 @@ fn voters_killed_again_and_again_never_cost_a_healthy_member() {
                 killed.insert((name.clone(), agreed.up[&name].0));
                 cluster.host_mut(number).kill();
             }
-            // Guests stay away for two rounds.
+            // Non-voting members stay down for two rounds.
             if number != guest || round % 4 > 1 {
                 cluster.start(number);
             }
@@ -103,7 +103,7 @@ fn voters_killed_again_and_again_never_cost_a_healthy_member() {
             }
             let life = (
                 line.member.clone(),
-                line.number("instance").expect("a life"),
+                line.number("instance").expect("an instance"),
             );
             if !killed.contains(&life) {
                 cluster.fail(&format!(

@@ -1,5 +1,4 @@
-//! A Docker daemon in a folder of its own, with the image built and, if wanted, the compose file
-//! up. Ended with all that it runs when it is dropped.
+//! A private Docker daemon with the image built. Dropping it stops the daemon and its containers.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -19,18 +18,18 @@ use crate::SOON;
 /// The image under test.
 pub(crate) const IMAGE: &str = "muster:test";
 
-/// The compose project: names of containers and networks begin with it.
+/// The Compose project, which prefixes the names of containers and networks.
 const PROJECT: &str = "musterct";
 
-/// The network's addresses, for which the compose file asks nobody else.
+/// A fixed subnet, so that tests can assign addresses.
 const SUBNET: &str = "10.213.7";
 
-/// What a container has when it gets an address by number.
+/// The address with this host number.
 pub(crate) fn address(host: u8) -> String {
     format!("{SUBNET}.{host}")
 }
 
-/// A daemon and what is made in it.
+/// A daemon and its temporary directory.
 pub(crate) struct Docker {
     daemon: Child,
     folder: TempDir,
@@ -47,8 +46,8 @@ impl Docker {
         let folder = folder.expect("the temporary folder can be written");
         let log = File::create(folder.path().join("log")).expect("a log can be written");
         let at = |name: &str| folder.path().join(name).into_os_string();
-        // It ends with this test's thread. The bridges that it makes are in a network namespace of
-        // its own, and end with it: one that was left over would take this network's packets.
+        // The daemon exits with this thread. It has its own network namespace, so that its bridges
+        // disappear with it: a leftover bridge would capture this subnet's packets.
         let daemon = Command::new("setpriv")
             .args(["--pdeathsig", "TERM", "unshare", "--net"])
             .args(["dockerd", "--data-root"])
@@ -123,7 +122,7 @@ impl Docker {
         self.docker(&["import", &archive, "rust:1-bookworm"]);
     }
 
-    /// Brings up the compose file, on a network with addresses of ours.
+    /// Brings up the Compose file on the fixed subnet.
     pub(crate) fn up(&self) {
         let subnet = format!(
             "version: \"3.8\"\nnetworks: {{ cluster: {{ ipam: {{ config: [{{ subnet: {SUBNET}.0/24 \
@@ -138,7 +137,7 @@ impl Docker {
     fn compose(&self, arguments: &[&str]) -> Result<String, String> {
         let mut command = Command::new("docker-compose");
         command
-            // Names are joined as the first version of this program did.
+            // `--compatibility` names containers as Compose v1 did, with underscores.
             .args(["--compatibility", "--project-name", PROJECT, "--file"])
             .arg(deploy().join("compose/compose.yaml"))
             .arg("--file")
@@ -185,7 +184,7 @@ impl Docker {
         self.docker(&["logs", &self.name(service)])
     }
 
-    /// All that Docker knows of an image or of the container of a service.
+    /// Inspects an image, or the container of a service.
     pub(crate) fn inspect(&self, kind: &str, name: &str) -> Value {
         let name = match kind {
             "container" => self.name(name),
@@ -196,7 +195,7 @@ impl Docker {
         list[0].clone()
     }
 
-    /// What the health check of a service says.
+    /// The health status of a service.
     pub(crate) fn health(&self, service: &str) -> String {
         let container = self.inspect("container", service);
         let health = container["State"]["Health"]["Status"].as_str();
@@ -208,7 +207,7 @@ impl Docker {
         self.docker(&["network", "disconnect", &network, &self.name(service)]);
     }
 
-    /// Connects it again, under its name, at the address with this number.
+    /// Reconnects a service, with its name and the given host number.
     pub(crate) fn connect(&self, service: &str, host: u8) {
         let network = format!("{PROJECT}_cluster");
         let (address, name) = (address(host), self.name(service));
@@ -217,7 +216,7 @@ impl Docker {
         self.docker(&[&connect[..], &alias[..], &[&network, &name]].concat());
     }
 
-    /// The number of its address.
+    /// The host number of a service's address.
     pub(crate) fn address_of(&self, service: &str) -> u8 {
         let container = self.inspect("container", service);
         let networks = &container["NetworkSettings"]["Networks"];
@@ -226,7 +225,7 @@ impl Docker {
         host.expect("it is connected")
     }
 
-    /// What its TCP address answers.
+    /// Sends a GET request to a service's HTTP port, and returns the response.
     pub(crate) fn http(&self, service: &str, path: &str) -> String {
         let host = address(self.address_of(service));
         let namespace = format!("/proc/{}/ns/net", self.daemon.id());
@@ -234,7 +233,7 @@ impl Docker {
         let connected = within(Path::new(&namespace), connect);
         let mut stream = connected.expect("it listens");
         let patience = Some(Duration::from_secs(10));
-        stream.set_read_timeout(patience).expect("it is no zero");
+        stream.set_read_timeout(patience).expect("it is not zero");
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("it reads");
         let mut answer = String::new();
@@ -244,12 +243,12 @@ impl Docker {
         answer
     }
 
-    /// A fresh folder of the host that belongs to root.
+    /// Creates a directory on the host, owned by root.
     pub(crate) fn host_folder(&self) -> String {
         let folder = self.folder.path().join("host");
         fs::create_dir(&folder).expect("the folder can be written");
         let open = fs::Permissions::from_mode(0o755);
-        // The folder above is closed to others, but containers see only this one.
+        // The parent directory is private, but containers see only this one.
         fs::set_permissions(&folder, open).expect("it is ours");
         folder.display().to_string()
     }
@@ -264,7 +263,7 @@ impl Docker {
         listed.lines().map(str::to_owned).collect()
     }
 
-    /// Waits for what `check` finds fine, or panics with all that the containers said.
+    /// Waits until `check` succeeds. On timeout, panics with the logs of all containers.
     pub(crate) fn wait(
         &self,
         patience: Duration,
@@ -278,7 +277,7 @@ impl Docker {
                 format!("---- {service}\n{}", log.unwrap_or_else(|why| why))
             };
             let logs: Vec<String> = services.into_iter().map(log).collect();
-            panic!("in vain: {what}: {why}\n{}", logs.join("\n"));
+            panic!("timed out: {what}: {why}\n{}", logs.join("\n"));
         }
     }
 
@@ -289,14 +288,14 @@ impl Docker {
 
 impl Drop for Docker {
     fn drop(&mut self) {
-        // What is paused or was never made is no reason to leave the rest.
+        // Continue the cleanup even if a container is paused or was never created.
         let _ = self.compose(&["down", "--volumes", "--timeout", "0"]);
         let pid = i32::try_from(self.daemon.id()).ok().and_then(Pid::from_raw);
         if let Some(pid) = pid {
             let _ = kill_process(pid, Signal::TERM);
         }
         let ended = wait::until(SOON, || match self.daemon.try_wait() {
-            Ok(None) => Err("it goes on".to_owned()),
+            Ok(None) => Err("it is still running".to_owned()),
             Ok(Some(_)) | Err(_) => Ok(()),
         });
         if ended.is_err() {

@@ -1,6 +1,6 @@
-//! The image, and the compose file with three sidecars and an app beside each, in a Docker of its
-//! own: killed, restarted elsewhere, paused, cut off and ended. The apps see it all through the
-//! volume that they share with their sidecars.
+//! Tests the image, and the Compose file with three agents and their apps, on a private Docker
+//! daemon. Containers are killed, moved, paused, cut off and stopped. The apps observe this through
+//! the socket volume that they share with their agents.
 //!
 //! `tests/run container` installs Docker and builds the static binary (`MUSTER_STATIC`).
 
@@ -13,10 +13,10 @@ use docker::Docker;
 use muster_tests::wait;
 use serde_json::Value;
 
-/// For what takes seconds on an idle machine.
+/// The timeout for anything that takes seconds on an idle machine.
 const SOON: Duration = Duration::from_secs(60);
 
-/// For readmission.
+/// The timeout for readmission.
 const PATIENT: Duration = Duration::from_secs(120);
 
 /// The image must stay below this.
@@ -33,7 +33,7 @@ fn seen(docker: &Docker, number: usize, member: &str) -> Result<(String, String,
     Ok((word("state"), word("verdict"), word("addr")))
 }
 
-/// Waits until these apps see this of a member.
+/// Waits until these apps see a member with this state and verdict.
 fn all_see(docker: &Docker, apps: &[usize], member: &str, state: &str, verdict: &str) {
     let what = format!("{apps:?} see {member} {state} and {verdict}");
     docker.wait(PATIENT, &what, || {
@@ -47,11 +47,11 @@ fn all_see(docker: &Docker, apps: &[usize], member: &str, state: &str, verdict: 
     });
 }
 
-/// Waits until the app was told this of a member as often as that, through its stream of events.
+/// Waits until an app's event stream has shown this event for a member `times` times.
 fn is_told(docker: &Docker, app: usize, event: &str, member: &str, times: usize) {
     docker.wait(
         SOON,
-        &format!("app{app} is told {event} of {member}"),
+        &format!("app{app} receives {event} for {member}"),
         || {
             let log = docker.logs(&format!("app{app}"));
             let of = |line: &&str| {
@@ -124,7 +124,7 @@ fn the_cluster_forms(docker: &Docker) {
             "up",
         );
     }
-    // Nothing but the volumes can be written, and nobody is root.
+    // Only the volumes are writable, and the agent does not run as root.
     let container = docker.inspect("container", "muster1");
     assert_eq!(container["HostConfig"]["ReadonlyRootfs"], true);
     assert_eq!(container["Config"]["User"], "65532:65532");
@@ -152,7 +152,7 @@ fn one_is_paused(docker: &Docker) {
     is_told(docker, 1, "member-dead", "muster2", 1);
     is_told(docker, 3, "member-dead", "muster2", 1);
     docker.docker(&["unpause", &docker.name("muster2")]);
-    // It comes back by itself, once it was reached for a while.
+    // It is readmitted automatically, once it has been reachable for a while.
     all_see(docker, &[1, 2, 3], "muster2", "alive", "up");
     is_told(docker, 2, "self-readmitted", "muster2", 1);
 }
@@ -161,7 +161,7 @@ fn one_is_cut_off_and_comes_back(docker: &Docker) {
     let before = docker.address_of("muster2");
     docker.disconnect("muster2");
     is_told(docker, 1, "member-dead", "muster2", 2);
-    // Its app hears that nothing is decided there.
+    // Its app learns that the quorum is lost.
     is_told(docker, 2, "quorum-lost", "muster2", 1);
     docker.wait(SOON, "a member that is not ready", || {
         match docker.exec(2, &["status", "--quiet"]) {
@@ -169,9 +169,9 @@ fn one_is_cut_off_and_comes_back(docker: &Docker) {
             other => Err(format!("it says {other:?}")),
         }
     });
-    // That is no reason to start it anew.
+    // The liveness check still passes, so the container is not restarted.
     let alive = docker.exec(2, &["status", "--alive"]);
-    alive.expect("the agent gets on");
+    alive.expect("the agent is alive");
     assert_eq!(docker.health("muster2"), "healthy");
 
     docker.connect("muster2", before);
@@ -186,14 +186,14 @@ fn one_is_stopped(docker: &Docker) {
     let start = Instant::now();
     docker.docker(&["stop", "--time", "20", &docker.name("muster3")]);
     let took = start.elapsed();
-    assert!(took < Duration::from_secs(15), "the goodbye took {took:?}");
+    assert!(took < Duration::from_secs(15), "leaving took {took:?}");
     let state = docker.inspect("container", "muster3");
     assert_eq!(state["State"]["ExitCode"], 0, "{}", state["State"]);
     is_told(docker, 1, "member-left", "muster3", 1);
     all_see(docker, &[1, 2], "muster3", "left", "left");
 }
 
-/// The sidecar in the image runs alone too, with nothing that it may write but its folders.
+/// The image also runs standalone, with a read-only root file system.
 #[test]
 fn the_image_needs_nothing_but_a_place_for_its_socket() {
     let docker = Docker::start();
@@ -225,9 +225,8 @@ fn the_image_needs_nothing_but_a_place_for_its_socket() {
     assert!(left.contains(" left"), "{left}");
 }
 
-/// As the DaemonSet runs it: root without any capability, on a folder of the host that is root's.
-/// Those of the socket's group may open it; who of them reads and who changes things, the lists
-/// say.
+/// As in the DaemonSet: root without capabilities, with a host directory that root owns. The
+/// socket's group may connect, and the access lists decide which users may read or write.
 #[test]
 fn on_a_folder_of_the_host_the_lists_say_who_reads_and_who_changes() {
     let docker = Docker::start();

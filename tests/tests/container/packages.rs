@@ -1,5 +1,5 @@
-//! The packages of `sidecar/deploy/package` in a clean Debian that systemd runs, installed as the
-//! manual says.
+//! Installs the packages of `sidecar/deploy/package` as the manual describes, on a clean Debian
+//! with systemd.
 
 use std::path::{Path, PathBuf};
 use std::{env, fs};
@@ -7,7 +7,7 @@ use std::{env, fs};
 use crate::SOON;
 use crate::docker::Docker;
 
-/// The first commands below a heading of the page that tells how to install.
+/// The first code block under a heading of docs/install.md.
 fn commands_of(heading: &str) -> String {
     let page = fs::read_to_string("../docs/install.md").expect("there is such a page");
     let below = page.split_once(&format!("\n## {heading}\n"));
@@ -24,13 +24,13 @@ fn named(variable: &str) -> PathBuf {
     path.unwrap_or_else(|| panic!("{variable} is set by `tests/run container`"))
 }
 
-/// A host that was just installed. It ends with its Docker.
+/// A freshly installed host. It stops with its Docker daemon.
 struct Host {
     docker: Docker,
 }
 
 impl Host {
-    /// The packages are in the folder in which its commands run.
+    /// Commands on the host run in the directory that contains the packages.
     fn start() -> Host {
         let docker = Docker::start();
         docker.docker(&[
@@ -93,7 +93,7 @@ impl Host {
 
     fn until(&self, commands: &str) {
         let done = muster_tests::wait::until(SOON, || self.try_run(commands).map(drop));
-        done.unwrap_or_else(|why| panic!("in vain: {commands}: {why}\n{}", self.log()));
+        done.unwrap_or_else(|why| panic!("timed out: {commands}: {why}\n{}", self.log()));
     }
 
     fn log(&self) -> String {
@@ -105,7 +105,7 @@ impl Host {
         self.log().matches(" agent-started ").count()
     }
 
-    /// Which cluster the agent remembers.
+    /// The id of the agent's cluster history.
     fn history(&self) -> String {
         let status = self.run("muster status");
         let (_, history) = status.split_once(" of history ").expect("it has one");

@@ -1,4 +1,4 @@
-//! Agents on loopback with a TCP address, ended when they are dropped.
+//! Agents on loopback addresses with an HTTP listener. They are killed on drop.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -24,12 +24,12 @@ impl Agent {
         Agent::start_with(|_| {})
     }
 
-    /// The same, after `prepare` had a look at its command.
+    /// Like `start`, but `prepare` can modify the command first.
     pub(crate) fn start_with(prepare: impl FnOnce(&mut Command)) -> Agent {
         Agent::start_as("n1", Ipv4Addr::LOCALHOST, prepare)
     }
 
-    /// Three in one cluster, at addresses of their own, with these names.
+    /// Starts a cluster of three agents with these names, each on its own address.
     pub(crate) fn start_three(names: [&str; 3]) -> [Agent; 3] {
         let first = Agent::start_as(names[0], Agent::host(0), |_| {});
         let second = first.joined_by(names[1], Agent::host(1));
@@ -37,15 +37,15 @@ impl Agent {
         [first, second, third]
     }
 
-    /// The address of one of several.
+    /// The loopback address of the agent with this index.
     pub(crate) fn host(number: u8) -> Ipv4Addr {
         Ipv4Addr::new(127, 2, 0, 1 + number)
     }
 
-    /// Another member of its cluster.
+    /// Starts another agent that joins this one.
     pub(crate) fn joined_by(&self, name: &str, host: Ipv4Addr) -> Agent {
         let addr = self.told(" agent-started ");
-        let addr = addr.expect("the log tells where it is");
+        let addr = addr.expect("the log has its address");
         Agent::start_as(name, host, |command| {
             command.arg("--join").arg(addr.to_string());
         })
@@ -86,7 +86,7 @@ impl Agent {
         agent
     }
 
-    /// The address in a line of its log.
+    /// The `addr` field of the first log line that contains `line`.
     fn told(&self, line: &str) -> Option<SocketAddr> {
         let log = self.log();
         let line = log.lines().find(|whole| whole.contains(line))?;
@@ -98,7 +98,7 @@ impl Agent {
         self.folder.path().join("s.sock")
     }
 
-    /// A command that asks it.
+    /// A `muster` command for this agent.
     pub(crate) fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(muster_binary());
         command.args(arguments).arg("--socket").arg(self.socket());
@@ -116,12 +116,13 @@ impl Agent {
         kill_process(pid.expect("a process id"), signal).expect("it runs");
     }
 
-    /// Waits for its end.
+    /// Waits for the agent to exit.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let mut end = None;
         let ended = wait::until(SOON, || {
             end = self.process.try_wait().expect("it is our child");
-            end.map(drop).ok_or_else(|| "it goes on".to_owned())
+            end.map(drop)
+                .ok_or_else(|| "it is still running".to_owned())
         });
         ended.unwrap_or_else(|why| panic!("{why}:\n{}", self.log()));
         end.expect("it has ended")
@@ -130,7 +131,7 @@ impl Agent {
 
 impl Drop for Agent {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may have exited already.
         let _ = self.process.kill();
         let _ = self.process.wait();
     }

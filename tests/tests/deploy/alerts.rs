@@ -1,4 +1,4 @@
-//! The alerts for Prometheus: valid, each for its reason, and fired by real deaths.
+//! The Prometheus alerts are valid, fire on the right conditions, and fire on real failures.
 
 use std::process::Command;
 

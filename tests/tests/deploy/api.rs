@@ -1,4 +1,4 @@
-//! Schemathesis holds a running agent against the description of its API.
+//! Schemathesis checks a running agent against the OpenAPI description.
 
 use std::io;
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -12,16 +12,16 @@ use muster_tests::muster_binary;
 use crate::agent::Agent;
 use crate::{SOON, python, root, succeed};
 
-/// Streams without an end, and what ends the agent: the tests of the crate hold these against the
-/// description.
+/// Endless streams, and the operation that stops the agent. The sidecar's own tests check these
+/// against the description.
 const LEFT_OUT: [&str; 5] = ["events", "attach_app", "want_lock", "inbox", "leave"];
 
-/// Cases for each operation and phase: `MUSTER_FUZZ` for more than the short form.
+/// The number of cases per operation and phase. Set `MUSTER_FUZZ` for a longer run.
 fn cases() -> String {
     std::env::var("MUSTER_FUZZ").unwrap_or_else(|_| "25".to_owned())
 }
 
-/// What the cases are drawn from: `MUSTER_FUZZ_SEED` for others than usual.
+/// The random seed. Set `MUSTER_FUZZ_SEED` for different cases.
 fn seed() -> String {
     std::env::var("MUSTER_FUZZ_SEED").unwrap_or_else(|_| "1".to_owned())
 }
@@ -44,20 +44,20 @@ fn schemathesis(url: &str) -> Command {
     command
 }
 
-/// How many cases it says that it tried.
+/// The number of cases in a Schemathesis report.
 fn tried(report: &str) -> u32 {
     let line = report.lines().find(|line| line.contains(" generated, "));
     let number = line.and_then(|line| line.split_whitespace().next()?.parse().ok());
     number.unwrap_or_else(|| panic!("no number of cases in\n{report}"))
 }
 
-/// Somebody who speaks only TCP reaches the socket through this, as long as the test runs.
+/// Forwards a TCP port to the socket until the test ends, because Schemathesis needs TCP.
 fn bridge(socket: PathBuf) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let addr = listener.local_addr().expect("it is bound");
     thread::spawn(move || {
         for stream in listener.incoming().map_while(Result::ok) {
-            // Whoever finds no agent sees a closed connection.
+            // If the agent is unavailable, the client sees a closed connection.
             let _ = join(stream, &socket);
         }
     });

@@ -1,4 +1,4 @@
-//! HAProxy follows the members, with the files that its users get.
+//! HAProxy tracks the members, using the shipped files.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::agent::Agent;
 use crate::{SOON, root, succeed};
 
-/// A process that takes its children along when it is asked to end, as it is when dropped.
+/// A process that gets SIGTERM on drop, and then stops its own children.
 struct Running(Child);
 
 impl Running {
@@ -32,16 +32,16 @@ impl Running {
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // It may have exited already.
         let _ = kill_process(self.pid(), Signal::TERM);
         let _ = self.0.wait();
     }
 }
 
-/// A host with HAProxy, as the README beside its files sets it up.
+/// A host with HAProxy, set up as the README in `sidecar/deploy/haproxy` describes.
 struct Site {
     folder: TempDir,
-    /// Where the servers listen, each at an address of its own.
+    /// The port of the servers, which each have their own address.
     port: u16,
 }
 
@@ -64,7 +64,7 @@ impl Site {
         self.folder.path().join("members.cfg")
     }
 
-    /// A command of its users, with what differs here.
+    /// A shipped command line, with this test's port and paths substituted.
     fn command(&self, agent: &Agent, line: &str) -> Command {
         let script = Site::shipped("members");
         let line = line
@@ -83,7 +83,7 @@ impl Site {
         command
     }
 
-    /// A web server as an app beside an agent. It tells its address.
+    /// Starts a web server as an app on an agent. It serves its own address at `/who`.
     fn serve(&self, agent: &Agent, host: Ipv4Addr) -> Running {
         let files = self.folder.path().join(host.to_string());
         fs::create_dir(&files).expect("the folder can be written");
@@ -148,14 +148,14 @@ impl Site {
     }
 }
 
-/// Keeps its connection as long as it may, and sends no request twice.
+/// An HTTP client that reuses its connection when it can, and never retries.
 struct Client {
     addr: SocketAddr,
     kept: Option<BufReader<TcpStream>>,
 }
 
 impl Client {
-    /// Which server answers.
+    /// Returns the address of the server that responds.
     fn ask(&mut self) -> io::Result<String> {
         let mut stream = match self.kept.take() {
             Some(stream) => stream,
@@ -197,7 +197,7 @@ fn wrapped_command(wrapper: Pid) -> Pid {
     grandchildren.next().expect("the command runs")
 }
 
-/// The command by which the unit starts.
+/// The unit's `ExecStart`.
 fn unit_start() -> String {
     let unit = fs::read_to_string(Site::shipped("haproxy-members.service"));
     let unit = unit.expect("there is a unit").replace("\\\n", " ");
@@ -219,15 +219,15 @@ fn haproxy_follows_the_members_and_loses_no_request() {
     succeed(&mut site.command(&agents[0], members));
     let (_haproxy, mut client) = site.balance();
 
-    // Whoever came before the unit is started is there, too.
+    // A server that attached before the unit started is also included.
     let _third = site.serve(&agents[2], hosts[2]);
     let follower = Running::start(&mut site.command(&agents[0], &unit));
     site.wait_balanced(&mut client, &hosts[..3]);
     let killed = kill_process(wrapped_command(first.pid()), Signal::KILL);
     killed.expect("the server runs");
-    // A request that it has taken would be lost with it.
+    // Wait for it to exit, because a request that it has accepted would be lost.
     let gone = wait::until(SOON, || match TcpStream::connect((hosts[0], site.port)) {
-        Ok(_) => Err("it takes connections still".to_owned()),
+        Ok(_) => Err("it still accepts connections".to_owned()),
         Err(_) => Ok(()),
     });
     gone.expect("the server is gone");
@@ -235,9 +235,9 @@ fn haproxy_follows_the_members_and_loses_no_request() {
     let newcomer = agents[0].joined_by("n4", hosts[3]);
     let _fourth = site.serve(&newcomer, hosts[3]);
     site.wait_balanced(&mut client, &hosts[1..]);
-    // Its server goes on, but nobody could tell when that dies.
+    // The server keeps running, but is removed because no agent monitors it.
     agents[2].signal(Signal::KILL);
     site.wait_balanced(&mut client, &[hosts[1], hosts[3]]);
-    // It would see all the others go.
+    // Stop the follower first, or it would react to the teardown.
     drop(follower);
 }

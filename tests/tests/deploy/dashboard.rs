@@ -1,4 +1,4 @@
-//! The dashboard for Grafana: every query of it finds something in a real Prometheus.
+//! Every query in the Grafana dashboard returns data from a real Prometheus.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use crate::agent::Agent;
 use crate::prometheus::Prometheus;
 use crate::{SOON, root};
 
-/// Title and query of everything that is drawn.
+/// The panel title and expression of each query.
 fn queries() -> Vec<(String, String)> {
     let text = fs::read_to_string(root().join("sidecar/deploy/grafana/muster.json"));
     let dashboard: Value =
@@ -18,7 +18,7 @@ fn queries() -> Vec<(String, String)> {
     for panel in dashboard["panels"].as_array().expect("it has panels") {
         for target in panel["targets"].as_array().expect("a panel asks something") {
             let query = target["expr"].as_str().expect("a target has a query");
-            // What Grafana puts in.
+            // Substitute Grafana's variables.
             let query = query
                 .replace("$job", "muster")
                 .replace("$__rate_interval", "10s")

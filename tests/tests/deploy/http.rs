@@ -1,4 +1,4 @@
-//! The TCP address of a real agent.
+//! The HTTP listener of a real agent.
 
 use std::fs;
 use std::net::TcpListener;
@@ -9,7 +9,7 @@ use muster_tests::{muster_binary, wait};
 use crate::SOON;
 use crate::agent::Agent;
 
-/// The status of an answer to `curl` with these arguments.
+/// The HTTP status that `curl` gets with these arguments.
 fn status(agent: &Agent, path: &str, more: &[&str]) -> String {
     let mut curl = Command::new("curl");
     curl.args(["--silent", "--output", "/dev/null", "--max-time", "10"]);

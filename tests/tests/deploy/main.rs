@@ -1,8 +1,8 @@
-//! Real sidecars beside the programs of those who operate them: a scraper, a load balancer, a
-//! fuzzer of the API, a supervisor, and what checks manifests.
+//! Tests real agents with the tools that operators use: Prometheus, HAProxy, Schemathesis, systemd
+//! and a manifest validator.
 //!
-//! `tests/run deploy` installs what these need, and says where Python's packages are
-//! (`MUSTER_PYTHON`, a folder with programs).
+//! `tests/run deploy` installs these, and sets `MUSTER_PYTHON` to the directory of the Python
+//! programs.
 
 mod agent;
 mod alerts;
@@ -20,7 +20,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::Duration;
 
-/// For what takes seconds on an idle machine.
+/// The timeout for anything that takes seconds on an idle machine.
 const SOON: Duration = Duration::from_secs(60);
 
 /// The root of the project.
@@ -35,7 +35,7 @@ fn python(program: &str) -> Command {
     Command::new(Path::new(&folder).join(program))
 }
 
-/// Runs a command that must succeed; gives back what it printed.
+/// Runs a command that must succeed, and returns its output.
 fn succeed(command: &mut Command) -> String {
     let Output {
         status,
@@ -47,7 +47,7 @@ fn succeed(command: &mut Command) -> String {
     let text = [stdout, stderr].map(|part| String::from_utf8_lossy(&part).into_owned());
     assert!(
         status.success(),
-        "{command:?} ended with {status}:\n{}",
+        "{command:?} failed with {status}:\n{}",
         text.concat()
     );
     text.concat()

@@ -1,4 +1,4 @@
-//! The manifests of Kubernetes are valid, ask for no rights, and name settings that there are.
+//! The Kubernetes manifests are valid, request no privileges, and use only existing settings.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -9,7 +9,7 @@ use muster_tests::muster_binary;
 
 use crate::{python, root, succeed};
 
-/// Kubernetes of the year in which native sidecars became usual, and a later one.
+/// The first Kubernetes version with native sidecars enabled by default, and a later one.
 const VERSIONS: [&str; 2] = ["1.29", "1.34"];
 
 fn manifests() -> Vec<PathBuf> {
@@ -103,7 +103,7 @@ fn variables(text: &str) -> BTreeSet<String> {
 fn manifests_and_compose_name_settings_that_there_are() {
     let help = succeed(Command::new(muster_binary()).args(["agent", "--help"]));
     let known = variables(&help);
-    // What the compose file and the commands take beside the settings.
+    // Variables of the Compose file and the commands that are not agent settings.
     let others = ["MUSTER_IMAGE", "MUSTER_SOCKET"];
     let compose = root().join("sidecar/deploy/compose/compose.yaml");
     for path in manifests().into_iter().chain([compose]) {

@@ -1,4 +1,4 @@
-//! Real scrapers read the metrics: Debian's `prometheus`, and `promtool`, which also judges them.
+//! Tests the metrics with Debian's `prometheus`, and lints them with `promtool`.
 
 use std::fs;
 use std::io::Write;
@@ -36,7 +36,7 @@ fn promtool_finds_nothing_to_complain_about() {
     );
 }
 
-/// The names in the page of metrics.
+/// The metric names in docs/metrics.md.
 fn documented() -> Vec<String> {
     let page = fs::read_to_string(root().join("docs/metrics.md"));
     let page = page.expect("there is a page of metrics");
@@ -49,7 +49,7 @@ fn documented() -> Vec<String> {
 fn prometheus_scrapes_every_metric_of_the_page() {
     let agents = [Agent::start()];
     let prometheus = Prometheus::start(&agents);
-    // A histogram has three names, and nobody else is there whose round trip could be measured.
+    // A histogram appears under suffixed names, and a single agent has no round trips to measure.
     let expected: Vec<String> = documented()
         .into_iter()
         .filter(|name| !name.contains("_round_trip_"))
@@ -69,7 +69,7 @@ fn prometheus_scrapes_every_metric_of_the_page() {
         Err(format!("not scraped: {missing:?}; there are {text}"))
     });
     scraped.unwrap_or_else(|why| panic!("{why}\n{}", prometheus.log()));
-    // The newer of the two texts was asked for, and is understood whole.
+    // Prometheus requests OpenMetrics, and must parse the whole response.
     let targets = prometheus.get("targets", &[]).expect("it answers");
     assert_eq!(targets["activeTargets"][0]["health"], "up", "{targets}");
     let ready = prometheus.query("muster_ready").expect("it answers");

@@ -1,4 +1,4 @@
-//! Debian's `prometheus`, which scrapes agents and judges the alerts as its users have them.
+//! Debian's `prometheus`, which scrapes agents and evaluates the shipped alerts.
 
 use std::fs::{self, File};
 use std::net::{SocketAddr, TcpListener};
@@ -13,7 +13,7 @@ use crate::root;
 /// The alerts.
 pub(crate) const RULES: &str = "sidecar/deploy/prometheus/muster.rules.yaml";
 
-/// Ended when it is dropped.
+/// A Prometheus server, which is killed on drop.
 pub(crate) struct Prometheus {
     process: Child,
     folder: TempDir,
@@ -21,7 +21,7 @@ pub(crate) struct Prometheus {
 }
 
 impl Prometheus {
-    /// One that looks at these agents each second, as `job="muster"`.
+    /// Scrapes these agents every second, as `job="muster"`.
     pub(crate) fn start(agents: &[Agent]) -> Prometheus {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let targets: Vec<String> = agents.iter().map(|agent| agent.http.to_string()).collect();
@@ -54,7 +54,7 @@ impl Prometheus {
         }
     }
 
-    /// What it answers at a path below `/api/v1/`, with parameters `KEY=VALUE`.
+    /// Requests a path under `/api/v1/`, with `KEY=VALUE` parameters.
     pub(crate) fn get(&self, path: &str, parameters: &[&str]) -> Result<Value, String> {
         let mut curl = Command::new("curl");
         curl.args(["--silent", "--show-error", "--max-time", "10", "--get"]);
@@ -73,7 +73,7 @@ impl Prometheus {
         }
     }
 
-    /// The samples that a query gives now.
+    /// The samples of an instant query.
     pub(crate) fn query(&self, query: &str) -> Result<Vec<Value>, String> {
         let data = self.get("query", &[&format!("query={query}")])?;
         let samples = data["result"].as_array();

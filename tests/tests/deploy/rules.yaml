@@ -1,9 +1,9 @@
-# For `promtool test rules`: what fires at which time, and that nothing else does.
+# For `promtool test rules`: the exact set of alerts that fire at each time.
 rule_files: [../../../sidecar/deploy/prometheus/muster.rules.yaml]
 evaluation_interval: 15s
 
 tests:
-  - name: of three members the third dies, then the second, and the first is alone
+  - name: two of three members die in turn
     interval: 15s
     input_series:
       - { series: 'up{job="muster", instance="db1"}', values: "1x60" }
@@ -28,10 +28,10 @@ tests:
           - { labels: '{alertname="MusterDead"}', value: 1 }
           - { labels: '{alertname="MusterDown", instance="db2"}', value: 1 }
           - { labels: '{alertname="MusterDown", instance="db3"}', value: 1 }
-          # It explains why the member is not ready, which is no alert of its own then.
+          # This alert explains why the member is not ready, so MusterNotReady does not fire.
           - { labels: '{alertname="MusterQuorumLost", instance="db1"}', value: 1 }
 
-  - name: each of the others for itself
+  - name: each remaining alert fires on its own condition
     interval: 15s
     input_series:
       - { series: 'muster_coordinator{job="muster", instance="db1"}', values: "1x40" }

@@ -1,4 +1,4 @@
-//! What the agent tells systemd, and what systemd says of its unit.
+//! Tests the agent's systemd notifications and the shipped units.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,12 +12,12 @@ use rustix::process::Signal;
 use crate::agent::Agent;
 use crate::{SOON, root, succeed};
 
-/// The next word of the agent.
+/// Receives the agent's next notification.
 fn told(socket: &UnixDatagram) -> String {
     let mut buffer = [0; 256];
     let length = socket
         .recv(&mut buffer)
-        .expect("the agent says something in time");
+        .expect("the agent sends a notification in time");
     String::from_utf8_lossy(&buffer[..length]).trim().to_owned()
 }
 
@@ -39,7 +39,7 @@ fn a_supervisor_hears_of_the_start_of_life_and_of_the_end() {
         words.push(told(&socket));
     }
     assert_eq!(words[0], "READY=1", "{words:?}");
-    // One that stands still says nothing: the supervisor ends it.
+    // A paused agent stops sending watchdog notifications, so systemd would kill it.
     agent.signal(Signal::STOP);
     socket
         .set_read_timeout(Some(Duration::from_secs(2)))
@@ -48,7 +48,7 @@ fn a_supervisor_hears_of_the_start_of_life_and_of_the_end() {
     let until_silent = std::iter::from_fn(|| socket.recv(&mut buffer).ok()).count();
     assert!(
         until_silent < 10,
-        "{until_silent} words of an agent that stands still"
+        "{until_silent} notifications from a paused agent"
     );
     agent.signal(Signal::CONT);
     socket
@@ -60,10 +60,10 @@ fn a_supervisor_hears_of_the_start_of_life_and_of_the_end() {
     assert_eq!(agent.wait().code(), Some(0));
 }
 
-/// The unit of agents.
+/// The agent's unit.
 const UNIT: &str = "systemd/muster.service";
 
-/// A unit, with a binary that is there.
+/// A copy of a unit that points to an existing binary.
 fn unit(shipped: &str) -> (tempfile::TempDir, std::path::PathBuf) {
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let binary = folder.path().join("muster");
@@ -122,11 +122,14 @@ fn the_unit_starts_the_agent_with_flags_that_it_has() {
         .collect();
     assert!(flags.len() > 2, "{flags:?}");
     for flag in flags {
-        assert!(help.contains(&format!("{flag} <")), "{flag} is no flag");
+        assert!(
+            help.contains(&format!("{flag} <")),
+            "{flag} is not a flag of `muster agent`"
+        );
     }
 }
 
-/// The system calls of a filter's set, with those of the sets in it.
+/// The system calls in a filter set, including those of nested sets.
 fn calls(set: &str) -> BTreeSet<String> {
     let text = succeed(Command::new("systemd-analyze").args(["syscall-filter", set]));
     let words = text.lines().map(str::trim).skip(1);
@@ -139,7 +142,7 @@ fn calls(set: &str) -> BTreeSet<String> {
         .collect()
 }
 
-/// The group of the socket is a setting, and the agent ends when it cannot set it.
+/// The socket's group is configurable, and the agent exits if it cannot set it.
 #[test]
 fn the_unit_lets_the_agent_give_its_socket_to_a_group() {
     let unit = fs::read_to_string(root().join("sidecar/deploy/systemd/muster.service"));
@@ -160,11 +163,11 @@ fn the_unit_lets_the_agent_give_its_socket_to_a_group() {
     for call in ["chown", "fchownat", "chmod", "bind"] {
         assert!(allowed.contains(call), "{call} is forbidden");
     }
-    assert!(!allowed.contains("setuid"), "the filter is of use");
+    assert!(!allowed.contains("setuid"), "the filter must forbid setuid");
 }
 
-/// With `--require` an agent ends with status 0 after its app, and waits for that when it is
-/// started anew.
+/// With `--require`, the agent exits with status 0 after its app does. It must then be restarted,
+/// to wait for the app again.
 #[test]
 fn an_agent_that_ended_in_order_is_started_again() {
     let shipped = |path| fs::read_to_string(root().join("sidecar/deploy").join(path));

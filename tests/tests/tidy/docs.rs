@@ -1,4 +1,4 @@
-//! What the pages claim must be so.
+//! Checks that the documentation matches the repository.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -28,7 +28,7 @@ fn links(text: &str) -> Vec<String> {
     prose(text).split("](").skip(1).map(target).collect()
 }
 
-/// How a heading is addressed: lower case, spaces to dashes, punctuation dropped.
+/// The anchors of the headings: lower case, with dashes for spaces and without punctuation.
 fn anchors(text: &str) -> BTreeSet<String> {
     let prose = prose(text);
     let headings = prose.lines().filter(|line| line.starts_with('#'));
@@ -76,7 +76,7 @@ fn links_between_pages_lead_somewhere() {
     files::none("broken links", &complaints);
 }
 
-/// An alert names the page that says more, from the root of the project.
+/// Each alert links to a page of the manual, by its path from the repository root.
 #[test]
 fn pages_that_alerts_name_are_there() {
     let rules = "sidecar/deploy/prometheus/muster.rules.yaml";
@@ -94,8 +94,7 @@ fn pages_that_alerts_name_are_there() {
     files::none("broken links", &complaints.collect::<Vec<_>>());
 }
 
-/// Commands, settings, metrics and routes are listed by pages that a script makes: of what the
-/// program says of itself, and of `openapi.json`.
+/// The reference pages are generated from the binary and from `openapi.json`.
 #[test]
 fn pages_that_are_made_are_up_to_date() {
     let script = files::root().join("tests/pages");
@@ -108,12 +107,12 @@ fn pages_that_are_made_are_up_to_date() {
     assert!(output.status.success(), "{said}");
 }
 
-/// What stands between backticks in a line.
+/// The code spans in a line.
 fn quoted(line: &str) -> impl Iterator<Item = &str> {
     line.split('`').skip(1).step_by(2)
 }
 
-/// A recipe names things and then, after a colon, the file that has them.
+/// A recipe in CONTRIBUTING.md lists identifiers, followed by the file that contains them.
 #[test]
 fn the_recipes_name_what_there_is() {
     let files = files::all();
@@ -142,11 +141,14 @@ fn the_recipes_name_what_there_is() {
             }
         }
     }
-    files::none("CONTRIBUTING.md names what is gone", &complaints);
+    files::none(
+        "CONTRIBUTING.md refers to items that do not exist",
+        &complaints,
+    );
     assert!(checked > 10, "only {checked} names were looked for");
 }
 
-/// Code cites the design by its headings and the names of its guarantees: `(design: Healing)`.
+/// Code cites the design by heading or by the name of a guarantee: `(design: Healing)`.
 #[test]
 fn what_the_code_cites_is_in_the_design() {
     let files = files::all();
@@ -160,11 +162,11 @@ fn what_the_code_cites_is_in_the_design() {
     let mut complaints = Vec::new();
     let mut cited = 0;
     for file in files.iter().filter(|file| file.is(".rs")) {
-        // A comment may go on in the next line.
+        // A citation may span lines.
         let words: Vec<&str> = file.text.split_whitespace().collect();
         let text = words.join(" ").replace(" //! ", " ").replace(" /// ", " ");
         let text = text.replace(" // ", " ");
-        // In two parts: this file cites nothing.
+        // Split in two, so that this line does not count as a citation.
         for rest in text.split(&["(design", ": "].concat()).skip(1) {
             cited += 1;
             if !known.iter().any(|name| rest.starts_with(name.as_str())) {

@@ -1,26 +1,26 @@
-//! The files of the project, and how a test reports what it found in them.
+//! Reads the repository's files, and reports violations.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// Folders that hold what is built or fetched.
+/// Directories of generated or downloaded files.
 const SKIPPED: [&str; 5] = [".git", "target", "node_modules", "__pycache__", ".venv"];
 
 /// One text file.
 pub(crate) struct File {
     /// Its path from the root of the project, with `/`.
     pub(crate) path: String,
-    /// What it holds.
+    /// Its contents.
     pub(crate) text: String,
 }
 
 impl File {
-    /// Whether its name ends so.
+    /// Whether its path has this suffix.
     pub(crate) fn is(&self, ending: &str) -> bool {
         self.path.ends_with(ending)
     }
 
-    /// Whether it holds Rust that only tests run.
+    /// Whether it is Rust test code.
     pub(crate) fn is_rust_test(&self) -> bool {
         let in_folder = |folder: &str| self.path.split('/').any(|part| part == folder);
         self.is(".rs") && (in_folder("tests") || in_folder("benches") || self.is("/tests.rs"))
@@ -32,13 +32,13 @@ pub(crate) fn root() -> PathBuf {
     fs::canonicalize("..").expect("tests run in the folder of their crate")
 }
 
-/// Every text file of the project, in the order of their paths.
+/// Every text file in the repository, sorted by path.
 pub(crate) fn all() -> Vec<File> {
     let mut files = Vec::new();
     collect(&root(), "", &mut files);
     assert!(
         files.len() > 20,
-        "this walked past the project: {} files",
+        "the repository was not found: only {} files",
         files.len()
     );
     files
@@ -55,7 +55,7 @@ pub(crate) fn root_names() -> Vec<String> {
     names
 }
 
-/// Fails with the whole list when there is any complaint.
+/// Fails with the whole list, unless it is empty.
 pub(crate) fn none(what: &str, complaints: &[String]) {
     let list = complaints.join("\n  ");
     assert!(complaints.is_empty(), "{what}:\n  {list}");

@@ -1,8 +1,8 @@
-//! What lies where.
+//! Checks the repository's layout and dependencies.
 
 use crate::files;
 
-/// What may lie in the root; names that begin with a dot besides.
+/// The entries allowed in the root, apart from dotfiles.
 const ROOT: [&str; 16] = [
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -22,7 +22,7 @@ const ROOT: [&str; 16] = [
     "tests",
 ];
 
-/// Made by tools, never part of the project.
+/// Generated entries, which are not committed.
 const BUILT: [&str; 1] = ["target"];
 
 #[test]
@@ -57,7 +57,7 @@ fn the_root_tells_what_a_reader_looks_for() {
     files::none("missing from the root", &complaints);
 }
 
-/// Packages are named, never the host that serves them: that is for each machine to say.
+/// The registry host depends on each machine's configuration, so files name only packages.
 #[test]
 fn no_file_names_the_host_of_a_registry() {
     let hosts = [
@@ -78,7 +78,7 @@ fn no_file_names_the_host_of_a_registry() {
     files::none("hosts of registries", &complaints);
 }
 
-/// Only the crate that an agent is built from decides; it must not see what a replay cannot.
+/// The core must be deterministic, so it cannot depend on I/O, clocks or OS randomness.
 #[test]
 fn the_core_depends_on_nothing_that_touches_the_world() {
     let files = files::all();
@@ -113,7 +113,7 @@ fn the_core_depends_on_nothing_that_touches_the_world() {
     files::none("dependencies that the core must not have", &complaints);
 }
 
-/// The rooms of the sidecar, the lowest first. Those in one row do not need each other.
+/// The sidecar's top-level modules, from the lowest layer up. None may import a higher layer.
 const ROOMS: [&[&str]; 7] = [
     &["access", "clock", "shapes"],
     &["settings"],
@@ -145,6 +145,6 @@ fn imports_go_one_way_in_the_sidecar() {
             }
         }
     }
-    files::none("rooms that need one above them", &complaints);
+    files::none("imports from a higher layer", &complaints);
     assert!(seen > 100, "only {seen} imports were found");
 }

@@ -1,4 +1,4 @@
-//! The tidiness of the whole: what no compiler and no linter looks at.
+//! Repository checks that the compiler and the linters do not cover.
 
 mod docs;
 mod files;

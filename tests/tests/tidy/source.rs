@@ -1,4 +1,4 @@
-//! Rules of the sources.
+//! Checks on the source code.
 
 use std::collections::HashMap;
 
@@ -6,7 +6,7 @@ use crate::files::{self, File};
 
 const LINE_COLUMNS: usize = 100;
 
-/// The lines of a file that hold any of the needles, as complaints.
+/// Reports the lines whose code contains any of the needles.
 fn lines_with(file: &File, text: &str, needles: &[String]) -> Vec<String> {
     let hits = text.lines().enumerate().filter(|(_, line)| {
         let code = line.split("//").next().unwrap_or_default();
@@ -16,7 +16,7 @@ fn lines_with(file: &File, text: &str, needles: &[String]) -> Vec<String> {
         .collect()
 }
 
-/// Needles written in two halves, so that this file is not a hit itself.
+/// Needles are written in two halves, so that this file does not match them.
 fn needles(halves: &[(&str, &str)]) -> Vec<String> {
     halves
         .iter()
@@ -24,7 +24,7 @@ fn needles(halves: &[(&str, &str)]) -> Vec<String> {
         .collect()
 }
 
-/// A source file without the module of its tests, which stands last.
+/// A source file without its trailing test module.
 fn shipped(file: &File) -> &str {
     let end = file
         .text
@@ -33,7 +33,7 @@ fn shipped(file: &File) -> &str {
     &file.text[..end]
 }
 
-/// Whether a line is too wide. One with literal text may be: a message is to be found in one piece.
+/// Lines with string literals are exempt, so that messages stay searchable.
 fn is_wide(line: &str) -> bool {
     let literal = line.contains('"') || line.ends_with('\\');
     !literal && line.chars().count() > LINE_COLUMNS
@@ -66,7 +66,7 @@ fn no_test_is_switched_off() {
         .filter(|file| file.is(".rs"))
         .flat_map(|file| lines_with(file, &file.text, &needles))
         .collect();
-    files::none("ignored tests: repair or remove them", &complaints);
+    files::none("ignored tests: fix or remove them", &complaints);
 }
 
 fn is_fence(line: &str) -> bool {
@@ -77,13 +77,13 @@ fn is_fence(line: &str) -> bool {
     doc.is_some_and(|doc| doc.trim_start().starts_with("```"))
 }
 
-/// Each block has two fences, and a block of `text` is no example.
+/// Each block has two fences. A `text` block is not an example.
 fn has_example(text: &str) -> bool {
     let mut openers = text.lines().filter(|line| is_fence(line)).step_by(2);
     openers.any(|line| !line.ends_with("```text"))
 }
 
-/// Where examples are run: by the step `rustdoc` of `tests/run`.
+/// The directories whose doc examples the `rustdoc` step of `tests/run` runs.
 const WITH_EXAMPLES: [&str; 2] = ["swim/src/", "bindings/rust/src/"];
 
 #[test]
@@ -95,7 +95,7 @@ fn examples_in_comments_are_run() {
         .filter(|file| has_example(&file.text))
         .map(|file| file.path.clone())
         .collect();
-    files::none("examples in comments that nothing runs", &complaints);
+    files::none("doc examples that are never run", &complaints);
 }
 
 #[test]
@@ -112,13 +112,13 @@ fn shipped_code_neither_unwraps_nor_waits_to_be_written() {
         .flat_map(|file| lines_with(file, shipped(file), &needles))
         .collect();
     files::none(
-        "an `expect` that states its invariant, or an error, belongs there",
+        "return an error here, or use an `expect` that states its invariant",
         &complaints,
     );
 }
 
-/// Whether a line of a test is part of waiting for something: it stands in a loop that asks again,
-/// or is what a wait is given up with.
+/// Whether the sleep on this line is part of a wait: it is in a polling loop, or is a timeout that
+/// is followed by a panic.
 fn waits_for_something(lines: &[&str], index: usize) -> bool {
     let depth = |line: &str| line.len() - line.trim_start().len();
     let mut inner = depth(lines[index]);
@@ -202,7 +202,7 @@ fn a_sleep_is_told_from_a_wait() {
 fn every_limit_is_kept_somewhere() {
     let files = files::all();
     let limits = files.iter().find(|file| file.path == "swim/src/limits.rs");
-    let limits = limits.expect("all limits stand in swim/src/limits.rs");
+    let limits = limits.expect("all limits are in swim/src/limits.rs");
     let names: Vec<&str> = limits
         .text
         .lines()
@@ -217,14 +217,14 @@ fn every_limit_is_kept_somewhere() {
     for word in shipped_files.flat_map(|file| words(shipped(file))) {
         counts.entry(word).and_modify(|count| *count += 1);
     }
-    // Once where it is defined, and once more at least.
+    // The definition counts as one occurrence.
     let used = |name: &str| counts[name] > 1;
     let complaints: Vec<String> = names
         .iter()
         .filter(|name| !used(name))
         .map(|name| (*name).to_owned())
         .collect();
-    files::none("limits that nothing keeps", &complaints);
+    files::none("limits that are never enforced", &complaints);
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -1,5 +1,5 @@
-//! Two releases in one cluster. `tests/upgrade` builds the earlier one and says in `MUSTER_EARLIER`
-//! where it is.
+//! Two releases in one cluster. `tests/upgrade` builds the earlier one, and passes its path in
+//! `MUSTER_EARLIER`.
 
 mod mixed;
 

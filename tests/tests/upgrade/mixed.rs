@@ -1,4 +1,4 @@
-//! What holds while members of two releases are in one cluster, whatever the releases are.
+//! Scenarios for a cluster with members of any two releases.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ fn five(release: &Release) -> Cluster {
     cluster
 }
 
-/// Stops a member in order and starts it again, of that release, with the same data directory.
+/// Stops a member gracefully, and restarts it with this release and the same data directory.
 fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.host(number).terminate();
     let ended = cluster.host_mut(number).wait_exit(SOON);
@@ -27,7 +27,7 @@ fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.wait_all_agree();
 }
 
-/// Who holds back what is new, as a member of today's release says it.
+/// The members that block newer features, according to a member of the current release.
 fn held_back_by(cluster: &Cluster, at: usize) -> Result<Vec<String>, String> {
     let status = cluster.host(at).muster(&["status", "--output", "json"])?;
     let status: serde_json::Value = serde_json::from_str(&status).map_err(|e| e.to_string())?;
@@ -38,17 +38,22 @@ fn held_back_by(cluster: &Cluster, at: usize) -> Result<Vec<String>, String> {
 }
 
 fn wait_held_back_by(cluster: &Cluster, at: usize, wanted: &[&str]) {
-    cluster.wait(SOON, "it is known who holds back what is new", |cluster| {
-        let found = held_back_by(cluster, at)?;
-        if found == wanted {
-            Ok(())
-        } else {
-            Err(format!("{found:?}"))
-        }
-    });
+    cluster.wait(
+        SOON,
+        "the members that block newer features are reported",
+        |cluster| {
+            let found = held_back_by(cluster, at)?;
+            if found == wanted {
+                Ok(())
+            } else {
+                Err(format!("{found:?}"))
+            }
+        },
+    );
 }
 
-/// Nobody was told to be dead but by a restart, and all that was agreed is one history.
+/// Checks that the quorum was never lost, that only killed or replaced instances were declared
+/// dead, and that all logs are consistent.
 fn nobody_died(cluster: &Cluster, marks: &[Mark], killed: &[usize]) {
     for number in 1..=5 {
         let told = cluster.host(number).events(marks[number - 1]);
@@ -65,23 +70,23 @@ fn nobody_died(cluster: &Cluster, marks: &[Mark], killed: &[usize]) {
     cluster.one_history();
 }
 
-/// Members are upgraded one by one while a program listens and another member dies; then one of
-/// them goes back.
+/// Upgrades the members one by one, while a client watches and another member crashes. Then
+/// downgrades one.
 pub(crate) fn one_by_one(old: &Release, new: &Release) {
     let mut cluster = five(old);
     let marks = cluster.marks();
-    // A program of the time before.
+    // A client from the old release.
     let listener = Listener::new(&old.program, cluster.host(1).socket());
     for number in 1..=5 {
         replace(&mut cluster, number, new);
         if number == 3 {
-            // Half of them are upgraded, and one that is not dies.
+            // With three members upgraded, an old one crashes.
             wait_held_back_by(&cluster, 1, &["n4", "n5"]);
             cluster.host_mut(5).kill();
             cluster.wait(SOON, "the others have removed it", |cluster| {
                 cluster.others_agree(&[5], "dead")
             });
-            cluster.wait(SOON, "the program hears of it", |_| {
+            cluster.wait(SOON, "the client is notified", |_| {
                 let told = listener.told("member-dead");
                 let times = told.iter().filter(|name| *name == "n5").count();
                 if times == 1 {
@@ -100,7 +105,7 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
     nobody_died(&cluster, &marks, &[5]);
 }
 
-/// Whoever decides among members of two releases has a successor.
+/// The coordinator of a mixed cluster is killed, and another member takes over.
 pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
     let mut cluster = five(first);
     let marks = cluster.marks();
@@ -110,7 +115,7 @@ pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
         replace(&mut cluster, number, second);
     }
     cluster.host_mut(coordinator).kill();
-    cluster.wait(SOON, "another one decides", |cluster| {
+    cluster.wait(SOON, "a new coordinator takes over", |cluster| {
         cluster.others_agree(&[coordinator], "dead")
     });
     cluster.start(coordinator);
@@ -118,7 +123,8 @@ pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
     nobody_died(&cluster, &marks, &[coordinator]);
 }
 
-/// An app of today's client library stays attached while its agent runs these releases in turn.
+/// An app that uses the current client library stays attached while its agent runs these releases
+/// in turn.
 pub(crate) fn app_is_attached_again(releases: &[&Release]) {
     let mut cluster = five(releases[0]);
     let client = muster_client::Client::at(cluster.host(2).socket());

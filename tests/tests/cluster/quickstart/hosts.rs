@@ -1,6 +1,6 @@
-//! Three hosts as the reader of the page has them, and the clone from which they are set up.
+//! The quickstart's three hosts, and the clone from which they are set up.
 //!
-//! What this machine lacks, such as `ssh` to them, stands in `bin`.
+//! `bin` has fakes for commands such as `ssh`.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,13 +16,13 @@ use tempfile::{NamedTempFile, TempDir};
 
 use crate::SOON;
 
-/// How the hosts are called, the first one first.
+/// The host names, in order.
 pub(super) const NAMES: [&str; 3] = ["db1", "db2", "db3"];
 
 pub(super) struct Hosts {
-    /// With it ends all that runs on the hosts.
+    /// Dropping it kills all processes on the hosts.
     pub(super) network: Network,
-    /// The processes that hold the hosts.
+    /// The processes that keep the hosts' namespaces alive.
     holders: Vec<Child>,
     clone: TempDir,
 }
@@ -46,31 +46,31 @@ impl Hosts {
         fs::write(self.clone.path().join(name), text).expect("the clone can be written");
     }
 
-    /// Runs commands in the clone; panics with what they say when one fails.
+    /// Runs commands in the clone. Panics with their output if one fails.
     pub(super) fn in_clone(&self, commands: &str) {
         let mut shell = self.command("sh");
         let shell = shell.args(["-ec", commands]).current_dir(self.clone.path());
         finish(shell).unwrap_or_else(|said| panic!("{commands}\n{said}"));
     }
 
-    /// Runs commands on a host; gives what they print.
+    /// Runs commands on a host, and returns their standard output.
     ///
     /// # Errors
-    /// All that they say when one fails.
+    /// All their output, if one fails.
     pub(super) fn run(&self, host: &str, commands: &str) -> Result<String, String> {
         finish(&mut self.ssh(host, commands))
     }
 
-    /// Runs commands on a host that go on until they are interrupted.
+    /// Starts commands on a host that run until they are interrupted.
     pub(super) fn open(&self, host: &str, commands: &str) -> Terminal {
         let output = NamedTempFile::new().expect("the temporary folder can be written");
         let copy = || output.as_file().try_clone();
         let (one, other) = (copy(), copy());
         let mut ssh = self.ssh(host, commands);
         ssh.stdin(Stdio::null())
-            .stdout(one.expect("a file descriptor is to be had"))
-            .stderr(other.expect("a file descriptor is to be had"));
-        // A group of their own, as in each terminal.
+            .stdout(one.expect("a file descriptor is available"))
+            .stderr(other.expect("a file descriptor is available"));
+        // Use a separate process group, as a terminal does.
         let process = ssh.process_group(0).spawn().expect("there is a shell");
         Terminal { process, output }
     }
@@ -81,7 +81,7 @@ impl Hosts {
         ssh
     }
 
-    /// A program that finds the hosts, and first of all programs those of `bin`.
+    /// A command with the hosts in its environment, and `bin` first on its `PATH`.
     fn command(&self, program: impl AsRef<OsStr>) -> Command {
         let path = std::env::var("PATH").expect("there is a path");
         let mut command = Command::new(program);
@@ -95,14 +95,14 @@ impl Hosts {
     }
 }
 
-/// Where something is, from the folder of `bin`.
+/// Resolves a path relative to the `quickstart` directory.
 fn file(name: &str) -> PathBuf {
     let folder = Path::new("tests/cluster/quickstart").join(name);
     fs::canonicalize(folder).expect("tests run in the folder of their crate")
 }
 
-/// Makes a host of a namespace of the network. Its own name is an address of loopback there, as
-/// Debian's installer has it.
+/// Sets up a host in a network namespace. As on a fresh Debian, its own name resolves to a loopback
+/// address.
 fn hold(network: &Network, number: usize) -> Child {
     let own = NAMES[number - 1];
     let mut names = format!("127.0.0.1 localhost\n127.0.1.1 {own}\n");
@@ -139,7 +139,7 @@ fn finish(command: &mut Command) -> Result<String, String> {
     }
 }
 
-/// Commands that go on.
+/// Commands that are still running.
 pub(super) struct Terminal {
     process: Child,
     output: NamedTempFile,

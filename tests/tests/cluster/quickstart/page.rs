@@ -1,9 +1,9 @@
-//! What stands between the fences of the page.
+//! Reads the code blocks of the quickstart.
 
 use std::fs;
 use std::vec;
 
-/// The blocks that are not read yet.
+/// The unread blocks.
 pub(super) struct Page(vec::IntoIter<String>);
 
 impl Page {
@@ -36,12 +36,12 @@ impl Page {
     }
 }
 
-/// What an output has in common with that of another run: each number, time and address is `0`.
+/// Normalizes output for comparison: every number, time and address becomes `0`.
 pub(super) fn shape(output: &str) -> String {
     let mut shape = String::new();
     for line in output.lines() {
         let mut words: Vec<String> = line.split_whitespace().map(word).collect();
-        // `1m 3s` is as good as `7s`.
+        // `1m 3s` must match `7s`.
         words.dedup();
         shape += &words.join(" ");
         shape.push('\n');
