@@ -1,5 +1,4 @@
-//! What a call from one member to another costs, beside a request through two servers of NATS in
-//! the same run: the client asks at one, who answers is at the other.
+//! Benchmarks calls between members, against requests through two NATS servers and Serf queries.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -17,14 +16,14 @@ use tempfile::TempDir;
 
 const TOPIC: &str = "bench";
 
-/// Members that call each other while one of them is killed, and with how much.
+/// The cluster size and call size for measuring failure detection under load.
 const MEMBERS: usize = 8;
 const CALL_BYTES: usize = 64 * 1024;
 
-/// Members that are all asked at once.
+/// The cluster size for calls to all members.
 const CROWD: usize = 150;
 
-/// How long they call each other before.
+/// How long the load runs before a member is killed.
 const WARM: Duration = Duration::from_secs(2);
 
 fn main() -> ExitCode {
@@ -93,7 +92,7 @@ fn call(client: &Client, member: &str, body: &[u8]) -> io::Result<()> {
     Ok(())
 }
 
-/// One question to all members, beside a query of Serf.
+/// Compares a call to all members with a Serf query.
 fn all(options: &Options) -> io::Result<()> {
     let (members, times) = if options.smoke { (10, 2) } else { (CROWD, 20) };
     println!("\n{members} members asked at once, {times} times");
@@ -115,14 +114,16 @@ fn all(options: &Options) -> io::Result<()> {
     match serf(members, times) {
         Ok((theirs, fewest)) => {
             show("serf", &theirs);
-            println!("a query of Serf had {fewest} answers at least; Muster tells of each member");
+            println!(
+                "Serf's worst query had {fewest} responses; Muster reports an outcome for every member"
+            );
         }
         Err(error) => println!("{:>12} not measured: {error}", "serf"),
     }
     Ok(())
 }
 
-/// Agents of Serf, all of which answer a query; also how few of the answers arrived.
+/// Times Serf queries that every agent answers. Also returns the smallest number of responses.
 fn serf(members: usize, times: usize) -> io::Result<(Vec<Duration>, usize)> {
     let ports = free_ports(2 * members)?;
     let rpc = format!("127.0.0.1:{}", ports[members]);
@@ -143,7 +144,7 @@ fn serf(members: usize, times: usize) -> io::Result<(Vec<Duration>, usize)> {
         let said = command.output()?;
         let said = String::from_utf8_lossy(&said.stdout).into_owned();
         let answered = said.matches("Response from").count();
-        // Some get lost each time; far fewer are there only before all have joined.
+        // Each query loses a few responses. Many are missing only while agents are still joining.
         if answered < members * 9 / 10 {
             let few = format!("{answered} of {members} answered");
             return Err(io::Error::other(few));
@@ -154,7 +155,7 @@ fn serf(members: usize, times: usize) -> io::Result<(Vec<Duration>, usize)> {
     Ok((taken, fewest))
 }
 
-/// How soon all know of a killed member, quiet and while all call each other as fast as they can.
+/// Measures the detection time for a killed member, when idle and under maximum call load.
 fn deaths(options: &Options) -> io::Result<()> {
     let times = if options.smoke { 1 } else { 10 };
     println!("\na killed process among {MEMBERS} members, {times} times");
@@ -186,7 +187,7 @@ fn deaths(options: &Options) -> io::Result<()> {
     Ok(())
 }
 
-/// Kills the last member; gives when the last of the others knew, and the calls a second before.
+/// Kills the last member. Returns the time until all others know, and the preceding call rate.
 fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
     let mut members = Members::start(folder, MEMBERS)?;
     let done = Arc::new(AtomicU64::new(0));
@@ -194,7 +195,7 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
         let (callee, caller) = (members.client(number)?, members.client(number)?);
         let (done, to) = (Arc::clone(&done), format!("n{}", (number + 1) % MEMBERS));
         thread::spawn(move || answer(&callee));
-        // It ends with its agent, at the latest when the folder goes.
+        // The thread exits with its agent, or when the directory is removed.
         thread::spawn(move || {
             while caller.healthy().is_ok() {
                 if call(&caller, &to, &[b'x'; CALL_BYTES]).is_ok() {
@@ -218,13 +219,13 @@ fn death(folder: &Path, busy: bool) -> io::Result<(Duration, u64)> {
     for mut watch in watches {
         watch
             .next()
-            .expect("it goes on")
+            .expect("the stream stays open")
             .map_err(io::Error::other)?;
     }
     Ok((killed.elapsed(), rate))
 }
 
-/// Answers until its agent ends.
+/// Answers calls until the agent exits.
 fn answer(client: &Client) -> Result<(), Error> {
     for call in client.inbox(TOPIC)? {
         let call = call?;
@@ -267,7 +268,7 @@ fn nats(times: usize) -> io::Result<Vec<Duration>> {
     })
 }
 
-/// A client of NATS, as far as two of them need it.
+/// A minimal NATS client.
 struct Nats {
     stream: BufReader<TcpStream>,
 }
@@ -277,7 +278,7 @@ impl Nats {
         self.stream.get_mut().write_all(text.as_bytes())
     }
 
-    /// Waits for a message; gives where its answer is to go.
+    /// Waits for a message, and returns its reply subject.
     fn message(&mut self) -> io::Result<String> {
         loop {
             let mut line = String::new();

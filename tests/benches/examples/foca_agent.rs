@@ -1,7 +1,7 @@
-//! A member of a cluster of `foca` over UDP: `foca-agent NAME BIND SEED MEMBERS`. It prints a line
-//! for each member that comes or goes; `tests/peers` runs it.
+//! A `foca` member over UDP, for `tests/peers`: `foca-agent NAME BIND SEED MEMBERS`. It prints a
+//! line for each member that joins or fails.
 //!
-//! Settings are the crate's own for a local network of so many members.
+//! It uses the crate's LAN settings for the given cluster size.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -21,24 +21,24 @@ use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use serde::{Deserialize, Serialize};
 
-/// While it is alone a member asks its seed so often: the seed may start later.
+/// How often a lone member contacts its seed, which may start later.
 const ANNOUNCE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A member: `life` grows with each return after it was held for dead.
+/// A member's identity. `generation` increases each time it rejoins after being declared dead.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Id {
     name: String,
     addr: SocketAddr,
-    life: u16,
+    generation: u16,
 }
 
 impl Identity for Id {
     type Addr = SocketAddr;
 
     fn renew(&self) -> Option<Id> {
-        let life = self.life.wrapping_add(1);
+        let generation = self.generation.wrapping_add(1);
         Some(Id {
-            life,
+            generation,
             ..self.clone()
         })
     }
@@ -48,7 +48,7 @@ impl Identity for Id {
     }
 
     fn win_addr_conflict(&self, adversary: &Id) -> bool {
-        self.life > adversary.life
+        self.generation > adversary.generation
     }
 }
 
@@ -68,7 +68,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         Ok(Id {
             name: name.to_owned(),
             addr: addr.parse()?,
-            life: 0,
+            generation: 0,
         })
     };
     let (own, seed) = (id(name, bind)?, id("n1", seed)?);
@@ -100,7 +100,7 @@ impl Agent {
                     break;
                 }
                 if let Some(Reverse((_, timer))) = self.timers.pop() {
-                    // What it complains about is a timer that has lost its meaning.
+                    // An error only means that the timer is obsolete.
                     let _ = self.foca.handle_timer(timer, &mut self.outputs);
                 }
             }
@@ -112,7 +112,7 @@ impl Agent {
             let wait = wait.map(|wait| wait.max(Duration::from_millis(1)));
             self.socket.set_read_timeout(wait)?;
             match self.socket.recv(&mut buffer) {
-                // A datagram that it refuses is lost, as on any network.
+                // Treat a rejected datagram as lost.
                 Ok(size) => drop(self.foca.handle_data(&buffer[..size], &mut self.outputs)),
                 Err(error) if is_harmless(&error) => {}
                 Err(error) => return Err(error.into()),
@@ -123,7 +123,7 @@ impl Agent {
 
     fn drain(&mut self) {
         while let Some((to, data)) = self.outputs.to_send() {
-            // A send that fails is a datagram lost.
+            // Treat a failed send as a lost datagram.
             let _ = self.socket.send_to(&data, to.addr);
         }
         let now = Instant::now();

@@ -1,5 +1,4 @@
-//! What it costs to write a ledger that one other member holds, beside a `SET` in Redis that one
-//! replica has, in the same run.
+//! Benchmarks ledger writes with one copy, against a Redis `SET` with one replica.
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::net::TcpStream;
@@ -10,7 +9,7 @@ use muster_benches::rows::Options;
 use muster_benches::servers::{Members, Server, at, connected, free_ports, show, timed, until};
 use tempfile::TempDir;
 
-/// How long a ledger is.
+/// The size of the ledger.
 const BYTES: usize = 1024;
 
 fn main() -> ExitCode {
@@ -63,7 +62,7 @@ fn muster(times: usize) -> io::Result<Vec<Duration>> {
 
 fn redis(times: usize) -> io::Result<Vec<Duration>> {
     let ports = free_ports(2)?;
-    // What a replica gets goes through a file.
+    // A replica's initial sync goes through a file.
     let folder = TempDir::new()?;
     let server = |port: u16| {
         let mut command = Command::new("redis-server");

@@ -1,4 +1,4 @@
-//! What it costs to take a lock and to give it back, beside etcd in the same run.
+//! Benchmarks acquiring and releasing a lock, against etcd.
 
 use std::fmt::Write as _;
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -11,7 +11,7 @@ use muster_benches::servers::{Members, Server, at, connected, free_ports, show, 
 use muster_client::WantedLock;
 use tempfile::TempDir;
 
-/// Members, and servers of etcd.
+/// The number of members, and of etcd servers.
 const SERVERS: usize = 3;
 
 fn main() -> ExitCode {
@@ -60,7 +60,7 @@ fn muster(times: usize) -> io::Result<Vec<Duration>> {
                 return Ok(());
             }
         }
-        Err(io::Error::other("the lock was not had"))
+        Err(io::Error::other("the lock was not acquired"))
     })
 }
 
@@ -102,7 +102,7 @@ fn etcd(times: usize) -> io::Result<Vec<Duration>> {
     })
 }
 
-/// Asks on a connection that stands.
+/// Sends a POST request on an open connection.
 fn post(client: &mut BufReader<TcpStream>, path: &str, body: &str) -> io::Result<String> {
     let length = body.len();
     let request =
@@ -130,7 +130,7 @@ fn post(client: &mut BufReader<TcpStream>, path: &str, body: &str) -> io::Result
     }
 }
 
-/// A text in an answer.
+/// Extracts a string field from a JSON response.
 fn field(answer: &str, name: &str) -> io::Result<String> {
     let start = format!("\"{name}\":\"");
     let value = answer

@@ -1,4 +1,4 @@
-//! How often the core allocates and how much it keeps, beside `foca`.
+//! Benchmarks the core's allocations and retained memory, against `foca`.
 
 use std::alloc::System;
 use std::process::ExitCode;
@@ -56,7 +56,7 @@ fn line(row: &mut Row, samples: usize) -> String {
         .to_owned()
 }
 
-/// Allocations, and bytes of them, of one operation.
+/// The number of allocations and the allocated bytes per operation.
 fn samples_of(case: &mut dyn Case, samples: usize) -> (f64, f64) {
     let (mut counts, mut bytes) = (Vec::new(), Vec::new());
     for _ in 0..samples {
@@ -74,7 +74,7 @@ fn samples_of(case: &mut dyn Case, samples: usize) -> (f64, f64) {
 
 const KEPT: &str = "bytes kept for each member";
 
-/// What one more member costs as long as it stays.
+/// Prints the retained memory per member.
 fn kept(members: usize) {
     let crowd = Crowd::new(members);
     let alone = Region::new(COUNTING);

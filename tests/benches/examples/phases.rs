@@ -1,4 +1,4 @@
-//! Where the time goes until the last survivor knows of three hosts that were cut off, simulated.
+//! Simulates three hosts being cut off, and breaks down the detection time by phase.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,9 +13,9 @@ const CUT_OFF: usize = 3;
 
 const RUNS: u64 = 50;
 
-/// What became of the host that was known last, in seconds from the cut.
+/// The timeline of the host that was detected last, in seconds from the failure.
 struct Course {
-    /// How long the first round against it took. Only a buddy tells when it began.
+    /// The duration of the first failed probe round. Its start is known only if a buddy ran it.
     round: Option<f64>,
     suspected: f64,
     convicted: f64,
@@ -23,7 +23,7 @@ struct Course {
     known: f64,
 }
 
-/// An event, and since when its teller's pings to its member had no answer.
+/// An event, and the time since which the reporter's pings to that member have gone unanswered.
 struct Told {
     event: Event,
     unanswered: Option<Time>,
@@ -88,7 +88,7 @@ fn course(members: usize, seed: u64) -> Course {
     let told = until_known(&mut cluster, &gone);
     let is_death = |told: &&Told| matches!(told.event.kind, EventKind::Dead { .. });
     let last = &told.iter().rfind(is_death).expect("they are dead").event;
-    // Of those that left in the last view, the one that was suspected last held up the others.
+    // Among the members removed in the last view, the one suspected last delayed the others.
     let deaths = told.iter().filter(is_death).map(|told| &told.event);
     let (death, first) = deaths
         .filter(|death| death.member.view == last.member.view)
@@ -112,7 +112,7 @@ fn course(members: usize, seed: u64) -> Course {
     }
 }
 
-/// A cluster whose beats have found their places.
+/// A cluster whose probe schedule has settled.
 fn calm(members: usize, seed: u64) -> Cluster {
     let options = sim::Options {
         watch: false,
@@ -129,7 +129,7 @@ fn calm(members: usize, seed: u64) -> Cluster {
     cluster
 }
 
-/// All that is told until every survivor holds these for dead.
+/// Collects all events until every survivor sees these members as dead.
 fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Told> {
     let (up, mut told) = (cluster.up(), Vec::new());
     let limit = cluster.now() + Duration::from_secs(60);
@@ -150,5 +150,5 @@ fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Told> {
 
 fn first_of<'a>(told: &'a [Told], name: &Name) -> &'a Told {
     let first = told.iter().find(|told| told.event.member.name == *name);
-    first.expect("something was told of it")
+    first.expect("the member has an event")
 }

@@ -1,4 +1,4 @@
-//! How long simulated clusters take and what they keep, against their limits.
+//! Benchmarks the time and memory of simulated clusters, against their limits.
 
 use std::io::{IsTerminal, Write};
 use std::process::ExitCode;
@@ -44,12 +44,11 @@ fn main() -> ExitCode {
 /// Sizes at which a coordinator's packets are counted.
 const COORDINATED: [usize; 4] = [10, 100, 1_000, 5_000];
 
-/// The most that a coordinator's packets may differ between two sizes: random probes make a few
-/// percent.
+/// The largest allowed ratio of the coordinator's packet rates at two sizes. Random probes account
+/// for a few percent.
 const SPREAD: f64 = 1.25;
 
-/// What a coordinator sends and receives while nothing happens, which must not depend on the size
-/// of the cluster.
+/// Checks that the coordinator's idle traffic does not depend on the cluster size.
 fn coordinator(options: &Options) -> Result<(), String> {
     println!();
     println!(
@@ -79,19 +78,19 @@ fn coordinator(options: &Options) -> Result<(), String> {
         let most = all.iter().map(figure).fold(0.0, f64::max);
         if most > least * SPREAD {
             return Err(format!(
-                "a coordinator {what} {least:.2} to {most:.2} packets/s: that depends on the size"
+                "a coordinator {what} {least:.2} to {most:.2} packets/s: the rate must not depend on the cluster size"
             ));
         }
     }
     Ok(())
 }
 
-/// Packets and bytes of a second.
+/// Packets and bytes per second.
 struct Load {
     sent: f64,
     received: f64,
     bytes: f64,
-    /// Sent by a member that does not vote, in the mean.
+    /// The mean packet rate of the non-voting members.
     others: f64,
 }
 
@@ -105,7 +104,7 @@ impl Load {
         let mut progress = Progress::new();
         let pids = cluster.grow(members, Launch::numbered);
         join(&mut cluster, &pids, &mut progress);
-        // Until the voters are found and the news of all that joined has died down.
+        // Wait until the voters are chosen and the gossip about the joins has stopped.
         cluster.run_for(Duration::from_secs(30));
         settle(&mut cluster, &pids);
         progress.end();
@@ -133,7 +132,7 @@ impl Load {
                 others = (others.0 + 1, others.1 + traffic.datagrams_sent);
             }
         }
-        let load = load.ok_or("the coordinator is one of all")?;
+        let load = load.ok_or("the coordinator is not in the list of members")?;
         Ok(Load {
             sent: load.datagrams_sent as f64 / seconds,
             received: load.datagrams_received as f64 / seconds,
@@ -146,15 +145,15 @@ impl Load {
 /// What is measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Bench {
-    /// One run that sends so many datagrams.
+    /// A run that sends a given number of datagrams.
     Datagrams,
-    /// A minute in which nothing happens.
+    /// An idle minute.
     Quiet,
-    /// All join through one seed at one instant, then a quiet minute.
+    /// All members join through one seed at once, then idle for a minute.
     Bootstrap,
 }
 
-/// What a run took.
+/// The resources that a run used.
 struct Cost {
     name: &'static str,
     members: usize,
@@ -261,7 +260,7 @@ impl Cost {
     }
 }
 
-/// Lets time pass until all know all.
+/// Runs the simulation until all members know each other.
 fn join(cluster: &mut Cluster, pids: &[Pid], progress: &mut Progress) {
     while !cluster.agrees() {
         assert!(
@@ -274,13 +273,13 @@ fn join(cluster: &mut Cluster, pids: &[Pid], progress: &mut Progress) {
     }
 }
 
-/// The same, and says when it was.
+/// Like `join`, and prints how long it took.
 fn bootstrap(cluster: &mut Cluster, pids: &[Pid], progress: &mut Progress) {
     join(cluster, pids, progress);
     progress.agreed(cluster);
 }
 
-/// Lets time pass until nobody has news to pass on: until that no longer makes datagrams shorter.
+/// Runs the simulation until gossip has stopped, that is, until traffic no longer shrinks.
 fn settle(cluster: &mut Cluster, pids: &[Pid]) {
     let bytes = |cluster: &Cluster| -> u64 {
         pids.iter()
@@ -306,7 +305,7 @@ fn sent(cluster: &Cluster) -> u64 {
         .sum()
 }
 
-/// The most memory that this process had at any time (Linux: VmHWM).
+/// The peak resident memory of this process (Linux: VmHWM).
 fn peak_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"));
@@ -314,7 +313,7 @@ fn peak_bytes() -> u64 {
     kib.unwrap_or(0) * 1024
 }
 
-/// A line on the terminal, where there is one.
+/// A progress line, shown only on a terminal.
 struct Progress {
     start: Instant,
     shown: Option<Instant>,
@@ -341,7 +340,7 @@ impl Progress {
             cluster.now().as_nanos() as f64 / 1e9,
             self.start.elapsed().as_secs_f64()
         );
-        // A line that is not shown is not missed.
+        // Progress output is best effort.
         let _ = std::io::stderr().flush();
     }
 

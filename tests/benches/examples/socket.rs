@@ -1,8 +1,7 @@
-//! What the local socket costs: lists of many members, and events for many clients.
+//! Benchmarks the local API: listing many members, and streaming events to many clients.
 //!
-//! Clients are a process of their own (this program again), so that memory and processor time are
-//! those of the server alone. A beat of a millisecond stands for the protocol: how late it comes is
-//! how long the protocol's turns are held up.
+//! The clients run in a child process, so that memory and CPU time are the server's alone. A 1 ms
+//! timer stands in for the protocol: its lateness shows how long the API blocks the protocol.
 
 use std::cell::{Cell, RefCell};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -30,10 +29,10 @@ use tempfile::TempDir;
 const LIST: &str = "list of all members";
 const EVENTS: &str = "events to subscribers";
 
-/// Events that are kept, as by default.
+/// The default size of the event buffer.
 const BUFFER: usize = 65_536;
 
-/// Most events of one beat that comes late.
+/// The most events that one late tick publishes.
 const BURST: usize = 10_000;
 
 const BEAT: Duration = Duration::from_millis(1);
@@ -61,7 +60,7 @@ fn main() -> ExitCode {
 }
 
 fn number(text: &str) -> usize {
-    text.parse().expect("this program names numbers to itself")
+    text.parse().expect("the parent process passes numbers")
 }
 
 fn measure() -> io::Result<()> {
@@ -108,11 +107,11 @@ fn measure() -> io::Result<()> {
     Ok(())
 }
 
-/// A server for a member of a cluster of so many.
+/// An API server for a member of a cluster of a given size.
 struct World {
     handle: Handle,
     folder: TempDir,
-    /// Nobody asks for changes, but the server would be told if nobody took them.
+    /// Never read, but dropping it would signal to the server that the agent has stopped.
     _requests: Receiver<muster_sidecar::agent::Request>,
 }
 
@@ -128,8 +127,8 @@ impl World {
         }
     }
 
-    /// Serves while the client runs, as the agent does; `beat` is called each millisecond. Gives
-    /// how late it was called at worst, and what the client wrote.
+    /// Serves as the agent does until the client exits, calling `beat` every millisecond. Returns
+    /// the worst lateness of `beat`, and the client's output.
     fn serve(&self, client: &mut Client, mut beat: impl FnMut()) -> io::Result<(Duration, String)> {
         let listener = api::bind(&self.socket(), &Access::default()).map_err(io::Error::other)?;
         let executor = LocalExecutor::new();
@@ -137,7 +136,7 @@ impl World {
         let server = executor.spawn(serving);
         let worst = Cell::new(Duration::ZERO);
         let beats = async {
-            // A beat that is missed is not made up for: the next one comes late.
+            // Missed ticks are skipped.
             let mut due = Instant::now();
             loop {
                 due = due.max(Instant::now()) + BEAT;
@@ -158,7 +157,7 @@ impl World {
     }
 }
 
-/// The process of the clients.
+/// The client process.
 struct Client {
     words: Vec<String>,
 }
@@ -178,7 +177,7 @@ impl Client {
                 (Some(Ok(_)), Ok(status)) if status.success() => Ok(text),
                 (_, status) => Err(io::Error::other(format!("the clients failed: {status:?}"))),
             };
-            // Whoever waits for it is there as long as the client runs.
+            // The receiver lives as long as the client runs.
             let _ = sender.send_blocking(result);
         });
         Ok(ended)
@@ -204,7 +203,7 @@ fn list(members: usize, times: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Asks for the list again and again; says how much it is and how long it takes.
+/// Requests the list repeatedly, and prints its size and the response times.
 fn ask(socket: &Path, times: usize) -> io::Result<()> {
     let (mut taken, mut bytes) = (Vec::new(), 0);
     for _ in 0..times {
@@ -247,7 +246,7 @@ fn fan_out(clients: usize, rate: usize, events: usize) -> io::Result<()> {
     let (worst, text) = world.serve(&mut client, || {
         let (start, before) = match start {
             Some(start) => start,
-            // The clients say when all are there; what is measured begins then.
+            // Start measuring when the clients signal that all have subscribed.
             None if go.exists() => *start.insert((Instant::now(), processor_time())),
             None => return,
         };
@@ -272,9 +271,8 @@ fn fan_out(clients: usize, rate: usize, events: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Many clients, each on a thread: says how many snapshots they were sent for what they lost, and
-/// how late they got events, in the median and at worst. Fails unless each got all that it was not
-/// told to have lost, in order.
+/// Runs one subscriber per thread. Prints the number of resets, and the median and worst event
+/// delay. Fails if an event is out of order, or missing without a reset.
 fn subscribe(socket: &Path, count: usize, rate: usize, events: usize) -> io::Result<()> {
     let mut streams = Vec::new();
     for _ in 0..count {
@@ -282,7 +280,7 @@ fn subscribe(socket: &Path, count: usize, rate: usize, events: usize) -> io::Res
         stream.write_all(b"GET /v1/events HTTP/1.1\r\nHost: m\r\n\r\n")?;
         let mut reader = BufReader::with_capacity(128 * 1024, stream);
         let mut line = String::new();
-        // The greeting ends with the cursor.
+        // The preamble ends with the cursor.
         while !line.starts_with("id: ") {
             line.clear();
             if reader.read_line(&mut line)? == 0 {
@@ -313,7 +311,7 @@ fn subscribe(socket: &Path, count: usize, rate: usize, events: usize) -> io::Res
     Ok(())
 }
 
-/// How long after it should have been published an event came.
+/// The delay of an event from its scheduled publication time.
 fn lateness(start: Duration, rate: usize, seq: usize, now: Duration) -> Duration {
     now.saturating_sub(start + Duration::from_secs_f64(seq as f64 / rate as f64))
 }
@@ -366,7 +364,7 @@ fn monotonic() -> Duration {
     spent(ClockId::Monotonic)
 }
 
-/// Of this thread, which serves.
+/// The CPU time of this thread, which runs the server.
 fn processor_time() -> Duration {
     spent(ClockId::ThreadCPUTime)
 }

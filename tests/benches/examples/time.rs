@@ -1,4 +1,4 @@
-//! How long the core takes, beside `foca`.
+//! Benchmarks the core's time per operation, against `foca`.
 
 use std::process::ExitCode;
 use std::time::Instant;

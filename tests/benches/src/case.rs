@@ -1,31 +1,31 @@
-//! What is measured, whoever does it.
+//! Benchmark cases that are independent of the implementation.
 
-/// Work that is measured again and again.
+/// A repeatable piece of work to measure.
 pub trait Case {
-    /// Makes what the next run needs. Not measured.
+    /// Prepares the next run. Not measured.
     fn prepare(&mut self);
 
     /// The measured part.
     fn run(&mut self);
 
-    /// How many operations one run is.
+    /// The number of operations per run.
     fn operations(&self) -> usize;
 
-    /// Updates in one operation, where it is a datagram.
+    /// The number of updates per operation, if the operation is a datagram.
     fn updates(&self) -> usize {
         0
     }
 
-    /// Panics unless all that was run did what it is named after.
+    /// Panics unless the runs had the intended effect.
     fn check(&self) {}
 }
 
-/// A datagram, or two of which the second follows on the first.
+/// The input of one operation: a datagram, or a sequence of two.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Input {
-    /// A ping of a known member; nobody has any news.
+    /// A ping from a known member, with no gossip on either side.
     Ping,
-    /// A ping of a known member, answered with as much fresh news as fits.
+    /// A ping from a known member, whose ack is filled with gossip.
     Asked,
     /// As many updates as fit, all of them known.
     Known,
@@ -33,7 +33,7 @@ pub enum Input {
     Newer,
     /// As many updates as fit, each about a member that was not known.
     Joiners,
-    /// A new life of a known member, then its goodbye: on the rings and off them again.
+    /// A new instance of a known member, then its leave message. It enters and leaves the rings.
     ComeAndGo,
 }
 
@@ -48,7 +48,7 @@ impl Input {
         Input::ComeAndGo,
     ];
 
-    /// Words for a table.
+    /// The label in the table.
     pub fn as_str(self) -> &'static str {
         match self {
             Input::Ping => "ping and its ack",
@@ -60,7 +60,7 @@ impl Input {
         }
     }
 
-    /// How many of them one run takes: few where each changes the receiver.
+    /// Inputs per run. There are few if each one changes the receiver.
     fn batch(self) -> usize {
         match self {
             Input::Ping => 128,
@@ -73,27 +73,27 @@ impl Input {
     }
 }
 
-/// Acks that a small cluster's news can fill before it was passed on often enough.
+/// How many acks a small cluster's gossip can fill before reaching its retransmit limit.
 const FILLED: usize = 4;
 
-/// One member that receives, and whoever makes its input.
+/// A receiving member, together with the source of its input.
 pub trait Receiver {
-    /// A member of a cluster of `members` that knows all of them and has nothing to pass on.
+    /// A member that knows all `members` of its cluster, and has no pending gossip.
     fn new(members: usize) -> Self;
 
     /// Fresh input, and the number of updates in it.
     fn input(&mut self, input: Input) -> (Vec<Vec<u8>>, usize);
 
-    /// Handles one datagram and takes all that comes of it.
+    /// Handles one datagram, and drains the outputs.
     fn take(&mut self, datagram: &[u8]);
 
-    /// Passes on all that is to be passed on.
+    /// Sends all pending gossip.
     fn settle(&mut self);
 
-    /// Begins anew with as many members as at first.
+    /// Resets the receiver to its initial membership.
     fn renew(&mut self);
 
-    /// Whether all input so far was taken for what it is.
+    /// Panics unless all input was handled as intended.
     fn check(&self);
 }
 
@@ -108,7 +108,7 @@ pub struct Handling<R> {
 }
 
 impl<R: Receiver> Handling<R> {
-    /// Among `members`.
+    /// A case in a cluster of `members`.
     pub fn new(input: Input, members: usize) -> Handling<R> {
         Handling {
             receiver: R::new(members),

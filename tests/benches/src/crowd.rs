@@ -1,4 +1,4 @@
-//! Members of one cluster, and the datagrams in which they tell of themselves.
+//! A set of members, and the datagrams in which they announce themselves.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -8,7 +8,7 @@ use muster_swim::{
     Action, Config, Identity, Instance, Memory, Name, Node, StreamEnd, StreamId, Tags, Time,
 };
 
-/// When everything happens: time stands still while a datagram is handled.
+/// The time of every operation. The clock does not advance.
 pub const NOW: Time = Time::from_nanos(1_000_000_000_000);
 
 /// The members.
@@ -19,7 +19,7 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// So many members that do not know each other.
+    /// Creates `count` members that do not know each other.
     pub fn new(count: usize) -> Crowd {
         let mut crowd = Crowd {
             members: Vec::new(),
@@ -42,30 +42,30 @@ impl Crowd {
         self.members.is_empty()
     }
 
-    /// One more.
+    /// Adds a member.
     pub fn add(&mut self) {
         self.members.push(member(self.members.len(), 0));
         self.hellos.push(Vec::new());
         self.raise(self.members.len() - 1);
     }
 
-    /// A datagram in which a member tells of itself.
+    /// A datagram in which a member announces itself.
     pub fn hello(&self, index: usize) -> &[u8] {
         &self.hellos[index]
     }
 
-    /// A ping to anybody, as of somebody that nobody knows.
+    /// A ping from an unknown member, which any member answers.
     pub fn knock(&self) -> &[u8] {
         &self.knock
     }
 
-    /// Raises a member's incarnation, as a refutation does: all else stays as it was.
+    /// Raises a member's incarnation and changes nothing else, as a refutation does.
     pub fn raise(&mut self, index: usize) {
         let hello = introduce(&mut self.members[index], &self.knock);
         self.hellos[index] = hello;
     }
 
-    /// A member that knows all `count` first ones: itself at index `me`.
+    /// The member at index `me`, knowing the first `count` members.
     pub fn insider(&self, me: usize, count: usize, config: Config) -> Node {
         let mut node = with_config(me, 0, config);
         introduce(&mut node, &self.knock);
@@ -78,7 +78,7 @@ impl Crowd {
         node
     }
 
-    /// Answers knocks until there is nothing left to pass on.
+    /// Pings a node until it has no gossip left to send.
     pub fn settle(&self, node: &mut Node) {
         let identity = node.identity();
         let mut silent = Node::new(Config::lan(), identity, Memory::never_votes(), 1, NOW)
@@ -88,13 +88,13 @@ impl Crowd {
     }
 }
 
-/// A member by its number. A later life has a larger instance.
-pub fn member(index: usize, life: u64) -> Node {
-    with_config(index, life, Config::lan())
+/// The member with this index. A higher `generation` gives a later instance.
+pub fn member(index: usize, generation: u64) -> Node {
+    with_config(index, generation, Config::lan())
 }
 
-fn with_config(index: usize, life: u64, config: Config) -> Node {
-    let started = 1_760_000_000_000_000 + index as u64 * 1_000 + life;
+fn with_config(index: usize, generation: u64, config: Config) -> Node {
+    let started = 1_760_000_000_000_000 + index as u64 * 1_000 + generation;
     let identity = Identity {
         cluster: Name::new("bench").expect("a plain word is a name"),
         name: name(index),
@@ -119,7 +119,7 @@ pub fn address(index: usize) -> SocketAddr {
     SocketAddr::from((Ipv4Addr::new(10, high, middle, low), 7946))
 }
 
-/// Raises a member's incarnation and returns the datagram that says so.
+/// Raises a member's incarnation, and returns the datagram that announces it.
 pub fn introduce(node: &mut Node, knock: &[u8]) -> Vec<u8> {
     node.set_tag("version", "1", NOW)
         .expect("a short tag is valid");
@@ -129,23 +129,23 @@ pub fn introduce(node: &mut Node, knock: &[u8]) -> Vec<u8> {
     answer(node, knock)
 }
 
-/// What a member answers to a datagram.
+/// A member's response to a datagram.
 pub fn answer(node: &mut Node, datagram: &[u8]) -> Vec<u8> {
     node.handle_datagram(address(STRANGER), datagram, NOW);
     let mut buffer = Vec::new();
     let to = node.poll_transmit(&mut buffer);
-    assert_eq!(to, Some(address(STRANGER)), "whoever pings gets an answer");
+    assert_eq!(to, Some(address(STRANGER)), "every ping is answered");
     discard(node);
     buffer
 }
 
-/// Hands in a datagram and ignores what comes of it.
+/// Delivers a datagram, and discards the outputs.
 pub fn feed(node: &mut Node, from: SocketAddr, datagram: &[u8]) {
     node.handle_datagram(from, datagram, NOW);
     discard(node);
 }
 
-/// Takes all outputs and forgets them; streams fail.
+/// Discards all outputs, and fails any connection attempt.
 pub fn discard(node: &mut Node) {
     let mut buffer = Vec::new();
     loop {
@@ -161,10 +161,10 @@ pub fn discard(node: &mut Node) {
     }
 }
 
-/// Number of the one that pings and that nobody knows.
+/// The index of the unknown member that sends pings.
 const STRANGER: usize = 0xF0_0000;
 
-/// A real ping, of a member that joined one other and then lost sight of it.
+/// A real ping without gossip, from a member that joined another and then lost contact.
 fn knock() -> Vec<u8> {
     let mut stranger = with_config(STRANGER, 0, laconic());
     let mut host = member(STRANGER + 1, 0);
@@ -218,7 +218,7 @@ fn pass(bytes: &mut VecDeque<Vec<u8>>, to: &mut Node, stream: StreamId) -> Vec<V
     answers
 }
 
-/// What a member sends on its only stream; all else is forgotten.
+/// The bytes that a member sends on its only stream. Other outputs are discarded.
 fn sends(node: &mut Node) -> VecDeque<Vec<u8>> {
     let mut sent = VecDeque::new();
     let mut buffer = Vec::new();
@@ -239,17 +239,17 @@ fn sends(node: &mut Node) -> VecDeque<Vec<u8>> {
     sent
 }
 
-/// How many members a datagram tells of.
+/// The number of members that a datagram announces.
 pub fn updates(datagram: &[u8]) -> usize {
     let mut blank = member(BLANK, 0);
     feed(&mut blank, address(STRANGER), datagram);
     blank.members().count() - 1
 }
 
-/// Number of a member that nobody tells of.
+/// The index of a member that no datagram announces.
 const BLANK: usize = 0xE0_0000;
 
-/// A configuration under which a member passes on its news at once and probes rarely.
+/// A configuration that gossips immediately and probes rarely.
 pub fn talkative() -> Config {
     Config {
         period: Duration::from_secs(60),
@@ -259,7 +259,7 @@ pub fn talkative() -> Config {
     }
 }
 
-/// A configuration under which news is soon passed on often enough.
+/// A configuration with the lowest retransmit limit.
 pub fn laconic() -> Config {
     Config {
         gossip_multiplier: 1,

@@ -1,4 +1,4 @@
-//! What it costs to look something up.
+//! Benchmarks lookups in the member table.
 
 use std::hint::black_box;
 
@@ -29,7 +29,7 @@ impl Lookup {
         Lookup::Members,
     ];
 
-    /// Words for a table.
+    /// The label in the table.
     pub fn as_str(self) -> &'static str {
         match self {
             Lookup::Rings => "all neighbours on 3 rings",
@@ -51,7 +51,7 @@ pub struct Looking {
 const BATCH: usize = 256;
 
 impl Looking {
-    /// Among `members`.
+    /// A case in a cluster of `members`.
     pub fn new(lookup: Lookup, members: usize) -> Looking {
         let node = Crowd::new(members).insider(0, members, crowd::laconic());
         let names = (0..BATCH).map(|turn| crowd::name(turn * 7919 % members).to_string());

@@ -1,12 +1,12 @@
-//! Joining: the whole table over one stream.
+//! Benchmarks joining, which transfers the whole member table over one stream.
 
 use muster_swim::Node;
 
 use crate::case::Case;
 use crate::crowd::{self, Crowd};
 
-/// A member that knows everybody and one that joins through it; one operation is one member of the
-/// table, sent by the one and taken by the other.
+/// A member that knows the whole cluster, and one that joins through it. One operation is sending
+/// and receiving one entry of the table.
 pub struct Joining {
     host: Node,
     joiner: Option<Node>,
@@ -14,7 +14,7 @@ pub struct Joining {
 }
 
 impl Joining {
-    /// Among `members`.
+    /// A case in a cluster of `members`.
     pub fn new(members: usize) -> Joining {
         let crowd = Crowd::new(members);
         let mut host = crowd.insider(0, members, crowd::laconic());
@@ -26,7 +26,7 @@ impl Joining {
         }
     }
 
-    /// The one that joined, after a run.
+    /// The member that joined in the last run.
     pub fn joiner(&mut self) -> &mut Node {
         self.joiner.as_mut().expect("somebody was prepared to join")
     }

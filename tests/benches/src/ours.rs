@@ -1,4 +1,4 @@
-//! A member of Muster and whoever talks to it.
+//! A Muster member that receives input, and the source of that input.
 
 use std::hint::black_box;
 use std::net::SocketAddr;
@@ -8,7 +8,7 @@ use muster_swim::{Action, Incarnation, Node};
 use crate::case::{Input, Receiver};
 use crate::crowd::{self, Crowd, NOW};
 
-/// The receiver is the crowd's first; its predecessor on the first ring talks to it.
+/// The receiver is member 0. Its predecessor on the first ring sends the input.
 pub struct Ours {
     crowd: Crowd,
     members: usize,
@@ -18,16 +18,16 @@ pub struct Ours {
     buffer: Vec<u8>,
     /// The next member whose incarnation is raised, or that comes and goes.
     next: usize,
-    lives: u64,
-    /// What the receiver must hold in the end: a member and its least incarnation.
+    generations: u64,
+    /// A member, and the minimum incarnation that the receiver must end up with for it.
     promise: Option<(usize, Incarnation)>,
     news: Option<(Vec<u8>, usize)>,
     ping: Option<Vec<u8>>,
-    /// Pings that were handed out, each to be answered.
+    /// The number of pings generated, each of which must be answered.
     pings: u64,
 }
 
-/// More updates about members than any datagram holds.
+/// More updates than fit in a datagram.
 const NEWS: usize = 45;
 
 impl Receiver for Ours {
@@ -48,7 +48,7 @@ impl Receiver for Ours {
             source_index,
             buffer: Vec::with_capacity(2048),
             next: 1,
-            lives: 0,
+            generations: 0,
             promise: None,
             news: None,
             ping: None,
@@ -127,7 +127,7 @@ impl Ours {
         crowd::address(self.source_index)
     }
 
-    /// The ping of a predecessor that has no news.
+    /// A ping without gossip from the predecessor.
     fn ping(&mut self) -> Vec<u8> {
         if self.ping.is_none() {
             self.crowd.settle(&mut self.source);
@@ -139,7 +139,7 @@ impl Ours {
         self.ping.clone().expect("it was just made")
     }
 
-    /// The first push of a member that heard of everybody.
+    /// The first gossip message of a member that has just learned of all others.
     fn known(&mut self) -> (Vec<u8>, usize) {
         if self.news.is_none() {
             let push = self.push(&["push"], None);
@@ -172,8 +172,8 @@ impl Ours {
         (push, updates)
     }
 
-    /// Told by one that has nothing else to tell: of a crowd it would leave some to the comparison
-    /// of tables.
+    /// The source is settled first. With a large backlog, it would leave some updates to the full
+    /// state sync.
     fn joiners(&mut self) -> (Vec<u8>, usize) {
         self.crowd.settle(&mut self.source);
         for _ in 0..NEWS {
@@ -194,8 +194,8 @@ impl Ours {
     fn come_and_go(&mut self) -> Vec<Vec<u8>> {
         let index = self.next;
         self.next = self.next % (self.members - 1) + 1;
-        self.lives += 1;
-        let mut member = crowd::member(index, self.lives);
+        self.generations += 1;
+        let mut member = crowd::member(index, self.generations);
         let hello = crowd::introduce(&mut member, self.crowd.knock());
         crowd::feed(&mut member, crowd::address(0), self.crowd.hello(0));
         member.leave(NOW);
@@ -204,12 +204,12 @@ impl Ours {
         assert_eq!(
             to,
             Some(crowd::address(0)),
-            "its only buddy hears the goodbye"
+            "its only buddy receives the leave message"
         );
         vec![hello, goodbye]
     }
 
-    /// The next datagram that the source sends for one of these reasons, to somebody or to anybody.
+    /// The next datagram that the source sends for one of these reasons, to `to` if given.
     fn push(&mut self, reasons: &[&str], to: Option<SocketAddr>) -> Vec<u8> {
         loop {
             let deadline = self

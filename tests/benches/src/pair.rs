@@ -1,5 +1,4 @@
-//! Two members that have no news for each other: what one exchange of ping and ack costs at both
-//! ends together, timers included.
+//! Benchmarks one ping and ack between two idle members, at both ends and including timers.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::hint::black_box;
@@ -15,10 +14,10 @@ use crate::theirs::{self, Id, Protocol};
 /// Exchanges in one run.
 const BATCH: usize = 64;
 
-/// Exchanges after which the last news has been passed on and every buffer has its size.
+/// Enough exchanges for gossip to stop and all buffers to reach their final size.
 const CALM: usize = 2_000;
 
-/// Datagrams under way, in buffers that are used again.
+/// Datagrams in flight, in reusable buffers.
 #[derive(Default)]
 struct Mail {
     sent: VecDeque<(usize, Vec<u8>)>,
@@ -35,15 +34,15 @@ impl Mail {
 pub struct OurPair {
     nodes: [Node; 2],
     mail: Mail,
-    /// What each calls a stream, and what the other calls it: their links stand.
+    /// Maps each member's id for a stream to its peer's id, so that their links work.
     streams: BTreeMap<(usize, StreamId), StreamId>,
     actions: VecDeque<(usize, Action)>,
 }
 
 impl OurPair {
-    /// After their first news.
+    /// A pair whose initial gossip has stopped.
     pub fn new() -> OurPair {
-        // Without seeds: each now and then looks at one, and that allocates.
+        // Use no seeds, because a member contacts them periodically, which allocates.
         let crowd = Crowd::new(2);
         let nodes = [0, 1].map(|index| crowd.insider(index, 2, muster_swim::Config::lan()));
         let mut pair = OurPair {
@@ -90,7 +89,7 @@ impl OurPair {
         }
     }
 
-    /// Carries a stream at once.
+    /// Performs a stream action immediately.
     fn act(&mut self, of: usize, action: Action, now: Time) {
         let other = 1 - of;
         match action {
@@ -168,7 +167,7 @@ impl Case for OurPair {
     }
 }
 
-/// What one of two members of `foca` wants, gathered for the other.
+/// Collects the outputs of one `foca` member for the other.
 struct Gather<'a> {
     to: usize,
     now: Duration,
@@ -201,7 +200,7 @@ pub struct TheirPair {
 }
 
 impl TheirPair {
-    /// After their first news.
+    /// A pair whose initial gossip has stopped.
     pub fn new() -> TheirPair {
         let nodes = [0, 1].map(|index| theirs::protocol(index, Config::simple()));
         let mut pair = TheirPair {

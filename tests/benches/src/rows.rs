@@ -1,4 +1,4 @@
-//! The rows of both tables: the same work is timed and counted.
+//! The rows that the time and memory tables share.
 
 use crate::case::{Case, Handling, Input};
 use crate::getters::{Looking, Lookup};
@@ -12,29 +12,29 @@ pub const SIZES: [usize; 3] = [10, 1_000, 10_000];
 
 /// One line of a table.
 pub struct Row {
-    /// What is done.
+    /// The operation.
     pub name: &'static str,
-    /// Members of the cluster.
+    /// The cluster size.
     pub members: usize,
-    /// Done by Muster.
+    /// Muster's case.
     pub ours: Box<dyn Case>,
-    /// Done by `foca`, where it has the like.
+    /// The case for `foca`, if it has an equivalent.
     pub theirs: Option<Box<dyn Case>>,
 }
 
-/// What a command line asks for.
+/// The command-line options.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
-    /// Few samples.
+    /// Take only a few samples.
     pub smoke: bool,
-    /// Only rows whose name has these words.
+    /// Only rows whose name contains this.
     only: Option<String>,
     /// Only clusters of this size.
     members: Option<usize>,
 }
 
 impl Options {
-    /// From the arguments of this process.
+    /// Parses the arguments of this process.
     pub fn parse() -> Result<Options, String> {
         let mut options = Options::default();
         let mut arguments = std::env::args().skip(1);
@@ -47,24 +47,28 @@ impl Options {
                     let members = value()?.parse();
                     options.members = Some(members.map_err(|_| "--members needs a number")?);
                 }
-                other => return Err(format!("there is no {other:?}: see tests/bench")),
+                other => {
+                    return Err(format!(
+                        "unknown option {other:?}; see the usage at the top of tests/bench"
+                    ));
+                }
             }
         }
         Ok(options)
     }
 
-    /// The sizes that are wanted.
+    /// The selected cluster sizes.
     pub fn sizes(&self) -> Vec<usize> {
         let wanted = |size: &usize| self.members.is_none_or(|only| only == *size);
         SIZES.into_iter().filter(wanted).collect()
     }
 
-    /// The only size that is wanted.
+    /// The value of `--members`.
     pub fn only_members(&self) -> Option<usize> {
         self.members
     }
 
-    /// Whether rows of this name are wanted.
+    /// Whether rows with this name are selected.
     pub fn wants(&self, name: &str) -> bool {
         self.only
             .as_ref()
@@ -72,7 +76,7 @@ impl Options {
     }
 }
 
-/// Hands each wanted row over when it is its turn; no two of them are in memory together.
+/// Builds and visits each selected row in turn, so that only one is in memory at a time.
 pub fn each_row(options: &Options, mut visit: impl FnMut(Row)) {
     const QUIET: &str = "quiet probe, both ends";
     if options.wants(QUIET) && options.members.is_none() {
@@ -125,7 +129,7 @@ fn each_size(options: &Options, name: &str, mut visit: impl FnMut(usize)) {
     }
 }
 
-/// The middle one of some measurements, or the upper one of the two in the middle.
+/// The median, or the upper of the two middle values.
 pub fn median(mut measured: Vec<f64>) -> f64 {
     measured.sort_by(f64::total_cmp);
     measured[measured.len() / 2]

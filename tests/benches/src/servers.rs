@@ -1,4 +1,4 @@
-//! Real servers and members on loopback, what is asked of them, and how long that takes.
+//! Starts real servers and agents on loopback, and times requests to them.
 
 use std::io;
 use std::net::{Ipv4Addr, TcpListener, TcpStream};
@@ -9,35 +9,35 @@ use std::time::{Duration, Instant};
 
 use muster_client::Client;
 
-/// How long a server, or a way through two of them, may take to stand.
+/// How long a server, or a route through two servers, may take to become ready.
 pub const PATIENCE: Duration = Duration::from_secs(30);
 
-/// A server that ends with this.
+/// A server process, which is killed on drop.
 #[derive(Debug)]
 pub struct Server(Child);
 
 impl Drop for Server {
     fn drop(&mut self) {
-        // It may have ended by itself.
+        // It may have exited already.
         let _ = self.0.kill();
         let _ = self.0.wait();
     }
 }
 
 impl Server {
-    /// Starts it, silent.
+    /// Starts a server, discarding its output.
     pub fn start(command: &mut Command) -> io::Result<Server> {
         let quiet = command.stdout(Stdio::null()).stderr(Stdio::null());
         quiet.spawn().map(Server)
     }
 }
 
-/// The time below which this part of them is.
+/// The quantile `part` of sorted times.
 pub fn at(times: &[Duration], part: f64) -> Duration {
     times[((times.len() - 1) as f64 * part) as usize]
 }
 
-/// A row: the median, the slowest of a hundred, the slowest.
+/// Prints a row with the median, the 99th percentile and the maximum.
 pub fn show(name: &str, times: &[Duration]) {
     let ms = |part| at(times, part).as_secs_f64() * 1000.0;
     println!(
@@ -48,7 +48,7 @@ pub fn show(name: &str, times: &[Duration]) {
     );
 }
 
-/// Does it again until it works.
+/// Retries `ask` until it succeeds.
 pub fn until(mut ask: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     let since = Instant::now();
     while let Err(error) = ask() {
@@ -60,7 +60,7 @@ pub fn until(mut ask: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     Ok(())
 }
 
-/// Does it again until it works, then so many times against the clock; sorted.
+/// Retries `ask` until it succeeds, then times it `times` times. The result is sorted.
 pub fn timed(times: usize, mut ask: impl FnMut() -> io::Result<()>) -> io::Result<Vec<Duration>> {
     until(&mut ask)?;
     let mut taken = Vec::with_capacity(times);
@@ -78,9 +78,9 @@ pub fn timed(times: usize, mut ask: impl FnMut() -> io::Result<()>) -> io::Resul
 pub struct Members(pub Vec<(Server, PathBuf)>);
 
 impl Members {
-    /// So many, that have found each other.
+    /// Starts `count` members, and waits until they see each other.
     pub fn start(folder: &Path, count: usize) -> io::Result<Members> {
-        // This program is an example, which Cargo puts into a folder of their own.
+        // Cargo puts examples in a subdirectory of the one that contains `muster`.
         let program = std::env::current_exe()?.with_file_name("../muster");
         let ports = free_ports(count)?;
         let member = |number: usize| -> io::Result<(Server, PathBuf)> {
@@ -118,7 +118,7 @@ impl Members {
     }
 }
 
-/// A connection, as soon as somebody listens there.
+/// Connects to a port as soon as it is listening.
 pub fn connected(port: u16) -> io::Result<TcpStream> {
     let mut found = None;
     until(|| {

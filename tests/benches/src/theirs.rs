@@ -1,4 +1,4 @@
-//! A member of a cluster of `foca`, with an identity of the same contents as a record of Muster.
+//! A `foca` member whose identity has the same contents as a Muster record.
 
 use std::hint::black_box;
 use std::net::SocketAddr;
@@ -27,9 +27,9 @@ pub struct Id {
 }
 
 impl Id {
-    /// The one that Muster's crowd has under the same number.
-    pub fn new(index: usize, life: u64) -> Id {
-        let identity = crowd::member(index, life).identity();
+    /// The identity of the Muster member with the same index.
+    pub fn new(index: usize, generation: u64) -> Id {
+        let identity = crowd::member(index, generation).identity();
         Id {
             name: identity.name,
             addr: identity.addr,
@@ -57,13 +57,13 @@ impl Identity for Id {
 /// The whole protocol of one member.
 pub type Protocol = Foca<Id, PostcardCodec, SmallRng, NoCustomBroadcast>;
 
-/// A member of a cluster of so many.
+/// The member with this index.
 pub fn protocol(index: usize, config: Config) -> Protocol {
     let rng = SmallRng::seed_from_u64(index as u64);
     Foca::new(Id::new(index, 0), config, rng, PostcardCodec)
 }
 
-/// Takes all outputs and forgets them; sent bytes are copied once, as a socket would.
+/// Discards all outputs. Sent bytes are copied once, as a socket would copy them.
 #[derive(Default)]
 struct Sink {
     sent: usize,
@@ -87,7 +87,7 @@ impl Runtime<Id> for &mut Sink {
     }
 }
 
-/// The receiver is number 0; number 1 talks to it.
+/// The receiver is member 0. Member 1 sends the input.
 pub struct Theirs {
     members: usize,
     known: usize,
@@ -95,7 +95,7 @@ pub struct Theirs {
     sink: Sink,
     next: usize,
     incarnation: u16,
-    lives: u64,
+    generations: u64,
     number: u8,
     promise: Option<Member<Id>>,
 }
@@ -109,7 +109,7 @@ impl Receiver for Theirs {
             sink: Sink::default(),
             next: 2,
             incarnation: 1,
-            lives: 0,
+            generations: 0,
             number: 0,
             promise: None,
         }
@@ -175,7 +175,7 @@ impl Theirs {
         encode(Message::Ping(self.number), std::iter::empty()).0
     }
 
-    /// Rotating through all members, each with the next incarnation in turn.
+    /// Rotates through the members, raising each one's incarnation.
     fn newer(&mut self) -> (Vec<u8>, usize) {
         let from = self.next;
         let (members, incarnation) = (self.members, self.incarnation);
@@ -200,14 +200,14 @@ impl Theirs {
         } else {
             2
         };
-        self.lives += 1;
-        let id = Id::new(index, self.lives);
+        self.generations += 1;
+        let id = Id::new(index, self.generations);
         let told = |state| gossip(std::iter::once(Member::new(id.clone(), 0, state))).0;
         vec![told(State::Alive), told(State::Down)]
     }
 }
 
-/// A member that knows the `count` first ones and has to pass that on, or not.
+/// A member that knows the first `count` members. With `news`, it still has to gossip them.
 pub fn insider(count: usize, news: bool) -> Protocol {
     let size = u32::try_from(count).ok().and_then(NonZeroU32::new);
     let config = Config {
@@ -226,7 +226,7 @@ fn gossip(updates: impl Iterator<Item = Member<Id>>) -> (Vec<u8>, usize) {
     encode(Message::Gossip, updates)
 }
 
-/// A datagram as the other side makes it, by its own codec: header, number of updates, updates.
+/// Encodes a datagram with foca's own codec: header, number of updates, updates.
 fn encode(message: Message<Id>, updates: impl Iterator<Item = Member<Id>>) -> (Vec<u8>, usize) {
     let (src, dst) = (Id::new(1, 0), Id::new(0, 0));
     let header = Header {

@@ -1,4 +1,5 @@
-//! What the core must not allocate. One test only: the counters are those of the whole process.
+//! Checks that the idle core does not allocate. This binary has only one test, because the counters
+//! are process-wide.
 
 use std::alloc::System;
 
@@ -10,7 +11,7 @@ use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
 #[global_allocator]
 static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 
-/// Allocations of some runs, after one in which buffers get their sizes.
+/// Counts the allocations of several runs, after a warm-up run.
 fn allocations(case: &mut dyn Case) -> usize {
     case.prepare();
     case.run();
@@ -26,7 +27,7 @@ fn allocations(case: &mut dyn Case) -> usize {
     count
 }
 
-/// A quiet cluster stays as it is: neither its memory nor the time of its allocator may grow.
+/// An idle cluster must not use more memory or spend time in the allocator.
 #[test]
 fn a_ping_and_its_ack_allocate_nothing() {
     let mut answering = Handling::<Ours>::new(Input::Ping, 100);

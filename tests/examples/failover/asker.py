@@ -1,5 +1,5 @@
-"""Asks servers beside which Muster is measured: `asker.py KIND ADDRESS leads` says whether one leads, `asker.py KIND
-ADDRESS` asks again and again whether it serves, and writes down when it does."""
+"""Probes etcd or ZooKeeper. `asker.py KIND ADDRESS leads` exits with status 0 if the server is the leader. `asker.py
+KIND ADDRESS` polls it, and prints the time of each request that it serves."""
 
 import http.client
 import json
@@ -12,7 +12,7 @@ PATIENCE = 1
 
 
 def ask_etcd(address: str, path: str, body: dict[str, str]) -> dict:
-    """What etcd answers; nothing when it refuses."""
+    """Returns etcd's response, or an empty dict on an error status."""
     asked = http.client.HTTPConnection(address, 2379, timeout=PATIENCE)
     asked.request("POST", path, json.dumps(body))
     answer = asked.getresponse()
@@ -20,7 +20,7 @@ def ask_etcd(address: str, path: str, body: dict[str, str]) -> dict:
 
 
 def leads(kind: str, address: str) -> bool:
-    """Whether this server leads the others."""
+    """Whether this server is the leader."""
     if kind == "etcd":
         status = ask_etcd(address, "/v3/maintenance/status", {})
         return status["leader"] == status["header"]["member_id"]
@@ -30,14 +30,14 @@ def leads(kind: str, address: str) -> bool:
 
 
 def serves(kind: str, address: str) -> bool:
-    """Whether a cluster has a leader: etcd takes a write, and a server of ZooKeeper leads."""
+    """Whether the cluster has a leader: etcd accepts a write, or this ZooKeeper server leads."""
     if kind == "etcd":
         return "header" in ask_etcd(address, "/v3/kv/put", {"key": "YQ==", "value": "YQ=="})
     return leads(kind, address)
 
 
 def main() -> None:
-    """Answers one question, or writes a line with the time of each one that was answered well."""
+    """Runs one check, or polls forever."""
     kind, address = sys.argv[1:3]
     if sys.argv[3:]:
         sys.exit(0 if leads(kind, address) else 1)
@@ -45,7 +45,7 @@ def main() -> None:
         since = time.time()
         try:
             if serves(kind, address):
-                # What was asked before the end may be answered after it.
+                # Print the start time, because a request sent before the failure may be answered after it.
                 print(since, flush=True)
         except (OSError, http.client.HTTPException):
             pass

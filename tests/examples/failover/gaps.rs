@@ -1,4 +1,4 @@
-//! For how long nobody decides after the coordinator was killed, or its host switched off.
+//! Measures how long there is no coordinator after it is killed, powered off or stopped.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -7,19 +7,19 @@ use muster_tests::{Cluster, Cut, Host, Mark, Options, wait};
 
 use crate::PATIENCE;
 
-/// What becomes of the coordinator.
+/// How the coordinator fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     /// Its process is killed.
     Killed,
-    /// Its host is switched off: nothing comes from there any more.
+    /// Its host is powered off, so it sends nothing.
     Off,
 }
 
 impl End {
     pub(crate) const ALL: [End; 2] = [End::Killed, End::Off];
 
-    /// Those of `killed,off` that are named.
+    /// Parses a comma-separated list of `killed` and `off`.
     pub(crate) fn named(value: &str) -> Vec<End> {
         let names = ["killed", "off"];
         let is_named = |name: &str| value.split(',').any(|word| word == name);
@@ -37,8 +37,8 @@ impl End {
     }
 }
 
-/// How often it happens, and how long the cluster is let alone before. Most are when it happens:
-/// leases get as short as the network allows.
+/// How many failures to inject, and how long the cluster is idle before each. The idle time lets
+/// leases shrink to what the network allows, as in most real failures.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Plan {
     pub(crate) times: usize,
@@ -46,15 +46,15 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// Lets a cluster alone, each time for another part of a second longer. After one and the same
-    /// time the end would always fall at one point between two renewals.
+    /// Idles for a different fraction of a second each time. With a fixed time, the failure would
+    /// always hit the same point between two lease renewals.
     pub(crate) fn let_alone(self, time: usize) {
         let part = Duration::from_secs_f64(time as f64 / self.times as f64);
-        wait::throughout(self.calm + part, || Ok(())).expect("waiting alone has no complaint");
+        wait::throughout(self.calm + part, || Ok(())).expect("the check never fails");
     }
 }
 
-/// The time of the wall clock.
+/// The current Unix time.
 pub(crate) fn since_1970() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.expect("it is later than 1970")
@@ -74,19 +74,19 @@ fn line_of(who: &str, words: &str, mut gaps: Vec<Duration>) -> String {
         "| {who} | {words} | {times} | {:.3} | {median:.3} | {last:.3} |",
         second(0)
     );
-    // The table comes at the end; who stops before that has seen what there was.
+    // Also print it now, in case the run is interrupted before the final table.
     eprintln!("{line}");
     line
 }
 
-/// Has the coordinator of so many members end again and again; after each time it comes back.
+/// Repeatedly fails the coordinator and brings it back. Returns a row of the table.
 pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
     let voters = if members < 5 { 3 } else { 5 };
     let mut cluster = Cluster::formed(Options::of(members));
     let mut gaps = Vec::new();
     let mut removed = BTreeSet::new();
     for time in 0..plan.times {
-        // A member that was removed is let in again later each time.
+        // The readmission delay grows with each removal, so start a new cluster instead.
         if end == End::Off && removed.contains(&cluster.coordinator()) {
             drop(cluster);
             cluster = Cluster::formed(Options::of(members));
@@ -130,7 +130,7 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
     line(&format!("Muster, {voters} voters"), end, gaps)
 }
 
-/// The same where it stops in order, while all members are asked who decides.
+/// Repeatedly stops the coordinator gracefully, while polling all members for the coordinator.
 pub(crate) fn of_stops(members: usize, times: usize) -> String {
     let voters = if members < 5 { 3 } else { 5 };
     let mut cluster = Cluster::formed(Options::of(members));
@@ -139,12 +139,12 @@ pub(crate) fn of_stops(members: usize, times: usize) -> String {
         cluster.wait_voters(voters);
         let old = cluster.coordinator();
         let handover = cluster.stop_coordinator();
-        gaps.push(handover.gap.expect("two never decide at once"));
+        gaps.push(handover.gap.expect("two coordinators never overlap"));
         refused += handover.refusals.len();
         cluster.start(old);
         cluster.wait_all_see_all();
     }
-    let words = format!("stop in order, {refused} questions refused");
+    let words = format!("graceful stop, {refused} requests refused");
     line_of(&format!("Muster, {voters} voters"), &words, gaps)
 }
 

@@ -1,5 +1,5 @@
-"""Has a lock of a server beside which Muster is measured: `holder.py KIND ADDRESS`. It writes down when it has it, and
-keeps it until it is killed. `etcd-2` has the shortest lease that etcd grants, `etcd` that of `etcdctl lock`."""
+"""Acquires a lock in etcd or ZooKeeper, prints the time, and holds it until killed: `holder.py KIND ADDRESS`. The kind
+`etcd-2` uses etcd's shortest lease, and `etcd` uses that of `etcdctl lock`."""
 
 import http.client
 import json
@@ -11,14 +11,14 @@ PATIENCE = 600
 
 
 def ask(address: str, path: str, body: dict[str, object]) -> dict:
-    """What etcd answers."""
+    """Returns etcd's response."""
     asked = http.client.HTTPConnection(address, 2379, timeout=PATIENCE)
     asked.request("POST", path, json.dumps(body))
     return json.loads(asked.getresponse().read())
 
 
 def hold_etcd(address: str, seconds: int) -> None:
-    """As `etcdctl lock` does: a lease that is kept alive, and a lock for it."""
+    """Locks with a lease that is kept alive, as `etcdctl lock` does."""
     lease = ask(address, "/v3/lease/grant", {"TTL": seconds})["ID"]
 
     def keep() -> None:
@@ -31,7 +31,7 @@ def hold_etcd(address: str, seconds: int) -> None:
 
 
 def hold_zookeeper(address: str) -> None:
-    """With the usual client for Python, and its defaults."""
+    """Locks with kazoo's default settings."""
     from kazoo.client import KazooClient
 
     client = KazooClient(hosts=f"{address}:2181")
@@ -40,7 +40,7 @@ def hold_zookeeper(address: str) -> None:
 
 
 def main() -> None:
-    """Waits for the lock, and goes on for ever."""
+    """Waits for the lock, then holds it forever."""
     kind, address = sys.argv[1:3]
     if kind == "zookeeper":
         hold_zookeeper(address)

@@ -1,5 +1,4 @@
-//! For how long nobody leads after the process that has a lock was killed, or its host switched
-//! off.
+//! Measures how long there is no leader after a lock holder is killed or its host is powered off.
 
 use std::time::Duration;
 
@@ -10,8 +9,8 @@ use crate::gaps::{End, Plan, line, since_1970};
 
 const HOSTS: usize = 5;
 
-/// Has whoever leads end again and again; after each time it wants to lead again. Where the host is
-/// off, those times are apart in which it was the coordinator's, too.
+/// Repeatedly fails the lock holder, which then competes again. Power failures that also hit the
+/// coordinator are reported in a separate row.
 pub(crate) fn of_muster(end: End, plan: Plan) -> String {
     let cluster = Cluster::formed(Options::of(HOSTS));
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
@@ -50,7 +49,7 @@ pub(crate) fn of_muster(end: End, plan: Plan) -> String {
     }
     let mut lines = vec![line("Muster", end, gaps)];
     if !of_both.is_empty() {
-        lines.push(line("Muster, coordinator there", end, of_both));
+        lines.push(line("Muster, coordinator on the same host", end, of_both));
     }
     lines.join("\n")
 }

@@ -1,5 +1,5 @@
-//! How long a cluster of real processes is without a coordinator after it was killed, what a
-//! coordinator costs in a quiet cluster, and what a rolling restart does. `tests/failover` runs it.
+//! Measures failover times, idle coordinator traffic and rolling restarts with real processes.
+//! `tests/failover` runs it.
 
 mod gaps;
 mod leading;
@@ -16,13 +16,13 @@ use muster_tests::{Cluster, Host, Options, wait};
 use peers::Peer;
 use serde_json::Value;
 
-/// Members of the clusters whose coordinator ends: with three voters, and with five.
+/// The cluster sizes for failover, which give three and five voters.
 const MEMBERS: [usize; 2] = [4, 10];
 
-/// Each duration must be there by then.
+/// The timeout for each failover.
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// How long a quiet cluster is let alone before it is measured.
+/// How long a cluster is idle before it is measured.
 const SETTLE: Duration = Duration::from_secs(15);
 
 fn main() -> ExitCode {
@@ -64,7 +64,7 @@ fn main() -> ExitCode {
     let plan = Plan { times: kills, calm };
     let mut reports = Vec::new();
     if kills > 0 {
-        let head = "| nobody decides, in seconds | coordinator's | times | least | median | most |";
+        let head = "| seconds without a coordinator | failure | runs | min | median | max |";
         reports.push(format!("{head}\n|---|---|---|---|---|---|"));
         for &end in &ends {
             reports.extend(MEMBERS.map(|members| gaps::of_muster(members, end, plan)));
@@ -74,7 +74,7 @@ fn main() -> ExitCode {
     }
     let plan = Plan { times: locks, calm };
     if locks > 0 {
-        let head = "| nobody leads, in seconds | holder's | times | least | median | most |";
+        let head = "| seconds without a lock holder | failure | runs | min | median | max |";
         reports.push(format!("{head}\n|---|---|---|---|---|---|"));
         for &end in &ends {
             reports.push(leading::of_muster(end, plan));
@@ -91,23 +91,23 @@ fn main() -> ExitCode {
         reports.push(head.to_owned());
         reports.extend(restarts.into_iter().map(rolling::restart));
     }
-    // The harness says what it waits for: the results come after all of that.
+    // Print the results last, after the harness's progress output.
     println!("\n{}", reports.join("\n"));
     ExitCode::SUCCESS
 }
 
-/// Sizes of clusters; 0 for none.
+/// Parses a list of cluster sizes. `0` gives an empty list.
 fn several(value: &str) -> Vec<usize> {
     let numbers = value.split(',').map(|size| size.parse().ok());
     numbers.flatten().filter(|size| *size > 1).collect()
 }
 
-/// What the coordinator, the other voters and the rest send and receive while nothing happens.
+/// The idle traffic of the coordinator, the other voters and the remaining members.
 fn quiet_cluster(members: usize, span: Duration) -> String {
     let cluster = Cluster::formed(Options::of(members));
     cluster.wait_voters(if members < 5 { 3 } else { 5 });
     let quiet = || wait::throughout(SETTLE, || Ok(()));
-    quiet().expect("waiting alone has no complaint");
+    quiet().expect("the check never fails");
     let coordinator = cluster.coordinator();
     let voters = cluster.voters(coordinator).expect("a coordinator answers");
     let counts = || -> Vec<[u64; 4]> {
@@ -116,7 +116,7 @@ fn quiet_cluster(members: usize, span: Duration) -> String {
             .collect()
     };
     let (start, before) = (Instant::now(), counts());
-    wait::throughout(span, || Ok(())).expect("waiting alone has no complaint");
+    wait::throughout(span, || Ok(())).expect("the check never fails");
     let (after, took) = (counts(), start.elapsed().as_secs_f64());
     let rate = |numbers: &[usize]| {
         let total = |at: usize| -> u64 {

@@ -1,4 +1,4 @@
-//! etcd and ZooKeeper with default settings, three servers each: for how long they have no leader.
+//! The same measurements for etcd and ZooKeeper, with three servers and default settings.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -41,7 +41,7 @@ impl Peer {
         }
     }
 
-    /// The command of a server, which has a folder of its own.
+    /// The command line of a server that uses this data directory.
     fn server(self, number: usize, folder: &Path) -> Vec<String> {
         let at = |number, port| format!("{}:{port}", Network::ipv4(number, false));
         match self {
@@ -61,7 +61,7 @@ impl Peer {
             }
             Peer::Zookeeper => {
                 let all = SERVERS.map(|of| format!("server.{of}={}:3888\n", at(of, 2888)));
-                // What Debian's package sets, and leave to be asked.
+                // Debian's default settings, plus permission to use the `srvr` command.
                 let settings = format!(
                     "tickTime=2000\ninitLimit=10\nsyncLimit=5\nclientPort=2181\ndataDir={}\n\
                      admin.enableServer=false\n4lw.commands.whitelist=srvr\n{}",
@@ -81,7 +81,7 @@ impl Peer {
     }
 }
 
-/// Three servers on three hosts, and who asks them.
+/// Three servers on three hosts.
 struct Servers {
     peer: Peer,
     network: Network,
@@ -118,7 +118,7 @@ impl Servers {
     fn inside(&self, number: usize, words: &[String]) -> Command {
         let mut command = Command::new("ip");
         command.args(["netns", "exec", self.network.namespace(number)]);
-        // It ends with this program, however that ends.
+        // Kill it when this program exits for any reason.
         command.args(["setpriv", "--pdeathsig", "KILL", "--"]);
         command.args(words).stdin(Stdio::null());
         command
@@ -133,7 +133,7 @@ impl Servers {
         self.inside(number, &words)
     }
 
-    /// A process on a host that wants a lock, or has it.
+    /// Starts a process on a host that acquires the lock.
     fn holder(&self, number: usize, kind: &str) -> Holder {
         let script = self.folder.path().join("holder.py").display().to_string();
         let python = std::env::var("MUSTER_PYTHON").map(|folder| folder + "/python");
@@ -168,7 +168,7 @@ impl Servers {
         leader.expect("it was found")
     }
 
-    /// Asks all but one, until it is dropped.
+    /// Polls all servers except `old`, until the result is dropped.
     fn ask_others(&self, old: usize) -> Asking {
         let (sender, served) = channel();
         let others = SERVERS.into_iter().filter(|number| *number != old);
@@ -179,7 +179,7 @@ impl Servers {
             thread::spawn(move || {
                 for line in BufReader::new(output).lines().map_while(Result::ok) {
                     let time = line.parse().map(Duration::from_secs_f64);
-                    // Nobody listens any more once one of them has served.
+                    // The receiver is dropped once any server has served a request.
                     if time.is_ok_and(|time| sender.send(time).is_err()) {
                         break;
                     }
@@ -198,10 +198,10 @@ impl Drop for Servers {
     }
 }
 
-/// Servers are asked whether they serve.
+/// The processes that poll the servers.
 struct Asking {
     askers: Vec<Child>,
-    /// Since 1970, when it was asked.
+    /// The Unix time at which each served request was sent.
     served: Receiver<Duration>,
 }
 
@@ -211,10 +211,10 @@ impl Drop for Asking {
     }
 }
 
-/// It wants a lock, or has it.
+/// A process that waits for the lock or holds it.
 struct Holder {
     process: Child,
-    /// Since 1970, when it got it.
+    /// The Unix time at which it acquired the lock.
     since: Receiver<Duration>,
 }
 
@@ -224,7 +224,7 @@ impl Drop for Holder {
     }
 }
 
-/// Has whoever has a lock end again and again, while another one waits: lines of the table.
+/// Repeatedly fails the lock holder while another process waits. Returns rows of the table.
 pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
     let kinds: &[(&str, &str)] = match peer {
         Peer::Etcd => &[
@@ -238,7 +238,7 @@ pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
         let mut gaps = Vec::new();
         for time in 0..plan.times {
             let leader = servers.leader();
-            // Not beside the one that leads the servers.
+            // Avoid the host of the servers' leader.
             let hosts: Vec<usize> = SERVERS.into_iter().filter(|host| *host != leader).collect();
             let mut first = servers.holder(hosts[0], kind);
             first
@@ -265,12 +265,12 @@ pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
 }
 
 fn end(process: &mut Child) {
-    // It may have ended by itself.
+    // It may have exited already.
     let _ = process.kill();
     let _ = process.wait();
 }
 
-/// Has the leader end again and again; after each time it comes back.
+/// Repeatedly fails the leader and brings it back. Returns a row of the table.
 pub(crate) fn of_peer(peer: Peer, how: End, plan: Plan) -> String {
     let mut servers = Servers::start(peer);
     let mut gaps = Vec::new();

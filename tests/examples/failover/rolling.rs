@@ -1,5 +1,5 @@
-//! A rolling restart: members are restarted one after another, each once the one before is alive
-//! everywhere, while all others are asked again and again who decides.
+//! A rolling restart. Each member is restarted once all see the previous one as alive. Meanwhile,
+//! the others are polled for the coordinator.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,16 +11,16 @@ use muster_tests::{Cluster, Options, epoch_at, wait};
 
 use crate::{PATIENCE, SETTLE};
 
-/// Each member is asked so often.
+/// The polling interval.
 const PAUSE: Duration = Duration::from_millis(50);
 
-/// Nobody is away.
+/// No member is restarting.
 const NOBODY: usize = 0;
 
-/// Everybody has been restarted.
+/// All members have been restarted.
 const DONE: usize = usize::MAX;
 
-/// What was asked meanwhile.
+/// The results of polling.
 #[derive(Debug, Default)]
 struct Asked {
     polls: usize,
@@ -28,7 +28,7 @@ struct Asked {
     epochs: BTreeSet<u64>,
 }
 
-/// Asks until all is done. Who is away when it is asked or answers does not count.
+/// Polls until all restarts are done, ignoring the member that is restarting.
 fn ask(sockets: &[PathBuf], away: &AtomicUsize) -> Asked {
     let mut asked = Asked::default();
     while away.load(Ordering::SeqCst) != DONE {
@@ -53,7 +53,7 @@ fn ask(sockets: &[PathBuf], away: &AtomicUsize) -> Asked {
 pub(crate) fn restart(members: usize) -> String {
     let mut cluster = Cluster::formed(Options::of(members));
     cluster.wait_voters(if members < 5 { 3 } else { 5 });
-    wait::throughout(SETTLE, || Ok(())).expect("waiting alone has no complaint");
+    wait::throughout(SETTLE, || Ok(())).expect("the check never fails");
     let sockets = (1..=members).map(|number| cluster.host(number).socket().to_owned());
     let sockets: Vec<PathBuf> = sockets.collect();
     let away = AtomicUsize::new(NOBODY);
@@ -68,8 +68,7 @@ pub(crate) fn restart(members: usize) -> String {
             cluster.wait_all_see_all();
             away.store(NOBODY, Ordering::SeqCst);
         }
-        wait::throughout(Duration::from_secs(3), || Ok(()))
-            .expect("waiting alone has no complaint");
+        wait::throughout(Duration::from_secs(3), || Ok(())).expect("the check never fails");
         away.store(DONE, Ordering::SeqCst);
         asks.join().expect("asking does not panic")
     });

@@ -1,4 +1,4 @@
-//! The members of one peer's cluster, each a process, and what they say.
+//! A cluster of processes of one program, and the events that they report.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::peer::{Kind, Peer};
 
-/// Something that a member said, stamped when it was read: some logs tell whole seconds only.
+/// A reported event. It is timestamped when read, because some logs have only whole seconds.
 #[derive(Clone, Copy, Debug)]
 struct Said {
     at: Instant,
@@ -27,7 +27,7 @@ struct Said {
 struct Member {
     number: usize,
     process: Child,
-    /// Who tells what it says, where that is not its own log.
+    /// The process that prints the member's events, if they do not come from its log.
     listener: Option<Child>,
     said: Arc<Mutex<Vec<Said>>>,
 }
@@ -40,7 +40,7 @@ pub(crate) struct Counters {
     cpu_ns: u64,
 }
 
-/// What a member costs in a second: packets, bytes, milliseconds of processor time.
+/// One member's cost per second: packets, bytes and milliseconds of CPU time.
 pub(crate) struct Cost {
     pub(crate) packets: f64,
     pub(crate) bytes: f64,
@@ -64,7 +64,7 @@ impl Crowd {
         let members = (1..=size).map(|number| {
             let mut command = peer.command(&network, number, size, folder.path());
             let mut listener = peer.listener(folder.path(), number);
-            // Nobody reads the log of a member that has a listener.
+            // The log is not needed if there is a listener.
             let log = listener
                 .as_ref()
                 .map_or_else(Stdio::piped, |_| Stdio::null());
@@ -84,7 +84,7 @@ impl Crowd {
             let (output, heard) = (speaker.stdout.take(), Arc::clone(&said));
             let output = BufReader::new(output.expect("standard output is a pipe"));
             thread::spawn(move || {
-                // Whatever the bytes are: a reader that gives up would end the member.
+                // Accept invalid UTF-8, because closing the pipe would kill the member.
                 for line in output.split(b'\n').map_while(Result::ok) {
                     let (at, line) = (Instant::now(), String::from_utf8_lossy(&line));
                     let all = peer.read(&line).into_iter().map(|news| Said {
@@ -119,15 +119,14 @@ impl Crowd {
         self.members[number - 1].process.id()
     }
 
-    /// Seconds from the start until each has said this of every other one; infinite when some have
-    /// not within the patience.
+    /// Seconds from the start until every member has reported `kind` for every other. Infinite on
+    /// timeout.
     pub(crate) fn all_said(&self, kind: Kind, patience: Duration) -> f64 {
         let everybody: Vec<usize> = (1..=self.members.len()).collect();
         self.last_said(self.started, kind, &everybody, patience)
     }
 
-    /// Seconds since `start` until the last of the members that run has said this of each of
-    /// `about`.
+    /// Seconds from `start` until all other members have reported `kind` for each of `about`.
     pub(crate) fn others_said(
         &self,
         start: Instant,
@@ -154,7 +153,7 @@ impl Crowd {
                         said.at >= start && said.about == other && tells(said.kind, kind)
                     });
                     let first = first.ok_or_else(|| {
-                        format!("n{} has not said {kind:?} of n{other}", member.number)
+                        format!("n{} has not reported {kind:?} for n{other}", member.number)
                     })?;
                     latest = latest.max(first.at);
                 }
@@ -168,8 +167,8 @@ impl Crowd {
         last
     }
 
-    /// How often members outside `excluded` have said this since `start` of members that `about`
-    /// picks.
+    /// Counts the `kind` events since `start` for the members that `about` selects, ignoring
+    /// reports by `excluded`.
     pub(crate) fn count(
         &self,
         start: Instant,
@@ -191,10 +190,10 @@ impl Crowd {
             .sum()
     }
 
-    /// How many members outside `excluded` lack a verdict of some view, since `start`, that another
-    /// of them told.
+    /// Counts the members outside `excluded` that have not reported a verdict, with its view, that
+    /// another has reported since `start`.
     pub(crate) fn lacking(&self, start: Instant, excluded: &[usize]) -> usize {
-        // The last of them may be on its way.
+        // Ignore the last second, whose verdicts may still be in flight.
         let end = Instant::now() - Duration::from_secs(1);
         let verdicts = |member: &Member| -> BTreeSet<(u64, usize, bool)> {
             let said = lock(&member.said);
@@ -224,7 +223,7 @@ impl Crowd {
         }
     }
 
-    /// The members that have ended by themselves, with the last that each complained of.
+    /// The members that have exited, each with the last line of its standard error.
     pub(crate) fn ended(&mut self) -> Vec<String> {
         let folder = self.folder.path();
         let ended = |member: &mut Member| {
@@ -238,8 +237,8 @@ impl Crowd {
             ended(member).then(|| {
                 let text = fs::read_to_string(complaints(folder, number)).unwrap_or_default();
                 format!(
-                    "n{number} has ended: {}",
-                    text.lines().last().unwrap_or("silently")
+                    "n{number} exited: {}",
+                    text.lines().last().unwrap_or("no error output")
                 )
             })
         });
@@ -266,7 +265,7 @@ impl Crowd {
         }
     }
 
-    /// What a member cost in each second since then.
+    /// The cost per member and second since `before`.
     pub(crate) fn cost_since(&self, before: &Counters) -> Cost {
         let after = self.counters();
         let seconds = (after.at - before.at).as_secs_f64();
@@ -278,7 +277,7 @@ impl Crowd {
         }
     }
 
-    /// Resident and proportional memory of a member in MB, in the mean.
+    /// The mean resident and proportional set size per member, in MB.
     pub(crate) fn memory(&self) -> (f64, f64) {
         let sum = |field: &str| -> f64 {
             let each = self.members.iter().map(|member| {
@@ -292,8 +291,8 @@ impl Crowd {
         (sum("Rss:"), sum("Pss:"))
     }
 
-    /// Processor time of a member's threads. Its `stat` counts hundredths of a second, of which a
-    /// quiet member begins none for many seconds.
+    /// The CPU time of a member's threads. `stat` is too coarse: an idle member takes many seconds
+    /// to use one 10 ms tick.
     fn cpu_ns(&self, member: &Member) -> u64 {
         let folder = format!("/proc/{}/task", self.process_id(member.number));
         let tasks = fs::read_dir(folder).into_iter().flatten().flatten();
@@ -313,7 +312,7 @@ impl Crowd {
 impl Drop for Crowd {
     fn drop(&mut self) {
         for process in self.processes() {
-            // It may have ended by itself.
+            // It may have exited already.
             let _ = process.kill();
         }
         for process in self.processes() {
@@ -327,7 +326,7 @@ fn complaints(folder: &Path, number: usize) -> PathBuf {
     folder.join(format!("n{number}.err"))
 }
 
-/// Whether what was said answers the question: a verdict that comes first is a hint too.
+/// Whether a reported event counts as `asked`. A verdict also counts as a hint.
 fn tells(said: Kind, asked: Kind) -> bool {
     said == asked || (asked == Kind::Hint && said == Kind::Dead)
 }

@@ -1,4 +1,4 @@
-//! Everything that was measured, and what Muster has to reach.
+//! The measurements, and Muster's targets for them.
 
 use std::collections::BTreeMap;
 
@@ -30,21 +30,21 @@ pub(crate) enum Figure {
     OutgoingLacking,
 }
 
-/// What is to be reached.
+/// Muster's target for one line.
 #[derive(Clone, Copy, Debug)]
 enum Mark {
-    /// Nothing: the line explains another one.
+    /// No target: the line only gives context.
     None,
     /// At most Serf's in the same run.
     Serf,
-    /// At most Serf's in the same run, and so much for all voters together.
+    /// At most Serf's in the same run, plus this allowance for all voters together.
     SerfAnd(f64),
-    /// At most Serf's in the same run, above 10 members: the five voters of a smaller cluster are
-    /// half of it, and what they say to each other costs the same in any.
+    /// At most Serf's in the same run, above 10 members. The voters' traffic is constant, and
+    /// dominates in a smaller cluster.
     SerfOfMany,
     /// At least Serf's in the same run.
     AboveSerf,
-    /// The median is at most the first, the worst at most the second.
+    /// Upper limits for the median and for the worst value.
     Below(f64, f64),
 }
 
@@ -123,7 +123,7 @@ impl Values {
         self.0.last().copied().unwrap_or(f64::NAN)
     }
 
-    /// The median, and the least and the largest when there are several.
+    /// The median, with the range if the values differ.
     pub(crate) fn shown(&self) -> String {
         match self.0.as_slice() {
             [only] => number(*only),
@@ -168,7 +168,7 @@ impl Figures {
             .map(|(&(figure, size), values)| (figure, size, values))
     }
 
-    /// Whether every cluster of this peer came together that was measured for it.
+    /// Whether all of this peer's clusters formed.
     pub(crate) fn came_together(&self, peer: Peer) -> bool {
         let joined = self
             .0
@@ -178,14 +178,14 @@ impl Figures {
         values.all(|values| values.worst().is_finite())
     }
 
-    /// Muster's share of Serf's median.
+    /// Muster's median divided by Serf's.
     pub(crate) fn ratio(values: &BTreeMap<Peer, Values>) -> Option<f64> {
         let ours = values.get(&Peer::Muster)?.median();
         let theirs = values.get(&Peer::Serf)?.median();
         (theirs != 0.0 && theirs.is_finite() && ours.is_finite()).then_some(ours / theirs)
     }
 
-    /// The mark in words, and whether it is reached, if that can be told.
+    /// Describes the target, and returns whether it was reached, if that is known.
     pub(crate) fn judged(
         figure: Figure,
         size: usize,
@@ -193,7 +193,7 @@ impl Figures {
     ) -> (String, Option<bool>) {
         let ours = values.get(&Peer::Muster);
         let median = ours.map(Values::median);
-        // Nothing is won against a cluster that never came so far.
+        // There is no comparison if Serf timed out.
         let serf = values.get(&Peer::Serf).map(Values::median);
         let serf = serf.filter(|serf| serf.is_finite());
         let beside = |more: f64| Some(median? <= serf? + more);

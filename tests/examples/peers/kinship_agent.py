@@ -1,6 +1,6 @@
-"""A member of a cluster of kinship, encrypted, with its settings for a local network: NAME BIND SEED.
+"""An encrypted kinship member with LAN settings, for tests/peers: `kinship_agent.py NAME BIND SEED`.
 
-It prints a line for each member that comes or goes; tests/peers runs it.
+It prints a line for each membership event.
 """
 
 import asyncio
@@ -9,7 +9,7 @@ import sys
 
 import kinship
 
-# Only members of one namespace ever see it.
+# A fixed key is safe, because the traffic stays in one network namespace.
 KEY = base64.b64encode(bytes(range(32))).decode()
 
 KINDS = {

@@ -1,4 +1,4 @@
-//! Muster beside Serf, kinship and foca: real processes that do the same work in the same run.
+//! Compares Muster with Serf, kinship and foca, using real processes with the same workload.
 //! `tests/peers` installs the peers and runs it.
 
 mod crowd;
@@ -20,7 +20,7 @@ use peer::Peer;
 use report::Heading;
 use rows::{Row, Spans};
 
-/// Faults are measured at sizes up to this one, unless all are larger.
+/// Faults are measured only up to this size, or at the smallest size if all are larger.
 const FAULT_MEMBERS: usize = 60;
 
 const USAGE: &str = "usage: peers [--quick] [--members N,N] [--rows ROW,ROW] [--peers PEER,PEER] \
@@ -51,11 +51,11 @@ fn main() -> ExitCode {
     match compare(&options, &words) {
         Ok(complete) if complete => ExitCode::SUCCESS,
         Ok(_) => {
-            eprintln!("tests/peers: a cluster of Muster did not come together: no figures of it");
+            eprintln!("tests/peers: a Muster cluster did not form, so its results are missing");
             ExitCode::FAILURE
         }
         Err(error) => {
-            eprintln!("tests/peers: the results cannot be written: {error}");
+            eprintln!("tests/peers: cannot write the results: {error}");
             ExitCode::FAILURE
         }
     }
@@ -81,7 +81,7 @@ fn parse(words: &[String]) -> Result<Options, String> {
         let value = words
             .next()
             .ok_or_else(|| format!("{word} needs a value"))?;
-        let wrong = || format!("{word} cannot be '{value}'");
+        let wrong = || format!("invalid value '{value}' for {word}");
         let number = || value.parse::<usize>().map_err(|_| wrong());
         match word.as_str() {
             "--members" => {
@@ -95,12 +95,12 @@ fn parse(words: &[String]) -> Result<Options, String> {
             "--rows" => {
                 let rows: Option<_> = value.split(',').map(Row::named).collect();
                 let all = Row::ALL.map(Row::name).join(", ");
-                options.rows = rows.ok_or_else(|| format!("{}; there are {all}", wrong()))?;
+                options.rows = rows.ok_or_else(|| format!("{}; choose from {all}", wrong()))?;
             }
             "--peers" => {
                 let peers: Option<_> = value.split(',').map(Peer::named).collect();
                 let all = Peer::ALL.map(Peer::name).join(", ");
-                options.peers = peers.ok_or_else(|| format!("{}; there are {all}", wrong()))?;
+                options.peers = peers.ok_or_else(|| format!("{}; choose from {all}", wrong()))?;
             }
             "--repetitions" => options.repetitions = number()?.max(1),
             "--seconds" => options.seconds = number()?.max(1) as u64,
@@ -111,7 +111,7 @@ fn parse(words: &[String]) -> Result<Options, String> {
     Ok(options)
 }
 
-/// Runs everything and writes the page; whether all clusters of Muster gave figures.
+/// Runs all measurements and writes the report. Returns whether all Muster clusters formed.
 fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
     let peers: Vec<_> = options
         .peers
@@ -120,7 +120,7 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
         .collect();
     for (peer, version) in &peers {
         if let Err(why) = version {
-            eprintln!("{peer} is left out: {why}");
+            eprintln!("skipping {peer}: {why}");
         }
     }
     let able: Vec<Peer> = peers
@@ -149,7 +149,7 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
                 eprintln!("[{done}/{all}, {seconds} s] {row_name}: {peer}, {size} members");
                 row.run(peer, size, round, spans, &mut figures);
                 done += 1;
-                // Whatever ends the run, what was measured so far is there.
+                // Save after each step, in case the run is interrupted.
                 if let Some(folder) = &options.output {
                     write(folder, &heading, &figures)?;
                 }
@@ -160,7 +160,7 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
     Ok(figures.came_together(Peer::Muster) || !able.contains(&Peer::Muster))
 }
 
-/// How it was called, without the folder that this machine keeps the results in.
+/// The command line, without the machine-specific `--output`.
 fn command(words: &[String]) -> String {
     let mut command = String::from("tests/peers");
     let mut words = words.iter();
@@ -194,7 +194,7 @@ fn write(folder: &PathBuf, heading: &Heading, figures: &Figures) -> io::Result<(
     fs::write(folder.join("results.md"), page)
 }
 
-/// The part of a run that has to be in the namespace: ADDRESS MILLISECONDS MEMBERS.
+/// The subcommand that runs inside the namespace: `ask-serf ADDRESS MILLISECONDS MEMBERS`.
 fn ask_serf(words: &[String]) -> ExitCode {
     let asked = || {
         let span = Duration::from_millis(words.get(1)?.parse().ok()?);

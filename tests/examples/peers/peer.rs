@@ -1,4 +1,4 @@
-//! The programs that are compared: how a member is started and what its log says.
+//! The programs that are compared: how to start a member and parse its log.
 
 use std::env;
 use std::fmt;
@@ -11,7 +11,7 @@ use serde_json::Value;
 
 const KINSHIP_AGENT: &str = include_str!("kinship_agent.py");
 
-/// A program that keeps track of members.
+/// A membership program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Peer {
     Muster,
@@ -20,25 +20,25 @@ pub(crate) enum Peer {
     Foca,
 }
 
-/// Something that a member says.
+/// An event that a member reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct News {
     pub(crate) kind: Kind,
     pub(crate) about: usize,
-    /// In which view, where there are views.
+    /// The view, for programs that have views.
     pub(crate) view: Option<u64>,
 }
 
-/// What a member says of another one.
+/// What a member reports about another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// It is there.
+    /// It was discovered.
     Known,
-    /// It is a member, as all agree; a peer without agreement says both at once.
+    /// Its membership was agreed. Programs without consensus report this together with `Known`.
     Agreed,
-    /// It does not answer, as this member believes.
+    /// The reporting member considers it unreachable.
     Hint,
-    /// It is dead; a peer without agreement says both at once.
+    /// It is dead. Programs without consensus report this together with `Hint`.
     Dead,
 }
 
@@ -58,7 +58,7 @@ impl Peer {
         Peer::ALL.into_iter().find(|peer| peer.name() == name)
     }
 
-    /// What runs, and in which version, or why it cannot.
+    /// The program's version, or the reason why it cannot run.
     pub(crate) fn version(self) -> Result<String, String> {
         let (program, arguments): (PathBuf, &[&str]) = match self {
             Peer::Muster => (muster_binary(), &["--version"]),
@@ -89,7 +89,7 @@ impl Peer {
         Ok(line.trim_start_matches("muster ").to_owned())
     }
 
-    /// The command of a member of a cluster of so many; the first one is everybody's seed.
+    /// The command that starts a member. The first member is the seed.
     pub(crate) fn command(
         self,
         network: &Loopback,
@@ -112,39 +112,39 @@ impl Peer {
                 let keys = folder.join(format!("{name}.keys"));
                 muster_tests::keys::write(&keys);
                 let owner = Some(Loopback::user(member));
-                std::os::unix::fs::chown(&keys, owner, None).expect("root may");
+                std::os::unix::fs::chown(&keys, owner, None).expect("root can change the owner");
                 command.arg("--key-file").arg(keys);
             }
             Peer::Serf => {
                 let rpc = format!("{}:7373", Loopback::address(member));
                 command.args(["serf", "agent", "-node", &name, "-bind", &bind]);
                 command.args(["-rpc-addr", &rpc]);
-                // Its own pause before another try is half a minute: too long for a crowd's start.
+                // The default retry interval of 30 s would dominate the startup time.
                 command.args(["-retry-join", &seed, "-retry-interval", "1s"]);
             }
             Peer::Kinship => {
                 let script = folder.join("kinship_agent.py");
-                // Once: a member that starts while it is written would run a part of it.
+                // Write it only once, or a starting member could read a partial file.
                 if member == 1 {
                     fs::write(&script, KINSHIP_AGENT).expect("the run's folder can be written");
                 }
-                command.arg(variable("KINSHIP_PYTHON").expect("asked for before the run"));
+                command.arg(variable("KINSHIP_PYTHON").expect("checked before the run"));
                 command.arg(script).args([&name, &bind, &seed]);
             }
             Peer::Foca => {
-                command.arg(variable("FOCA_AGENT").expect("asked for before the run"));
+                command.arg(variable("FOCA_AGENT").expect("checked before the run"));
                 command.args([&name, &bind, &seed, &members.to_string()]);
             }
         }
         command
     }
 
-    /// What tells the events of a member, where its log has only some of them.
+    /// A command that prints a member's events, if its log does not have all of them.
     pub(crate) fn listener(self, folder: &Path, member: usize) -> Option<Command> {
         match self {
             Peer::Muster => {
                 let mut command = Command::new(muster_binary());
-                // From the first event on: what came before begins as a `reset`.
+                // Start from the first event. Anything earlier arrives as a `reset`.
                 command.args(["watch", "--wait", "--since", "1.0", "--output", "json"]);
                 command.arg("--socket").arg(socket(folder, member));
                 Some(command)
@@ -153,7 +153,7 @@ impl Peer {
         }
     }
 
-    /// What a line of its log or of its listener says.
+    /// Parses a line from a member's log or listener.
     pub(crate) fn read(self, line: &str) -> Vec<News> {
         let told = match self {
             Peer::Muster => return of_event(line).unwrap_or_default(),
@@ -213,7 +213,7 @@ fn of_event(line: &str) -> Option<Vec<News>> {
     Some(all.into_iter().flatten().collect())
 }
 
-/// Members are numbered.
+/// `7` for `n7`.
 fn number(name: &str) -> Option<usize> {
     name.trim_matches('"').strip_prefix('n')?.parse().ok()
 }

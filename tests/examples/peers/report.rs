@@ -1,4 +1,4 @@
-//! The page of results: a table in Markdown and a chart.
+//! The report: a Markdown table and a chart.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use plotters::prelude::{
 use crate::figures::{Figures, number};
 use crate::peer::Peer;
 
-/// What the page says above its table.
+/// The information above the table.
 pub(crate) struct Heading {
     pub(crate) command: String,
     pub(crate) repetitions: usize,
@@ -19,19 +19,19 @@ pub(crate) struct Heading {
 }
 
 pub(crate) fn table(heading: &Heading, figures: &Figures) -> String {
-    let mut page = String::from("# Muster beside its peers\n\n");
+    let mut page = String::from("# Comparison with Serf, kinship and foca\n\n");
     let (command, seconds) = (&heading.command, heading.seconds);
     let _ = writeln!(
         page,
-        "Made by `{command}`. Real processes, one for each member, on distinct loopback addresses of one network namespace, default (LAN) settings; all\n\
-         start at once with one seed. Peers take turns, repetitions: {}. Medians, with least and largest. Faults and the quiet span last {seconds} s (*incoming*:\n\
-         three times a third of that, each followed by as long a calm). Packets and bytes are the loopback interface's own counters, streams included.\n\
-         What a member says (its log; of Muster `muster watch`) counts when it is read. The machine does other work too: compare within one run only.\n",
+        "Made by `{command}`. Each member is a process with default (LAN) settings and its own loopback address, in one network namespace. All members\n\
+         start at once with one seed. The programs take turns. Repetitions: {}. Cells show the median and the range. Faults and the quiet period last {seconds} s\n\
+         (*incoming*: three faults of a third of that, each followed by an equal pause). Packets and bytes are the loopback interface's counters, including TCP.\n\
+         An event is timed when it is read from the log or, for Muster, from `muster watch`. The machine may have other load, so compare only within one run.\n",
         heading.repetitions
     );
     page.push_str(
         "Muster and kinship are encrypted; Serf and foca are not.\n\
-         Muster tells hints apart from verdicts; a peer's one death stands in both lines. `muster/serf` is the ratio of medians.\n\n",
+         Muster distinguishes hints from verdicts; for the other programs, the same event counts in both rows. `muster/serf` is the ratio of medians.\n\n",
     );
     for (peer, version) in &heading.peers {
         let _ = match version {
@@ -65,7 +65,7 @@ const TITLE: i32 = 20;
 const LEFT: i32 = 90;
 const COLUMNS: i32 = 2;
 
-/// A bar for each median; each line of the table has a scale of its own.
+/// Draws a bar for each median. Each line of the table has its own scale.
 pub(crate) fn chart(figures: &Figures) -> Result<String, DrawingAreaErrorKind<std::io::Error>> {
     let panel = TITLE + BAR * Peer::ALL.len() as i32 + 14;
     let rows = (figures.lines().count() as i32 + COLUMNS - 1) / COLUMNS;

@@ -1,5 +1,4 @@
-//! How many lists of all members a local client gets in a second, one request after the other on
-//! one connection.
+//! Measures how many member lists per second a local client gets, sequentially on one connection.
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -10,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use rmpv::Value;
 
-/// Requests in a second for the members at a sidecar's socket; `members` must be in each answer.
+/// Requests per second on an agent's socket. Each response must list all `members`.
 pub(crate) fn of_muster(socket: &Path, span: Duration, members: usize) -> io::Result<f64> {
     let stream = UnixStream::connect(socket)?;
     let mut writer = stream.try_clone()?;
@@ -35,8 +34,7 @@ pub(crate) fn of_muster(socket: &Path, span: Duration, members: usize) -> io::Re
     })
 }
 
-/// Requests in a second for the members at the RPC address of a Serf agent, from inside its
-/// namespace: the caller has to be there already.
+/// Requests per second on a Serf agent's RPC address. The caller must be in its namespace.
 pub(crate) fn of_serf(address: Ipv4Addr, span: Duration, members: usize) -> io::Result<f64> {
     let stream = TcpStream::connect((address, 7373))?;
     stream.set_nodelay(true)?;
@@ -55,7 +53,7 @@ pub(crate) fn of_serf(address: Ipv4Addr, span: Duration, members: usize) -> io::
     })
 }
 
-/// Runs this program again in the namespace of a process, to ask Serf there.
+/// Runs this program again in the namespace of `process`, to query Serf there.
 pub(crate) fn of_serf_at(process: u32, address: Ipv4Addr, span: Duration, members: usize) -> f64 {
     let program = std::env::current_exe().expect("the kernel knows a running program");
     let output = Command::new("nsenter")

@@ -1,4 +1,4 @@
-//! What is done to a cluster, and what is measured of it.
+//! The scenarios of the comparison, and their measurements.
 
 use std::time::{Duration, Instant};
 
@@ -10,35 +10,35 @@ use crate::figures::{Figure, Figures};
 use crate::peer::{Kind, Peer, socket};
 use crate::requests;
 
-/// All must know all by then, and the last survivor of a death. Serf compares whole tables once a
-/// minute at 60 members, which repairs what its gossip missed.
+/// The timeout for joining and for detection. At 60 members, Serf relies on a full state sync once
+/// a minute to repair what its gossip missed.
 const PATIENCE: Duration = Duration::from_secs(150);
 
-/// One thing that is done to a fresh cluster.
+/// A scenario, which runs on a fresh cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Row {
-    /// It starts, is quiet, is asked, and three are killed.
+    /// Startup, an idle period, API requests, and then three members are killed.
     Quiet,
-    /// Three are cut off, each by itself.
+    /// Three members are isolated, also from each other.
     Cut,
     /// A quarter of all datagrams is lost.
     Loss,
-    /// A tenth of the members is stopped again and again.
+    /// A tenth of the members are repeatedly paused.
     Stopped,
-    /// A tenth receives nothing again and again.
+    /// A tenth of the members repeatedly lose all incoming packets.
     Incoming,
-    /// A tenth loses most of what it sends.
+    /// A tenth of the members lose most outgoing packets.
     Outgoing,
 }
 
-/// How long everything takes.
+/// The durations of the phases.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Spans {
-    /// Between joining and what is measured.
+    /// The pause between joining and measuring.
     pub(crate) settle: Duration,
-    /// A quiet cluster is watched, and faults last.
+    /// The duration of the idle period and of each fault.
     pub(crate) fault: Duration,
-    /// Requests are sent.
+    /// How long API requests are sent.
     pub(crate) requests: Duration,
 }
 
@@ -67,7 +67,7 @@ impl Row {
         Row::ALL.into_iter().find(|row| row.name() == name)
     }
 
-    /// Does it once; whatever could be measured goes into `figures`.
+    /// Runs the scenario once, and adds its measurements to `figures`.
     pub(crate) fn run(
         self,
         peer: Peer,
@@ -81,7 +81,7 @@ impl Row {
         let agreed = crowd.all_said(Kind::Agreed, PATIENCE);
         let mut note = |figure, value| figures.add(figure, size, peer, value);
         if !joined.is_finite() {
-            eprintln!("  not all came together: the row is left out");
+            eprintln!("  the cluster did not form: skipping this row");
             for member in crowd.ended().iter().take(3) {
                 eprintln!("  {member}");
             }
@@ -95,7 +95,7 @@ impl Row {
         }
         pass(spans.settle);
         let sick = victims(size, (size / 10).max(1), round);
-        // Small clusters keep a majority of any three voters.
+        // Fail only one member of a small cluster, so that a majority of the voters survives.
         let three = victims(size, if size < 10 { 1 } else { 3 }, round);
         match self {
             Row::Quiet => {
@@ -183,7 +183,7 @@ fn quiet(peer: Peer, size: usize, spans: Spans, crowd: &Crowd, note: &mut impl F
     note(Figure::Bytes, cost.bytes);
     note(Figure::Cpu, cost.cpu_ms);
     let (resident, proportional) = crowd.memory();
-    // A member of kinship is a Python program: what it takes says nothing.
+    // A kinship member's memory is mostly the Python interpreter's, so it is not comparable.
     if peer != Peer::Kinship {
         note(Figure::Resident, resident);
         note(Figure::Proportional, proportional);
@@ -216,7 +216,8 @@ fn detection(
     }
 }
 
-/// Deaths that healthy members reported: of healthy ones together, and of a sick one by each.
+/// The deaths that healthy members reported: the total for healthy members, and the mean per
+/// observer for each faulty one.
 fn deaths(crowd: &Crowd, start: Instant, size: usize, sick: &[usize]) -> [f64; 2] {
     let is_sick = |number| sick.contains(&number);
     let well = crowd.count(start, Kind::Dead, sick, |number| !is_sick(number)) as f64;
@@ -224,14 +225,14 @@ fn deaths(crowd: &Crowd, start: Instant, size: usize, sick: &[usize]) -> [f64; 2
     [well, ill / ((size - sick.len()) * sick.len()) as f64]
 }
 
-/// Members evenly spread, others in each round; never the seed.
+/// Evenly spaced members, which change with each round and never include the seed.
 fn victims(size: usize, count: usize, round: usize) -> Vec<usize> {
     let place = |index: usize| (index * (size - 1) / count + round) % (size - 1);
     (0..count).map(|index| 2 + place(index)).collect()
 }
 
 fn pass(span: Duration) {
-    wait::throughout(span, || Ok(())).expect("waiting alone has no complaint");
+    wait::throughout(span, || Ok(())).expect("the check never fails");
 }
 
 #[cfg(test)]

@@ -92,7 +92,7 @@ fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
             let told: View = serde_json::from_str(&body).expect("members");
             assert!(
                 told.view >= committed,
-                "view {committed} was there, it says {told}"
+                "view {committed} was committed, but it returned {told}"
             );
         }
     }

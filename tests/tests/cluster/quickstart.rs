@@ -34,7 +34,7 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     let watch = hosts.open("db1", &command);
     until_watched(&hosts);
     hosts.network.set_cable(3, false);
-    // An agent that suspects it by itself also says why.
+    // An agent that raised the suspicion itself also prints the reason.
     let seen = || watch.shown().replace(" silence=cut-off", "");
     until_same(&events, || Ok(seen()));
     hosts.network.set_cable(3, true);
@@ -63,21 +63,21 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     until_told_of_db3(&hosts, "has been dead for");
 }
 
-/// Waits until an output is like that of the page.
+/// Waits until the output matches the sample on the page.
 fn until_same(page: &str, output: impl Fn() -> Result<String, String>) {
     let same = wait::until(SOON, || {
         let output = output()?;
         let is_same = shape(&output) == shape(page);
         is_same.then_some(()).ok_or(output)
     });
-    same.unwrap_or_else(|output| panic!("the page says\n{page}\nand this came:\n{output}"));
+    same.unwrap_or_else(|output| panic!("the page shows\n{page}\nbut the output was:\n{output}"));
 }
 
-/// Waits until `muster doctor` on `db1` warns of `db3` in these words.
+/// Waits until `muster doctor` on `db1` reports a problem with `db3` that contains `words`.
 fn until_told_of_db3(hosts: &Hosts, words: &str) {
     let told = wait::until(SOON, || {
         let said = hosts.run("db1", "muster doctor");
-        // It fails when it finds something bad.
+        // The exit status is nonzero if a check fails.
         let said = said.unwrap_or_else(|said| said);
         let mut lines = said.lines().filter(|line| !line.starts_with("ok"));
         let is_told = lines.any(|line| line.contains("db3") && line.contains(words));
@@ -95,7 +95,7 @@ fn until_all_vote(hosts: &Hosts) {
     formed.expect("all three hosts vote");
 }
 
-/// Waits until somebody follows the events of `db1`.
+/// Waits until `db1` has an event subscriber.
 fn until_watched(hosts: &Hosts) {
     let ask = "curl --silent --unix-socket /run/muster/muster.sock http://muster/metrics \
                | grep 'muster_subscribers 1'";

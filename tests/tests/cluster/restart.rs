@@ -43,7 +43,7 @@ fn restarted(options: &Options, elsewhere: bool) {
     cluster.host_mut(victim).kill();
     cluster.start_as(victim, &name, elsewhere);
     let address = cluster.address(victim, elsewhere).to_string();
-    cluster.wait(SOON, "all see the new life", |cluster| {
+    cluster.wait(SOON, "all see the new instance", |cluster| {
         cluster.all_see_all()?;
         for host in cluster.running() {
             let view = host.view()?;
@@ -107,13 +107,13 @@ fn of_two_live_members_with_one_name_the_first_stays() {
     cluster.start_as(31, "n5", false);
     let ended = cluster.host_mut(31).wait_exit(SOON);
     if ended != Ok(Exit::Code(3)) {
-        cluster.fail(&format!("the second n5 was to end with code 3: {ended:?}"));
+        cluster.fail(&format!("the second n5 must exit with status 3: {ended:?}"));
     }
     let addr = cluster.address(5, false).to_string();
     let error = cluster.host(31).log_tail(3);
     assert!(
         error.contains("n5") && error.contains(&addr),
-        "the error names the name and who has it, {addr}:\n{error}"
+        "the error must contain the name and its holder, {addr}:\n{error}"
     );
     for host in cluster.running() {
         let view = host.view().expect("it answers");
@@ -151,7 +151,7 @@ fn who_was_cut_off_and_replaced_goes_on_running_and_waits_for_its_name() {
         }
         Ok(())
     };
-    cluster.wait(PATIENT, "its name has the new one", |cluster| {
+    cluster.wait(PATIENT, "the new member has the name", |cluster| {
         is_at(cluster, 6)
     });
     cluster.network().heal();
@@ -162,7 +162,7 @@ fn who_was_cut_off_and_replaced_goes_on_running_and_waits_for_its_name() {
         let waits = awaits.contains(&holder);
         waits.then_some(()).ok_or_else(|| status.to_string())
     });
-    is_at(&cluster, 6).expect("the new one goes on");
+    is_at(&cluster, 6).expect("the new member keeps the name");
     cluster.host_mut(6).kill();
     cluster.wait(PATIENT, "the old one has its name again", |cluster| {
         is_at(cluster, 5)
