@@ -54,9 +54,9 @@ impl Attached {
     ///
     /// # Errors
     /// It is still running after the timeout.
-    pub fn wait_exit(&mut self, patience: Duration) -> Result<Option<i32>, String> {
+    pub fn wait_exit(&mut self, timeout: Duration) -> Result<Option<i32>, String> {
         let mut ended = None;
-        wait::until(patience, || {
+        wait::until(timeout, || {
             ended = self.attach.try_wait().map_err(|error| error.to_string())?;
             ended
                 .map(drop)

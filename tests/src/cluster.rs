@@ -11,7 +11,7 @@ use tempfile::TempDir;
 use crate::host::Host;
 use crate::log::Mark;
 use crate::network::Network;
-use crate::{keys, sweep, wait};
+use crate::{cleanup, keys, wait};
 
 /// The port on which every agent listens.
 pub const PORT: u16 = 7946;
@@ -42,7 +42,7 @@ pub struct Options {
     /// Hosts whose agents run with `--non-voting`.
     pub non_voting: Vec<usize>,
     /// Whether the agents that may vote have a data directory.
-    pub memory: bool,
+    pub data_dirs: bool,
     /// Whether each agent reads a settings file. If so, `--key-file` is not passed.
     pub settings: bool,
     /// Extra arguments for every `muster agent`.
@@ -56,7 +56,7 @@ impl Default for Options {
             family: Family::V4,
             expect: None,
             non_voting: Vec::new(),
-            memory: true,
+            data_dirs: true,
             settings: false,
             arguments: Vec::new(),
         }
@@ -98,7 +98,7 @@ pub struct Cluster {
 impl Cluster {
     /// Creates the hosts without starting any agent.
     pub fn new(options: Options) -> Cluster {
-        let prefix = sweep::owned("run-");
+        let prefix = cleanup::owned("run-");
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir();
         let folder = folder.expect("the temporary folder can be written");
         for number in 1..=options.hosts {
@@ -231,7 +231,7 @@ impl Cluster {
         arguments.extend(["--expect".to_owned(), expect.to_string()]);
         if self.options.non_voting.contains(&number) {
             arguments.push("--non-voting".to_owned());
-        } else if self.options.memory {
+        } else if self.options.data_dirs {
             let data = self.host(number).data().display().to_string();
             arguments.extend(["--data-dir".to_owned(), data]);
         }
@@ -253,13 +253,13 @@ impl Cluster {
     /// Waits until `check` succeeds. On timeout, panics with every agent's view and log.
     pub fn wait(
         &self,
-        patience: Duration,
+        timeout: Duration,
         what: &str,
         mut check: impl FnMut(&Cluster) -> Result<(), String>,
     ) {
-        match wait::until(patience, || self.alive().and_then(|()| check(self))) {
+        match wait::until(timeout, || self.alive().and_then(|()| check(self))) {
             Ok(took) => println!("{what}: after {took:.1?}"),
-            Err(why) => self.fail(&format!("timed out after {patience:?}: {what}: {why}")),
+            Err(why) => self.fail(&format!("timed out after {timeout:?}: {what}: {why}")),
         }
     }
 
@@ -322,26 +322,26 @@ impl Cluster {
         kind: &str,
         numbers: &[usize],
     ) -> Result<(), String> {
-        match self.not_logged(marks, kind, numbers).first() {
-            Some(lack) => Err(lack.clone()),
+        match self.missing_events(marks, kind, numbers).first() {
+            Some(first) => Err(first.clone()),
             None => Ok(()),
         }
     }
 
     /// Describes each `kind` event for the given hosts that another running agent has not logged.
-    pub fn not_logged(&self, marks: &[Mark], kind: &str, numbers: &[usize]) -> Vec<String> {
-        let mut lacks = Vec::new();
+    pub fn missing_events(&self, marks: &[Mark], kind: &str, numbers: &[usize]) -> Vec<String> {
+        let mut missing = Vec::new();
         for host in self.others(numbers) {
             let events = host.events(marks[self.number(host) - 1]);
             for &number in numbers {
                 let name = self.host(number).name();
                 let mut events = events.iter();
                 if !events.any(|line| line.kind == kind && line.member == name) {
-                    lacks.push(format!("{} has not logged {kind} of {name}", host.name()));
+                    missing.push(format!("{} has not logged {kind} of {name}", host.name()));
                 }
             }
         }
-        lacks
+        missing
     }
 
     /// Checks that all other running agents have logged a hint and then the verdict `dead` for each
@@ -349,7 +349,11 @@ impl Cluster {
     ///
     /// # Errors
     /// Names an agent that has not.
-    pub fn others_were_warned(&self, marks: &[Mark], numbers: &[usize]) -> Result<(), String> {
+    pub fn others_logged_hint_then_death(
+        &self,
+        marks: &[Mark],
+        numbers: &[usize],
+    ) -> Result<(), String> {
         let hints = ["member-suspect", "member-unreachable"];
         for host in self.others(numbers) {
             let events = host.events(marks[self.number(host) - 1]);
@@ -405,7 +409,12 @@ impl Cluster {
     ///
     /// # Errors
     /// Returns the first unexpected line.
-    pub fn none_but(&self, marks: &[Mark], kind: &str, expected: &[usize]) -> Result<(), String> {
+    pub fn logged_only_for(
+        &self,
+        marks: &[Mark],
+        kind: &str,
+        expected: &[usize],
+    ) -> Result<(), String> {
         let expected: Vec<&str> = expected
             .iter()
             .map(|&number| self.host(number).name())
@@ -426,7 +435,7 @@ impl Cluster {
 
     /// Panics if an agent has exited unexpectedly, because further waiting is pointless.
     fn alive(&self) -> Result<(), String> {
-        match self.running().find(|host| host.has_ended()) {
+        match self.running().find(|host| host.has_exited()) {
             None => Ok(()),
             Some(host) => self.fail(&format!("the agent on {} exited unexpectedly", host.name())),
         }
@@ -438,7 +447,7 @@ impl Cluster {
         for host in &self.hosts {
             let (seen, lines) = if !host.is_running() {
                 ("not running".to_owned(), LOG_LINES)
-            } else if host.has_ended() {
+            } else if host.has_exited() {
                 ("exited".to_owned(), LAST_LINES)
             } else {
                 let view = host.view();

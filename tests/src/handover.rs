@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::http::request;
 use crate::{Cluster, CoordinatorView};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The result of continuously polling every member for the coordinator.
 #[derive(Debug)]
@@ -21,10 +21,10 @@ pub struct Handover {
 
 /// The responses of one member.
 #[derive(Default)]
-struct Heard {
+struct Responses {
     refusals: Vec<String>,
-    decided: Option<Instant>,
-    decides: Option<Instant>,
+    old_last_led: Option<Instant>,
+    new_first_led: Option<Instant>,
 }
 
 impl Cluster {
@@ -35,45 +35,54 @@ impl Cluster {
     pub fn stop_coordinator(&mut self) -> Handover {
         let (old, epoch) = (self.coordinator(), self.wait_all_agree().epoch);
         let start = Instant::now();
-        let heard: Vec<Heard> = thread::scope(|scope| {
+        let responses: Vec<Responses> = thread::scope(|scope| {
             let numbers = self.running_numbers().into_iter();
             let sockets = numbers.map(|number| self.host(number).socket());
             let asking = sockets.map(|socket| scope.spawn(move || ask(socket, epoch)));
             let asking: Vec<_> = asking.collect();
             self.host(old).terminate();
-            let heard = asking.into_iter().map(|asks| asks.join());
-            heard
-                .map(|heard| heard.expect("asking does not panic"))
+            let responses = asking.into_iter().map(|asks| asks.join());
+            responses
+                .map(|responses| responses.expect("asking does not panic"))
                 .collect()
         });
-        let ended = self.host_mut(old).wait_exit(PATIENCE);
+        let ended = self.host_mut(old).wait_exit(TIMEOUT);
         ended.expect("it leaves when it is asked to");
-        let last = heard.iter().filter_map(|heard| heard.decided).max();
-        let next = heard.iter().filter_map(|heard| heard.decides).min();
+        let last = responses
+            .iter()
+            .filter_map(|responses| responses.old_last_led)
+            .max();
+        let next = responses
+            .iter()
+            .filter_map(|responses| responses.new_first_led)
+            .min();
         let next = next.expect("another member takes over");
         Handover {
             gap: next.checked_duration_since(last.unwrap_or(start)),
-            refusals: heard.into_iter().flat_map(|heard| heard.refusals).collect(),
+            refusals: responses
+                .into_iter()
+                .flat_map(|responses| responses.refusals)
+                .collect(),
         }
     }
 }
 
 /// Polls until the agent reports a later epoch or exits.
-fn ask(socket: &Path, epoch: u64) -> Heard {
-    let (mut heard, start) = (Heard::default(), Instant::now());
-    while start.elapsed() < PATIENCE {
+fn ask(socket: &Path, epoch: u64) -> Responses {
+    let (mut responses, start) = (Responses::default(), Instant::now());
+    while start.elapsed() < TIMEOUT {
         let asked = Instant::now();
         let Ok((_, body)) = request(socket, "GET", "/v1/coordinator") else {
             break;
         };
         match serde_json::from_str::<CoordinatorView>(&body) {
             Ok(named) if named.epoch > epoch => {
-                heard.decides = named.is_self.then(Instant::now);
+                responses.new_first_led = named.is_self.then(Instant::now);
                 break;
             }
-            Ok(named) => heard.decided = named.is_self.then_some(asked),
-            Err(_) => heard.refusals.push(body),
+            Ok(named) => responses.old_last_led = named.is_self.then_some(asked),
+            Err(_) => responses.refusals.push(body),
         }
     }
-    heard
+    responses
 }

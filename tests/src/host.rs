@@ -12,7 +12,7 @@ use rustix::process::{
 use serde_json::Value;
 
 use crate::disk::Disk;
-use crate::http::Asked;
+use crate::http::PendingRequest;
 use crate::log::{Line, Log, Mark};
 use crate::view::{CoordinatorView, View};
 use crate::{binary, http, wait};
@@ -46,7 +46,7 @@ pub struct Release {
 
 impl Release {
     /// The binary under test.
-    pub fn today() -> Release {
+    pub fn current() -> Release {
         Release::built(binary::muster_binary())
     }
 
@@ -54,7 +54,7 @@ impl Release {
     pub fn speaking(protocol: u8) -> Release {
         Release {
             protocol: Some(protocol),
-            ..Release::today()
+            ..Release::current()
         }
     }
 
@@ -88,7 +88,7 @@ impl Host {
             log: Log::new(folder.join(format!("{name}.log"))),
             namespace: namespace.to_owned(),
             disk: None,
-            release: Release::today(),
+            release: Release::current(),
             process: None,
             name,
         }
@@ -115,7 +115,7 @@ impl Host {
     }
 
     /// Gives the agent a disk that can be filled, from its next start on.
-    pub fn give_disk(&mut self) {
+    pub fn enable_fillable_disk(&mut self) {
         self.disk = Some(Disk::new(&self.data.with_extension("disk")));
     }
 
@@ -189,11 +189,11 @@ impl Host {
     ///
     /// # Errors
     /// It is still running after the timeout.
-    pub fn wait_exit(&mut self, patience: Duration) -> Result<Exit, String> {
+    pub fn wait_exit(&mut self, timeout: Duration) -> Result<Exit, String> {
         let name = self.name.clone();
-        let process = self.process.as_mut().expect("a sidecar was started");
+        let process = self.process.as_mut().expect("an agent was started");
         let mut status = None;
-        wait::until(patience, || {
+        wait::until(timeout, || {
             status = process.try_wait().map_err(|error| error.to_string())?;
             status
                 .map(|_| ())
@@ -208,7 +208,7 @@ impl Host {
     }
 
     /// Whether the agent has exited but was not yet reaped.
-    pub(crate) fn has_ended(&self) -> bool {
+    pub(crate) fn has_exited(&self) -> bool {
         let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let status = |process: &Child| waitid(WaitId::Pid(pid(process)), options);
         self.process
@@ -284,7 +284,7 @@ impl Host {
 
     /// Sets the running agent's limit on open files.
     pub fn limit_files(&self, limit: u64) {
-        let process = self.process.as_ref().expect("a sidecar was started");
+        let process = self.process.as_ref().expect("an agent was started");
         let limit = Rlimit {
             current: Some(limit),
             // Keep the hard limit, which the agent inherited from this process.
@@ -298,7 +298,7 @@ impl Host {
     ///
     /// # Errors
     /// The agent is not listening.
-    pub fn ask(&self, path: &str) -> Result<Asked, String> {
+    pub fn ask(&self, path: &str) -> Result<PendingRequest, String> {
         http::send(&self.socket, "GET", path)
     }
 
@@ -335,7 +335,7 @@ impl Host {
     }
 
     /// The kinds of the `self-*` events logged since `mark`, in order.
-    pub fn kinds_about_itself(&self, mark: Mark) -> Vec<String> {
+    pub fn self_event_kinds(&self, mark: Mark) -> Vec<String> {
         let events = self.events(mark).into_iter();
         let own = events.filter(|line| line.kind.starts_with("self-"));
         own.map(|line| line.kind).collect()
@@ -353,9 +353,9 @@ impl Host {
 
     /// The agent's current resource usage.
     pub fn footprint(&self) -> Footprint {
-        let process = self.process.as_ref().expect("a sidecar was started");
+        let process = self.process.as_ref().expect("an agent was started");
         let folder = PathBuf::from(format!("/proc/{}", process.id()));
-        let status = fs::read_to_string(folder.join("status")).expect("the sidecar runs");
+        let status = fs::read_to_string(folder.join("status")).expect("the agent is running");
         let resident = status
             .lines()
             .find_map(|line| line.strip_prefix("VmRSS:"))
@@ -363,7 +363,7 @@ impl Host {
             .and_then(|number| number.parse().ok());
         Footprint {
             descriptors: fs::read_dir(folder.join("fd"))
-                .expect("the sidecar runs")
+                .expect("the agent is running")
                 .count(),
             resident_kib: resident.expect("proc(5): VmRSS in KiB"),
         }
@@ -371,9 +371,9 @@ impl Host {
 
     /// The agent's CPU time (proc(5): fields 14 and 15 of `stat`).
     pub fn processor_time(&self) -> Duration {
-        let process = self.process.as_ref().expect("a sidecar was started");
+        let process = self.process.as_ref().expect("an agent was started");
         let stat = fs::read_to_string(format!("/proc/{}/stat", process.id()));
-        let stat = stat.expect("the sidecar runs");
+        let stat = stat.expect("the agent is running");
         let after_name = stat.rsplit_once(')').map_or("", |(_, rest)| rest);
         let fields = after_name.split_whitespace().skip(11).take(2);
         let ticks: u64 = fields.filter_map(|field| field.parse::<u64>().ok()).sum();
@@ -382,7 +382,7 @@ impl Host {
     }
 
     fn signal(&self, signal: Signal) {
-        let process = self.process.as_ref().expect("a sidecar was started");
+        let process = self.process.as_ref().expect("an agent was started");
         kill_process(pid(process), signal)
             .expect("a child that was not waited for can be signalled");
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::view::{CoordinatorView, View};
 
 /// Far longer than a live agent needs. It keeps a paused agent from hanging the test.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Sends a request without a body, and returns the status and the response body.
 ///
@@ -48,22 +48,22 @@ pub fn epoch_at(socket: &Path) -> Result<u64, String> {
 ///
 /// # Errors
 /// The agent is not listening.
-pub(crate) fn send(socket: &Path, method: &str, path: &str) -> Result<Asked, String> {
+pub(crate) fn send(socket: &Path, method: &str, path: &str) -> Result<PendingRequest, String> {
     let what = format!("{method} {path} at {}", socket.display());
     match write(socket, method, path) {
-        Ok(stream) => Ok(Asked { what, stream }),
+        Ok(stream) => Ok(PendingRequest { what, stream }),
         Err(error) => Err(format!("{what}: {error}")),
     }
 }
 
 /// A request whose response has not been read yet.
 #[derive(Debug)]
-pub struct Asked {
+pub struct PendingRequest {
     what: String,
     stream: UnixStream,
 }
 
-impl Asked {
+impl PendingRequest {
     /// Reads the status and the body of the response.
     ///
     /// # Errors
@@ -78,8 +78,8 @@ impl Asked {
 
 fn write(socket: &Path, method: &str, path: &str) -> std::io::Result<UnixStream> {
     let mut stream = UnixStream::connect(socket)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_write_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(TIMEOUT))?;
+    stream.set_write_timeout(Some(TIMEOUT))?;
     let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: muster\r\nContent-Length: 0\r\nConnection: close\r\n\r\n"
     );

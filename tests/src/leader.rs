@@ -18,7 +18,7 @@ pub struct Leaders {
 
 /// One leader's term.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Led {
+pub struct Term {
     /// The leader's host.
     pub host: String,
     /// Its fencing token.
@@ -27,7 +27,7 @@ pub struct Led {
     pub since: Duration,
 }
 
-impl Led {
+impl Term {
     /// The number of its host.
     pub fn number(&self) -> usize {
         let number = self.host.get(1..).and_then(|digits| digits.parse().ok());
@@ -63,11 +63,11 @@ impl Leaders {
     }
 
     /// All terms so far, in order.
-    pub fn led(&self) -> Vec<Led> {
+    pub fn led(&self) -> Vec<Term> {
         let text = fs::read_to_string(self.folder.join("led")).unwrap_or_default();
         let led = text.lines().filter_map(|line| {
             let mut words = line.split(' ');
-            Some(Led {
+            Some(Term {
                 host: words.next()?.to_owned(),
                 token: words.next()?.parse().ok()?,
                 since: Duration::try_from_secs_f64(words.next()?.parse().ok()?).ok()?,

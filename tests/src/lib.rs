@@ -3,9 +3,11 @@
 //! [`Cluster`] owns a [`Network`] (a switch with one cable per host), the [`Host`]s, and their
 //! agent processes, sockets and logs. Dropping it removes all of them, also during a panic.
 
-mod agreed;
+mod agreement;
 mod attached;
 mod binary;
+mod capture;
+mod cleanup;
 mod cluster;
 mod disk;
 mod handover;
@@ -17,21 +19,19 @@ mod listener;
 mod log;
 mod loopback;
 mod network;
-mod outsider;
-mod sweep;
 mod view;
 pub mod wait;
 
 pub use attached::Attached;
 pub use binary::muster_binary;
+pub use capture::{Capture, inside, raise_file_limit, within};
 pub use cluster::{Cluster, Family, Options, PORT};
 pub use handover::Handover;
 pub use host::{Exit, Footprint, Host, Release};
-pub use http::{Asked, epoch_at, members_at};
-pub use leader::{Candidate, Leaders, Led};
+pub use http::{PendingRequest, epoch_at, members_at};
+pub use leader::{Candidate, Leaders, Term};
 pub use listener::Listener;
 pub use log::{Line, Mark};
 pub use loopback::Loopback;
 pub use network::{Cut, Network};
-pub use outsider::{Capture, inside, raise_file_limit, within};
 pub use view::{Agreed, CoordinatorView, MemberView, View};

@@ -42,7 +42,7 @@ impl Listener {
     }
 
     /// The members named in the events of this kind, in order.
-    pub fn told(&self, kind: &str) -> Vec<String> {
+    pub fn members_of_kind(&self, kind: &str) -> Vec<String> {
         let events = self.events().into_iter();
         let events = events.filter(|event| event["type"] == kind);
         let name = |event: Value| event["member"]["name"].as_str().map(str::to_owned);

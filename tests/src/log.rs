@@ -84,7 +84,7 @@ mod tests {
     use super::event;
 
     #[test]
-    fn an_event_is_told_from_other_lines() {
+    fn only_event_lines_are_parsed() {
         let line = event("2026-01-02T03:04:05.678Z INFO member-left member=n3 addr=10.0.0.1:7946")
             .expect("this is an event");
         assert_eq!(

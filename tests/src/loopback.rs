@@ -10,8 +10,8 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
+use crate::cleanup;
 use crate::network::{Cut, feed};
-use crate::sweep;
 
 /// User ids of members count up from here.
 const FIRST_USER: usize = 20_000;
@@ -35,8 +35,8 @@ impl Loopback {
             rustix::process::geteuid().is_root(),
             "network namespaces need root: run this as root"
         );
-        sweep::sweep();
-        let namespace = sweep::owned("loopback");
+        cleanup::remove_orphans();
+        let namespace = cleanup::owned("loopback");
         let add = format!("netns add {namespace}\n");
         feed(Command::new("ip").args(["-batch", "-"]), &add);
         let network = Loopback { namespace };
@@ -62,7 +62,7 @@ impl Loopback {
 
     /// A temporary directory. If this run is killed, a later run removes it.
     pub fn folder(&self) -> TempDir {
-        let prefix = sweep::owned("run-");
+        let prefix = cleanup::owned("run-");
         let folder = tempfile::Builder::new().prefix(&prefix).tempdir();
         folder.expect("the temporary folder can be written")
     }
@@ -128,7 +128,7 @@ impl Loopback {
 
 impl Drop for Loopback {
     fn drop(&mut self) {
-        sweep::remove(&self.namespace);
+        cleanup::remove(&self.namespace);
     }
 }
 

@@ -9,11 +9,11 @@ use std::io::Write as _;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::process::{Command, Stdio};
 
-use crate::sweep;
+use crate::cleanup;
 
 /// Larger networks use static neighbour entries. The kernel learns at most 1024 across all
 /// namespaces (arp(7), `gc_thresh3`), and drops packets for further addresses.
-const LEARNT_HOSTS: usize = 31;
+const MAX_DYNAMIC_NEIGHBOUR_HOSTS: usize = 31;
 
 /// The nftables set of connections that were opened during a fault.
 const FRESH: &str =
@@ -57,11 +57,11 @@ impl Network {
             rustix::process::geteuid().is_root(),
             "network namespaces need root: run this test as root"
         );
-        sweep::sweep();
+        cleanup::remove_orphans();
         let network = Network {
-            switch: sweep::owned("switch"),
+            switch: cleanup::owned("switch"),
             hosts: (1..=hosts)
-                .map(|host| sweep::owned(&format!("n{host}")))
+                .map(|host| cleanup::owned(&format!("n{host}")))
                 .collect(),
         };
         network.add_namespaces();
@@ -171,7 +171,7 @@ impl Network {
     }
 
     /// The number of packets that the current faults have dropped.
-    pub fn swallowed(&self) -> u64 {
+    pub fn dropped_packets(&self) -> u64 {
         let mut command = Command::new("ip");
         let command = command.args(["netns", "exec", &self.switch, "nft", "list", "ruleset"]);
         let rules = command
@@ -231,7 +231,7 @@ impl Network {
                 let _ = writeln!(script, "addr add {v6}/64 dev eth0 nodad");
             }
             script.push_str("link set eth0 up\n");
-            if self.hosts.len() > LEARNT_HOSTS {
+            if self.hosts.len() > MAX_DYNAMIC_NEIGHBOUR_HOSTS {
                 script.push_str(&self.neighbours_of(index + 1));
             }
             feed(
@@ -262,7 +262,7 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for namespace in self.hosts.iter().chain([&self.switch]) {
-            sweep::remove(namespace);
+            cleanup::remove(namespace);
         }
     }
 }

@@ -10,17 +10,17 @@ const STEP: Duration = Duration::from_millis(100);
 /// # Errors
 /// The last error from `check`, on timeout.
 pub fn until(
-    patience: Duration,
+    timeout: Duration,
     mut check: impl FnMut() -> Result<(), String>,
 ) -> Result<Duration, String> {
     let start = Instant::now();
     loop {
-        let complaint = match check() {
+        let problem = match check() {
             Ok(()) => return Ok(start.elapsed()),
-            Err(complaint) => complaint,
+            Err(problem) => problem,
         };
-        if start.elapsed() >= patience {
-            return Err(complaint);
+        if start.elapsed() >= timeout {
+            return Err(problem);
         }
         thread::sleep(STEP);
     }

@@ -141,9 +141,9 @@ fn serf(members: usize, times: usize) -> io::Result<(Vec<Duration>, usize)> {
     let taken = timed(times, || {
         let mut command = Command::new("serf");
         command.args(["query", &format!("-rpc-addr={rpc}"), "bench"]);
-        let said = command.output()?;
-        let said = String::from_utf8_lossy(&said.stdout).into_owned();
-        let answered = said.matches("Response from").count();
+        let stdout_text = command.output()?;
+        let stdout_text = String::from_utf8_lossy(&stdout_text.stdout).into_owned();
+        let answered = stdout_text.matches("Response from").count();
         // Each query loses a few responses. Many are missing only while agents are still joining.
         if answered < members * 9 / 10 {
             let few = format!("{answered} of {members} answered");

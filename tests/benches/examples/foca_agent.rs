@@ -130,8 +130,8 @@ impl Agent {
         while let Some((after, timer)) = self.outputs.to_schedule() {
             self.timers.push(Reverse((now + after, timer)));
         }
-        while let Some(told) = self.outputs.to_notify() {
-            match told {
+        while let Some(observed) = self.outputs.to_notify() {
+            match observed {
                 OwnedNotification::MemberUp(id) => println!("member-up member={}", id.name),
                 OwnedNotification::MemberDown(id) => println!("member-down member={}", id.name),
                 OwnedNotification::Rename(..)

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use muster_benches::case::Case;
 use muster_benches::crowd::{self, Crowd};
-use muster_benches::join::Joining;
+use muster_benches::join::JoinCase;
 use muster_benches::rows::{Options, Row, each_row, median};
 use muster_benches::theirs;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
@@ -92,22 +92,22 @@ fn kept(members: usize) {
     };
 
     let region = Region::new(COUNTING);
-    let protocol = theirs::insider(members, false);
+    let protocol = theirs::informed_member(members, false);
     let theirs_quiet = live(&region);
     drop(protocol);
     let region = Region::new(COUNTING);
-    let protocol = theirs::insider(members, true);
+    let protocol = theirs::informed_member(members, true);
     let theirs_news = live(&region);
     drop(protocol);
 
     let region = Region::new(COUNTING);
-    let mut node = crowd.insider(0, members, crowd::laconic());
+    let mut node = crowd.informed_member(0, members, crowd::minimal_gossip());
     line("all of them still news", live(&region), Some(theirs_news));
     crowd.settle(&mut node);
     line("after the news, quiet", live(&region), Some(theirs_quiet));
     drop(node);
 
-    let mut joining = Joining::new(members);
+    let mut joining = JoinCase::new(members);
     joining.prepare();
     let region = Region::new(COUNTING);
     joining.run();

@@ -14,7 +14,7 @@ const CUT_OFF: usize = 3;
 const RUNS: u64 = 50;
 
 /// The timeline of the host that was detected last, in seconds from the failure.
-struct Course {
+struct Timeline {
     /// The duration of the first failed probe round. Its start is known only if a buddy ran it.
     round: Option<f64>,
     suspected: f64,
@@ -24,7 +24,7 @@ struct Course {
 }
 
 /// An event, and the time since which the reporter's pings to that member have gone unanswered.
-struct Told {
+struct Observation {
     event: Event,
     unanswered: Option<Time>,
 }
@@ -53,46 +53,53 @@ fn main() -> ExitCode {
         .only_members()
         .map_or(sizes.to_vec(), |only| vec![only.max(SIZES[0])])
     {
-        let courses = (1..=runs).map(|seed| course(members, seed)).collect();
-        println!("| {members} | {} |", figures(courses).join(" | "));
+        let timelines = (1..=runs).map(|seed| timeline(members, seed)).collect();
+        println!("| {members} | {} |", figures(timelines).join(" | "));
     }
     ExitCode::SUCCESS
 }
 
-fn figures(mut courses: Vec<Course>) -> [String; 7] {
-    courses.sort_by(|one, other| one.known.total_cmp(&other.known));
-    let mean = |part: fn(&Course) -> Option<f64>| {
-        let parts: Vec<f64> = courses.iter().filter_map(part).collect();
+fn figures(mut timelines: Vec<Timeline>) -> [String; 7] {
+    timelines.sort_by(|one, other| one.known.total_cmp(&other.known));
+    let mean = |part: fn(&Timeline) -> Option<f64>| {
+        let parts: Vec<f64> = timelines.iter().filter_map(part).collect();
         parts.iter().sum::<f64>() / parts.len() as f64
     };
-    let round = mean(|course| course.round);
+    let round = mean(|timeline| timeline.round);
     let seconds = [
-        mean(|course| Some(course.suspected)) - round,
+        mean(|timeline| Some(timeline.suspected)) - round,
         round,
-        mean(|course| Some(course.convicted - course.suspected)),
-        mean(|course| Some(course.committed - course.convicted)),
-        mean(|course| Some(course.known - course.committed)),
-        courses[courses.len() / 2].known,
-        courses[courses.len() - 1].known,
+        mean(|timeline| Some(timeline.convicted - timeline.suspected)),
+        mean(|timeline| Some(timeline.committed - timeline.convicted)),
+        mean(|timeline| Some(timeline.known - timeline.committed)),
+        timelines[timelines.len() / 2].known,
+        timelines[timelines.len() - 1].known,
     ];
     seconds.map(|seconds| format!("{seconds:.3}"))
 }
 
-fn course(members: usize, seed: u64) -> Course {
+fn timeline(members: usize, seed: u64) -> Timeline {
     let mut cluster = calm(members, seed);
     let mut others = cluster.up();
     others.retain(|pid| cluster.node(*pid).agreement(cluster.now()).role == Role::NonVoting);
     let gone = cluster.dice().sample(&others, CUT_OFF);
     gone.iter().for_each(|pid| cluster.crash_host(*pid));
     let cut = cluster.now();
-    let told = until_known(&mut cluster, &gone);
-    let is_death = |told: &&Told| matches!(told.event.kind, EventKind::Dead { .. });
-    let last = &told.iter().rfind(is_death).expect("they are dead").event;
+    let observed = until_known(&mut cluster, &gone);
+    let is_death = |observed: &&Observation| matches!(observed.event.kind, EventKind::Dead { .. });
+    let last = &observed
+        .iter()
+        .rfind(is_death)
+        .expect("they are dead")
+        .event;
     // Among the members removed in the last view, the one suspected last delayed the others.
-    let deaths = told.iter().filter(is_death).map(|told| &told.event);
+    let deaths = observed
+        .iter()
+        .filter(is_death)
+        .map(|observed| &observed.event);
     let (death, first) = deaths
         .filter(|death| death.member.view == last.member.view)
-        .map(|death| (death, first_of(&told, &death.member.name)))
+        .map(|death| (death, first_of(&observed, &death.member.name)))
         .min_by_key(|(_, first)| std::cmp::Reverse(first.event.time))
         .expect("there is the last one");
     let EventKind::Dead {
@@ -103,7 +110,7 @@ fn course(members: usize, seed: u64) -> Course {
     };
     let seconds = |at: Time| at.since(cut).as_secs_f64();
     let suspected = seconds(first.event.time);
-    Course {
+    Timeline {
         round: first.unanswered.map(|since| suspected - seconds(since)),
         suspected,
         convicted: suspected + f64::from(evidence.took_ms) / 1000.0,
@@ -130,25 +137,27 @@ fn calm(members: usize, seed: u64) -> Cluster {
 }
 
 /// Collects all events until every survivor sees these members as dead.
-fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Told> {
-    let (up, mut told) = (cluster.up(), Vec::new());
+fn until_known(cluster: &mut Cluster, gone: &[Pid]) -> Vec<Observation> {
+    let (up, mut observed) = (cluster.up(), Vec::new());
     let limit = cluster.now() + Duration::from_secs(60);
     for (at, of) in up.iter().flat_map(|at| gone.iter().map(|of| (*at, *of))) {
         while cluster.state(at, of) != Some(State::Dead) {
             assert!(cluster.now() < limit, "all know within a minute");
             cluster.run_for(Duration::from_millis(10));
-            for (teller, event) in cluster.take_news() {
-                let mut buddies = cluster.node(teller).contacts().into_iter();
+            for (reporter, event) in cluster.take_news() {
+                let mut buddies = cluster.node(reporter).contacts().into_iter();
                 let buddy = buddies.find(|buddy| buddy.name == event.member.name);
                 let unanswered = buddy.and_then(|buddy| buddy.unanswered);
-                told.push(Told { event, unanswered });
+                observed.push(Observation { event, unanswered });
             }
         }
     }
-    told
+    observed
 }
 
-fn first_of<'a>(told: &'a [Told], name: &Name) -> &'a Told {
-    let first = told.iter().find(|told| told.event.member.name == *name);
+fn first_of<'a>(observed: &'a [Observation], name: &Name) -> &'a Observation {
+    let first = observed
+        .iter()
+        .find(|observed| observed.event.member.name == *name);
     first.expect("the member has an event")
 }

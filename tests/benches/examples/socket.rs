@@ -117,7 +117,7 @@ struct World {
 
 impl World {
     fn new(members: usize) -> World {
-        let node = Crowd::new(members).insider(0, members, Config::lan());
+        let node = Crowd::new(members).informed_member(0, members, Config::lan());
         let log = Rc::new(RefCell::new(EventLog::new(1, BUFFER)));
         let (handle, requests) = Handle::new(node, log, Clock::start());
         World {

@@ -98,7 +98,7 @@ pub trait Receiver {
 }
 
 /// One kind of input handled by one receiver.
-pub struct Handling<R> {
+pub struct DatagramCase<R> {
     receiver: R,
     input: Input,
     members: usize,
@@ -107,10 +107,10 @@ pub struct Handling<R> {
     grown: usize,
 }
 
-impl<R: Receiver> Handling<R> {
+impl<R: Receiver> DatagramCase<R> {
     /// A case in a cluster of `members`.
-    pub fn new(input: Input, members: usize) -> Handling<R> {
-        Handling {
+    pub fn new(input: Input, members: usize) -> DatagramCase<R> {
+        DatagramCase {
             receiver: R::new(members),
             input,
             members,
@@ -121,7 +121,7 @@ impl<R: Receiver> Handling<R> {
     }
 }
 
-impl<R: Receiver> Case for Handling<R> {
+impl<R: Receiver> Case for DatagramCase<R> {
     fn prepare(&mut self) {
         if self.grown > self.members / 10 {
             self.receiver.renew();

@@ -15,7 +15,7 @@ pub const NOW: Time = Time::from_nanos(1_000_000_000_000);
 pub struct Crowd {
     members: Vec<Node>,
     hellos: Vec<Vec<u8>>,
-    knock: Vec<u8>,
+    unknown_ping: Vec<u8>,
 }
 
 impl Crowd {
@@ -24,7 +24,7 @@ impl Crowd {
         let mut crowd = Crowd {
             members: Vec::new(),
             hellos: Vec::new(),
-            knock: knock(),
+            unknown_ping: unknown_ping(),
         };
         while crowd.members.len() < count {
             crowd.add();
@@ -55,20 +55,20 @@ impl Crowd {
     }
 
     /// A ping from an unknown member, which any member answers.
-    pub fn knock(&self) -> &[u8] {
-        &self.knock
+    pub fn unknown_ping(&self) -> &[u8] {
+        &self.unknown_ping
     }
 
     /// Raises a member's incarnation and changes nothing else, as a refutation does.
     pub fn raise(&mut self, index: usize) {
-        let hello = introduce(&mut self.members[index], &self.knock);
+        let hello = introduce(&mut self.members[index], &self.unknown_ping);
         self.hellos[index] = hello;
     }
 
     /// The member at index `me`, knowing the first `count` members.
-    pub fn insider(&self, me: usize, count: usize, config: Config) -> Node {
+    pub fn informed_member(&self, me: usize, count: usize, config: Config) -> Node {
         let mut node = with_config(me, 0, config);
-        introduce(&mut node, &self.knock);
+        introduce(&mut node, &self.unknown_ping);
         for (index, hello) in self.hellos.iter().enumerate().take(count) {
             if index != me {
                 feed(&mut node, address(index), hello);
@@ -83,8 +83,8 @@ impl Crowd {
         let identity = node.identity();
         let mut silent = Node::new(Config::lan(), identity, Memory::never_votes(), 1, NOW)
             .expect("the preset is valid");
-        let bare = answer(&mut silent, &self.knock).len();
-        while answer(node, &self.knock).len() > bare {}
+        let bare = answer(&mut silent, &self.unknown_ping).len();
+        while answer(node, &self.unknown_ping).len() > bare {}
     }
 }
 
@@ -120,21 +120,21 @@ pub fn address(index: usize) -> SocketAddr {
 }
 
 /// Raises a member's incarnation, and returns the datagram that announces it.
-pub fn introduce(node: &mut Node, knock: &[u8]) -> Vec<u8> {
+pub fn introduce(node: &mut Node, unknown_ping: &[u8]) -> Vec<u8> {
     node.set_tag("version", "1", NOW)
         .expect("a short tag is valid");
     discard(node);
     node.remove_tag("version", NOW);
     discard(node);
-    answer(node, knock)
+    answer(node, unknown_ping)
 }
 
 /// A member's response to a datagram.
 pub fn answer(node: &mut Node, datagram: &[u8]) -> Vec<u8> {
-    node.handle_datagram(address(STRANGER), datagram, NOW);
+    node.handle_datagram(address(UNKNOWN_MEMBER), datagram, NOW);
     let mut buffer = Vec::new();
     let to = node.poll_transmit(&mut buffer);
-    assert_eq!(to, Some(address(STRANGER)), "every ping is answered");
+    assert_eq!(to, Some(address(UNKNOWN_MEMBER)), "every ping is answered");
     discard(node);
     buffer
 }
@@ -162,21 +162,21 @@ pub fn discard(node: &mut Node) {
 }
 
 /// The index of the unknown member that sends pings.
-const STRANGER: usize = 0xF0_0000;
+const UNKNOWN_MEMBER: usize = 0xF0_0000;
 
 /// A real ping without gossip, from a member that joined another and then lost contact.
-fn knock() -> Vec<u8> {
-    let mut stranger = with_config(STRANGER, 0, laconic());
-    let mut host = member(STRANGER + 1, 0);
-    join(&mut stranger, &mut host);
+fn unknown_ping() -> Vec<u8> {
+    let mut unknown = with_config(UNKNOWN_MEMBER, 0, minimal_gossip());
+    let mut host = member(UNKNOWN_MEMBER + 1, 0);
+    join(&mut unknown, &mut host);
     let mut buffer = Vec::new();
     loop {
-        let deadline = stranger
+        let deadline = unknown
             .poll_timeout()
             .expect("a member always has a next deadline");
-        stranger.handle_timeout(deadline.at);
-        let sent = stranger.poll_transmit(&mut buffer);
-        discard(&mut stranger);
+        unknown.handle_timeout(deadline.at);
+        let sent = unknown.poll_transmit(&mut buffer);
+        discard(&mut unknown);
         if matches!(deadline.reason, "beat" | "tick") && sent.is_some() && updates(&buffer) == 0 {
             return buffer;
         }
@@ -242,7 +242,7 @@ fn sends(node: &mut Node) -> VecDeque<Vec<u8>> {
 /// The number of members that a datagram announces.
 pub fn updates(datagram: &[u8]) -> usize {
     let mut blank = member(BLANK, 0);
-    feed(&mut blank, address(STRANGER), datagram);
+    feed(&mut blank, address(UNKNOWN_MEMBER), datagram);
     blank.members().count() - 1
 }
 
@@ -250,7 +250,7 @@ pub fn updates(datagram: &[u8]) -> usize {
 const BLANK: usize = 0xE0_0000;
 
 /// A configuration that gossips immediately and probes rarely.
-pub fn talkative() -> Config {
+pub fn eager_gossip() -> Config {
     Config {
         period: Duration::from_secs(60),
         probe_timeout_max: Duration::from_secs(30),
@@ -260,7 +260,7 @@ pub fn talkative() -> Config {
 }
 
 /// A configuration with the lowest retransmit limit.
-pub fn laconic() -> Config {
+pub fn minimal_gossip() -> Config {
     Config {
         gossip_multiplier: 1,
         ..Config::lan()

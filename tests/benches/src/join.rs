@@ -7,19 +7,19 @@ use crate::crowd::{self, Crowd};
 
 /// A member that knows the whole cluster, and one that joins through it. One operation is sending
 /// and receiving one entry of the table.
-pub struct Joining {
+pub struct JoinCase {
     host: Node,
     joiner: Option<Node>,
     members: usize,
 }
 
-impl Joining {
+impl JoinCase {
     /// A case in a cluster of `members`.
-    pub fn new(members: usize) -> Joining {
+    pub fn new(members: usize) -> JoinCase {
         let crowd = Crowd::new(members);
-        let mut host = crowd.insider(0, members, crowd::laconic());
+        let mut host = crowd.informed_member(0, members, crowd::minimal_gossip());
         crowd.settle(&mut host);
-        Joining {
+        JoinCase {
             host,
             joiner: None,
             members,
@@ -32,7 +32,7 @@ impl Joining {
     }
 }
 
-impl Case for Joining {
+impl Case for JoinCase {
     fn prepare(&mut self) {
         self.joiner = Some(crowd::member(self.members, 0));
     }

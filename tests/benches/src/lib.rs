@@ -7,8 +7,8 @@
 
 pub mod case;
 pub mod crowd;
-pub mod getters;
 pub mod join;
+pub mod lookups;
 pub mod ours;
 pub mod pair;
 pub mod rows;

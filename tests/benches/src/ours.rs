@@ -33,13 +33,13 @@ const NEWS: usize = 45;
 impl Receiver for Ours {
     fn new(members: usize) -> Ours {
         let crowd = Crowd::new(members);
-        let receiver = crowd.insider(0, members, crowd::laconic());
+        let receiver = crowd.informed_member(0, members, crowd::minimal_gossip());
         let predecessor = receiver.rings()[0].predecessor.clone();
         let name = predecessor.expect("there are other members").name;
         let source_index = (0..members)
             .find(|index| crowd::name(*index) == name)
             .expect("the predecessor is one of the crowd");
-        let source = crowd.insider(source_index, members, crowd::talkative());
+        let source = crowd.informed_member(source_index, members, crowd::eager_gossip());
         Ours {
             crowd,
             members,
@@ -98,7 +98,9 @@ impl Receiver for Ours {
     }
 
     fn renew(&mut self) {
-        self.receiver = self.crowd.insider(0, self.members, crowd::laconic());
+        self.receiver = self
+            .crowd
+            .informed_member(0, self.members, crowd::minimal_gossip());
         self.promise = None;
     }
 
@@ -196,17 +198,17 @@ impl Ours {
         self.next = self.next % (self.members - 1) + 1;
         self.generations += 1;
         let mut member = crowd::member(index, self.generations);
-        let hello = crowd::introduce(&mut member, self.crowd.knock());
+        let hello = crowd::introduce(&mut member, self.crowd.unknown_ping());
         crowd::feed(&mut member, crowd::address(0), self.crowd.hello(0));
         member.leave(NOW);
-        let mut goodbye = Vec::new();
-        let to = member.poll_transmit(&mut goodbye);
+        let mut leave_message = Vec::new();
+        let to = member.poll_transmit(&mut leave_message);
         assert_eq!(
             to,
             Some(crowd::address(0)),
             "its only buddy receives the leave message"
         );
-        vec![hello, goodbye]
+        vec![hello, leave_message]
     }
 
     /// The next datagram that the source sends for one of these reasons, to `to` if given.

@@ -19,12 +19,12 @@ const CALM: usize = 2_000;
 
 /// Datagrams in flight, in reusable buffers.
 #[derive(Default)]
-struct Mail {
+struct InFlight {
     sent: VecDeque<(usize, Vec<u8>)>,
     spare: Vec<Vec<u8>>,
 }
 
-impl Mail {
+impl InFlight {
     fn buffer(&mut self) -> Vec<u8> {
         self.spare.pop().unwrap_or_else(|| Vec::with_capacity(2048))
     }
@@ -33,7 +33,7 @@ impl Mail {
 /// Two members of Muster.
 pub struct OurPair {
     nodes: [Node; 2],
-    mail: Mail,
+    in_flight: InFlight,
     /// Maps each member's id for a stream to its peer's id, so that their links work.
     streams: BTreeMap<(usize, StreamId), StreamId>,
     actions: VecDeque<(usize, Action)>,
@@ -44,10 +44,10 @@ impl OurPair {
     pub fn new() -> OurPair {
         // Use no seeds, because a member contacts them periodically, which allocates.
         let crowd = Crowd::new(2);
-        let nodes = [0, 1].map(|index| crowd.insider(index, 2, muster_swim::Config::lan()));
+        let nodes = [0, 1].map(|index| crowd.informed_member(index, 2, muster_swim::Config::lan()));
         let mut pair = OurPair {
             nodes,
-            mail: Mail::default(),
+            in_flight: InFlight::default(),
             streams: BTreeMap::new(),
             actions: VecDeque::new(),
         };
@@ -77,10 +77,10 @@ impl OurPair {
             };
             self.nodes[index].handle_timeout(now);
             self.drain(index);
-            while let Some((to, bytes)) = self.mail.sent.pop_front() {
+            while let Some((to, bytes)) = self.in_flight.sent.pop_front() {
                 let from = crowd::address(1 - to);
                 self.nodes[to].handle_datagram(from, &bytes, now);
-                self.mail.spare.push(bytes);
+                self.in_flight.spare.push(bytes);
                 self.drain(to);
             }
             while let Some((of, action)) = self.actions.pop_front() {
@@ -127,12 +127,12 @@ impl OurPair {
     fn drain(&mut self, index: usize) {
         let node = &mut self.nodes[index];
         loop {
-            let mut buffer = self.mail.buffer();
+            let mut buffer = self.in_flight.buffer();
             if node.poll_transmit(&mut buffer).is_none() {
-                self.mail.spare.push(buffer);
+                self.in_flight.spare.push(buffer);
                 break;
             }
-            self.mail.sent.push_back((1 - index, buffer));
+            self.in_flight.sent.push_back((1 - index, buffer));
         }
         while let Some(action) = node.poll_action() {
             self.actions.push_back((index, action));
@@ -171,7 +171,7 @@ impl Case for OurPair {
 struct Gather<'a> {
     to: usize,
     now: Duration,
-    mail: &'a mut Mail,
+    in_flight: &'a mut InFlight,
     timers: &'a mut Vec<(Duration, usize, Timer<Id>)>,
 }
 
@@ -181,10 +181,10 @@ impl Runtime<Id> for Gather<'_> {
     }
 
     fn send_to(&mut self, _to: Id, data: &[u8]) {
-        let mut buffer = self.mail.buffer();
+        let mut buffer = self.in_flight.buffer();
         buffer.clear();
         buffer.extend_from_slice(data);
-        self.mail.sent.push_back((self.to, buffer));
+        self.in_flight.sent.push_back((self.to, buffer));
     }
 
     fn submit_after(&mut self, event: Timer<Id>, after: Duration) {
@@ -195,7 +195,7 @@ impl Runtime<Id> for Gather<'_> {
 /// Two members of a cluster of `foca`.
 pub struct TheirPair {
     nodes: [Protocol; 2],
-    mail: Mail,
+    in_flight: InFlight,
     timers: Vec<(Duration, usize, Timer<Id>)>,
 }
 
@@ -205,7 +205,7 @@ impl TheirPair {
         let nodes = [0, 1].map(|index| theirs::protocol(index, Config::simple()));
         let mut pair = TheirPair {
             nodes,
-            mail: Mail::default(),
+            in_flight: InFlight::default(),
             timers: Vec::new(),
         };
         for index in [0, 1] {
@@ -221,7 +221,7 @@ impl TheirPair {
     fn turn(&mut self, index: usize, now: Duration) -> (&mut Protocol, Gather<'_>) {
         let TheirPair {
             nodes,
-            mail,
+            in_flight,
             timers,
         } = self;
         (
@@ -229,7 +229,7 @@ impl TheirPair {
             Gather {
                 to: 1 - index,
                 now,
-                mail,
+                in_flight,
                 timers,
             },
         )
@@ -247,11 +247,11 @@ impl TheirPair {
             let (node, mut gather) = self.turn(index, now);
             node.handle_timer(timer, &mut gather)
                 .expect("the timers come in order");
-            while let Some((to, bytes)) = self.mail.sent.pop_front() {
+            while let Some((to, bytes)) = self.in_flight.sent.pop_front() {
                 let (node, mut gather) = self.turn(to, now);
                 node.handle_data(&bytes, &mut gather)
                     .expect("the input is valid");
-                self.mail.spare.push(bytes);
+                self.in_flight.spare.push(bytes);
             }
         }
     }

@@ -1,8 +1,8 @@
 //! The rows that the time and memory tables share.
 
-use crate::case::{Case, Handling, Input};
-use crate::getters::{Looking, Lookup};
-use crate::join::Joining;
+use crate::case::{Case, DatagramCase, Input};
+use crate::join::JoinCase;
+use crate::lookups::{Lookup, LookupCase};
 use crate::ours::Ours;
 use crate::pair::{OurPair, TheirPair};
 use crate::theirs::Theirs;
@@ -90,8 +90,8 @@ pub fn each_row(options: &Options, mut visit: impl FnMut(Row)) {
     }
     for input in Input::ALL {
         each_size(options, input.as_str(), |members| {
-            let ours = Box::new(Handling::<Ours>::new(input, members));
-            let theirs = Box::new(Handling::<Theirs>::new(input, members));
+            let ours = Box::new(DatagramCase::<Ours>::new(input, members));
+            let theirs = Box::new(DatagramCase::<Theirs>::new(input, members));
             visit(Row {
                 name: input.as_str(),
                 members,
@@ -105,14 +105,14 @@ pub fn each_row(options: &Options, mut visit: impl FnMut(Row)) {
         visit(Row {
             name: JOIN,
             members,
-            ours: Box::new(Joining::new(members)),
+            ours: Box::new(JoinCase::new(members)),
             theirs: None,
         });
     });
     for lookup in Lookup::ALL {
         let name = lookup.as_str();
         each_size(options, name, |members| {
-            let ours = Box::new(Looking::new(lookup, members));
+            let ours = Box::new(LookupCase::new(lookup, members));
             visit(Row {
                 name,
                 members,

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use muster_client::Client;
 
 /// How long a server, or a route through two servers, may take to become ready.
-pub const PATIENCE: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A server process, which is killed on drop.
 #[derive(Debug)]
@@ -52,7 +52,7 @@ pub fn show(name: &str, times: &[Duration]) {
 pub fn until(mut ask: impl FnMut() -> io::Result<()>) -> io::Result<()> {
     let since = Instant::now();
     while let Err(error) = ask() {
-        if since.elapsed() > PATIENCE {
+        if since.elapsed() > TIMEOUT {
             return Err(error);
         }
         thread::sleep(Duration::from_millis(20));
@@ -114,7 +114,7 @@ impl Members {
 
     /// A client of one of them.
     pub fn client(&self, number: usize) -> io::Result<Client> {
-        Client::find_within(Some(&self.0[number].1), PATIENCE).map_err(io::Error::other)
+        Client::find_within(Some(&self.0[number].1), TIMEOUT).map_err(io::Error::other)
     }
 }
 

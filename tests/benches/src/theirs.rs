@@ -105,7 +105,7 @@ impl Receiver for Theirs {
         Theirs {
             members,
             known: members,
-            receiver: insider(members, false),
+            receiver: informed_member(members, false),
             sink: Sink::default(),
             next: 2,
             incarnation: 1,
@@ -150,7 +150,7 @@ impl Receiver for Theirs {
     }
 
     fn renew(&mut self) {
-        self.receiver = insider(self.members, false);
+        self.receiver = informed_member(self.members, false);
         self.promise = None;
     }
 
@@ -202,13 +202,13 @@ impl Theirs {
         };
         self.generations += 1;
         let id = Id::new(index, self.generations);
-        let told = |state| gossip(std::iter::once(Member::new(id.clone(), 0, state))).0;
-        vec![told(State::Alive), told(State::Down)]
+        let observed = |state| gossip(std::iter::once(Member::new(id.clone(), 0, state))).0;
+        vec![observed(State::Alive), observed(State::Down)]
     }
 }
 
 /// A member that knows the first `count` members. With `news`, it still has to gossip them.
-pub fn insider(count: usize, news: bool) -> Protocol {
+pub fn informed_member(count: usize, news: bool) -> Protocol {
     let size = u32::try_from(count).ok().and_then(NonZeroU32::new);
     let config = Config {
         max_packet_size: NonZeroUsize::new(PLAIN_DATAGRAM_BYTES).expect("it is not zero"),

@@ -3,7 +3,7 @@
 
 use std::alloc::System;
 
-use muster_benches::case::{Case, Handling, Input};
+use muster_benches::case::{Case, DatagramCase, Input};
 use muster_benches::ours::Ours;
 use muster_benches::pair::OurPair;
 use stats_alloc::{INSTRUMENTED_SYSTEM, Region, StatsAlloc};
@@ -30,7 +30,7 @@ fn allocations(case: &mut dyn Case) -> usize {
 /// An idle cluster must not use more memory or spend time in the allocator.
 #[test]
 fn a_ping_and_its_ack_allocate_nothing() {
-    let mut answering = Handling::<Ours>::new(Input::Ping, 100);
+    let mut answering = DatagramCase::<Ours>::new(Input::Ping, 100);
     assert_eq!(allocations(&mut answering), 0, "by a member that is pinged");
     let mut exchanging = OurPair::new();
     assert_eq!(

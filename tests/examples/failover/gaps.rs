@@ -5,25 +5,25 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use muster_tests::{Cluster, Cut, Host, Mark, Options, wait};
 
-use crate::PATIENCE;
+use crate::TIMEOUT;
 
 /// How the coordinator fails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum Failure {
     /// Its process is killed.
     Killed,
     /// Its host is powered off, so it sends nothing.
     Off,
 }
 
-impl End {
-    pub(crate) const ALL: [End; 2] = [End::Killed, End::Off];
+impl Failure {
+    pub(crate) const ALL: [Failure; 2] = [Failure::Killed, Failure::Off];
 
     /// Parses a comma-separated list of `killed` and `off`.
-    pub(crate) fn named(value: &str) -> Vec<End> {
+    pub(crate) fn named(value: &str) -> Vec<Failure> {
         let names = ["killed", "off"];
         let is_named = |name: &str| value.split(',').any(|word| word == name);
-        let ends = names.into_iter().zip(End::ALL);
+        let ends = names.into_iter().zip(Failure::ALL);
         ends.filter(|(name, _)| is_named(name))
             .map(|(_, end)| end)
             .collect()
@@ -31,8 +31,8 @@ impl End {
 
     fn words(self) -> &'static str {
         match self {
-            End::Killed => "process killed",
-            End::Off => "host off",
+            Failure::Killed => "process killed",
+            Failure::Off => "host off",
         }
     }
 }
@@ -48,20 +48,20 @@ pub(crate) struct Plan {
 impl Plan {
     /// Idles for a different fraction of a second each time. With a fixed time, the failure would
     /// always hit the same point between two lease renewals.
-    pub(crate) fn let_alone(self, time: usize) {
+    pub(crate) fn idle(self, time: usize) {
         let part = Duration::from_secs_f64(time as f64 / self.times as f64);
         wait::throughout(self.calm + part, || Ok(())).expect("the check never fails");
     }
 }
 
 /// The current Unix time.
-pub(crate) fn since_1970() -> Duration {
+pub(crate) fn unix_time() -> Duration {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     now.expect("it is later than 1970")
 }
 
 /// A line of the table.
-pub(crate) fn line(who: &str, end: End, gaps: Vec<Duration>) -> String {
+pub(crate) fn line(who: &str, end: Failure, gaps: Vec<Duration>) -> String {
     line_of(who, end.words(), gaps)
 }
 
@@ -80,20 +80,20 @@ fn line_of(who: &str, words: &str, mut gaps: Vec<Duration>) -> String {
 }
 
 /// Repeatedly fails the coordinator and brings it back. Returns a row of the table.
-pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
+pub(crate) fn of_muster(members: usize, end: Failure, plan: Plan) -> String {
     let voters = if members < 5 { 3 } else { 5 };
     let mut cluster = Cluster::formed(Options::of(members));
     let mut gaps = Vec::new();
     let mut removed = BTreeSet::new();
     for time in 0..plan.times {
         // The readmission delay grows with each removal, so start a new cluster instead.
-        if end == End::Off && removed.contains(&cluster.coordinator()) {
+        if end == Failure::Off && removed.contains(&cluster.coordinator()) {
             drop(cluster);
             cluster = Cluster::formed(Options::of(members));
             removed.clear();
         }
         cluster.wait_voters(voters);
-        plan.let_alone(time);
+        plan.idle(time);
         let old = cluster.coordinator();
         removed.insert(old);
         let before = cluster.wait_all_agree();
@@ -101,12 +101,12 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
         let others: Vec<usize> = (1..=members).filter(|number| *number != old).collect();
         let ended = SystemTime::now();
         match end {
-            End::Killed => cluster.host_mut(old).kill(),
-            End::Off => cluster
+            Failure::Killed => cluster.host_mut(old).kill(),
+            Failure::Off => cluster
                 .network()
                 .impose(&[Cut::Between(vec![old], others.clone())]),
         }
-        cluster.wait(PATIENCE, "the old one is dead", |cluster| {
+        cluster.wait(TIMEOUT, "the old one is dead", |cluster| {
             let decides = |number: &usize| cluster.host(*number).coordinator();
             let answers: Result<Vec<_>, String> = others.iter().map(decides).collect();
             if answers?.iter().any(|new| new.epoch <= before.epoch) {
@@ -122,8 +122,8 @@ pub(crate) fn of_muster(members: usize, end: End, plan: Plan) -> String {
         });
         gaps.extend(news.min());
         match end {
-            End::Killed => cluster.start(old),
-            End::Off => cluster.network().heal(),
+            Failure::Killed => cluster.start(old),
+            Failure::Off => cluster.network().heal(),
         }
         cluster.wait_all_see_all();
     }

@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use muster_tests::{Candidate, Cluster, Cut, Leaders, Options};
 
-use crate::PATIENCE;
-use crate::gaps::{End, Plan, line, since_1970};
+use crate::TIMEOUT;
+use crate::gaps::{Failure, Plan, line, unix_time};
 
 const HOSTS: usize = 5;
 
 /// Repeatedly fails the lock holder, which then competes again. Power failures that also hit the
 /// coordinator are reported in a separate row.
-pub(crate) fn of_muster(end: End, plan: Plan) -> String {
+pub(crate) fn of_muster(end: Failure, plan: Plan) -> String {
     let cluster = Cluster::formed(Options::of(HOSTS));
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let leaders = Leaders::new(folder.path());
     let candidate = |number| leaders.candidate(cluster.host(number));
     let mut candidates: Vec<Candidate> = (1..=HOSTS).map(candidate).collect();
     let led = |count: usize| {
-        cluster.wait(PATIENCE, "one leads", |_| match leaders.led().len() {
+        cluster.wait(TIMEOUT, "one leads", |_| match leaders.led().len() {
             led if led >= count => leaders.check(),
             led => Err(format!("{led} led so far")),
         });
@@ -26,14 +26,14 @@ pub(crate) fn of_muster(end: End, plan: Plan) -> String {
     let (mut gaps, mut of_both) = (Vec::new(), Vec::new());
     led(1);
     for time in 0..plan.times {
-        plan.let_alone(time);
+        plan.idle(time);
         let before = leaders.led();
         let leader = before.last().expect("one leads").number();
-        let is_both = end == End::Off && cluster.coordinator() == leader;
-        let ended = since_1970();
+        let is_both = end == Failure::Off && cluster.coordinator() == leader;
+        let ended = unix_time();
         match end {
-            End::Killed => candidates[leader - 1].signal(rustix::process::Signal::KILL),
-            End::Off => {
+            Failure::Killed => candidates[leader - 1].signal(rustix::process::Signal::KILL),
+            Failure::Off => {
                 let others = (1..=HOSTS).filter(|number| *number != leader);
                 let cut = Cut::Between(vec![leader], others.collect());
                 cluster.network().impose(&[cut]);

@@ -11,7 +11,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use gaps::{End, Plan};
+use gaps::{Failure, Plan};
 use muster_tests::{Cluster, Host, Options, wait};
 use peers::Peer;
 use serde_json::Value;
@@ -20,14 +20,14 @@ use serde_json::Value;
 const MEMBERS: [usize; 2] = [4, 10];
 
 /// The timeout for each failover.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long a cluster is idle before it is measured.
 const SETTLE: Duration = Duration::from_secs(15);
 
 fn main() -> ExitCode {
     let mut kills = 20;
-    let mut ends = End::ALL.to_vec();
+    let mut ends = Failure::ALL.to_vec();
     let mut calm = SETTLE;
     let mut peers: Vec<Peer> = Vec::new();
     let mut sizes: Vec<usize> = vec![10, 50];
@@ -47,7 +47,7 @@ fn main() -> ExitCode {
             ("--peers", Some(value), _) => {
                 peers = value.split(',').filter_map(Peer::named).collect()
             }
-            ("--ends", Some(value), _) => ends = End::named(&value),
+            ("--ends", Some(value), _) => ends = Failure::named(&value),
             ("--members", Some(value), _) => sizes = several(&value),
             ("--restarts", Some(value), _) => restarts = several(&value),
             ("--locks", _, Some(number)) => locks = number,

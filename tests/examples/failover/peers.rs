@@ -11,8 +11,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use muster_tests::{Cut, Network, wait};
 use tempfile::TempDir;
 
-use crate::PATIENCE;
-use crate::gaps::{End, Plan, line, since_1970};
+use crate::TIMEOUT;
+use crate::gaps::{Failure, Plan, line, unix_time};
 
 const SERVERS: [usize; 3] = [1, 2, 3];
 
@@ -157,7 +157,7 @@ impl Servers {
 
     fn leader(&self) -> usize {
         let mut leader = None;
-        let found = wait::until(PATIENCE, || {
+        let found = wait::until(TIMEOUT, || {
             leader = SERVERS.into_iter().find(|number| {
                 let asked = self.asker(*number, true).stderr(Stdio::null()).status();
                 asked.is_ok_and(|status| status.success())
@@ -225,7 +225,7 @@ impl Drop for Holder {
 }
 
 /// Repeatedly fails the lock holder while another process waits. Returns rows of the table.
-pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
+pub(crate) fn leading(peer: Peer, how: Failure, plan: Plan) -> Vec<String> {
     let kinds: &[(&str, &str)] = match peer {
         Peer::Etcd => &[
             ("etcd-2", "etcd 3.4, lease of 2 s"),
@@ -243,19 +243,19 @@ pub(crate) fn leading(peer: Peer, how: End, plan: Plan) -> Vec<String> {
             let mut first = servers.holder(hosts[0], kind);
             first
                 .since
-                .recv_timeout(PATIENCE)
+                .recv_timeout(TIMEOUT)
                 .expect("nobody else has it");
             let next = servers.holder(hosts[1], kind);
-            plan.let_alone(time);
-            let ended = since_1970();
+            plan.idle(time);
+            let ended = unix_time();
             match how {
-                End::Killed => end(&mut first.process),
-                End::Off => {
+                Failure::Killed => end(&mut first.process),
+                Failure::Off => {
                     let cut = Cut::Between(vec![hosts[0]], vec![leader, hosts[1]]);
                     servers.network.impose(&[cut]);
                 }
             }
-            let got = next.since.recv_timeout(PATIENCE).ok();
+            let got = next.since.recv_timeout(TIMEOUT).ok();
             gaps.extend(got.and_then(|got| got.checked_sub(ended)));
             servers.network.heal();
         }
@@ -271,31 +271,31 @@ fn end(process: &mut Child) {
 }
 
 /// Repeatedly fails the leader and brings it back. Returns a row of the table.
-pub(crate) fn of_peer(peer: Peer, how: End, plan: Plan) -> String {
+pub(crate) fn of_peer(peer: Peer, how: Failure, plan: Plan) -> String {
     let mut servers = Servers::start(peer);
     let mut gaps = Vec::new();
     for time in 0..plan.times {
         servers.leader();
-        plan.let_alone(time);
+        plan.idle(time);
         let old = servers.leader();
         let asking = servers.ask_others(old);
         let ended = SystemTime::now().duration_since(UNIX_EPOCH);
         let ended = ended.expect("it is later than 1970");
         match how {
-            End::Killed => servers.running[old - 1].iter_mut().for_each(end),
-            End::Off => {
+            Failure::Killed => servers.running[old - 1].iter_mut().for_each(end),
+            Failure::Off => {
                 let others = SERVERS.into_iter().filter(|number| *number != old);
                 let cut = Cut::Between(vec![old], others.collect());
                 servers.network.impose(&[cut]);
             }
         }
-        let since_then = || asking.served.recv_timeout(PATIENCE).ok();
+        let since_then = || asking.served.recv_timeout(TIMEOUT).ok();
         let next = std::iter::from_fn(since_then).find(|at| *at > ended);
         gaps.extend(next.map(|at| at - ended));
         drop(asking);
         match how {
-            End::Killed => servers.run(old),
-            End::Off => servers.network.heal(),
+            Failure::Killed => servers.run(old),
+            Failure::Off => servers.network.heal(),
         }
     }
     line(peer.words().1, how, gaps)

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Options, epoch_at, wait};
 
-use crate::{PATIENCE, SETTLE};
+use crate::{SETTLE, TIMEOUT};
 
 /// The polling interval.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -62,7 +62,7 @@ pub(crate) fn restart(members: usize) -> String {
         for number in 1..=members {
             away.store(number, Ordering::SeqCst);
             cluster.host(number).terminate();
-            let ended = cluster.host_mut(number).wait_exit(PATIENCE);
+            let ended = cluster.host_mut(number).wait_exit(TIMEOUT);
             ended.expect("it leaves when it is asked to");
             cluster.start(number);
             cluster.wait_all_see_all();

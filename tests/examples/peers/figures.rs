@@ -169,7 +169,7 @@ impl Figures {
     }
 
     /// Whether all of this peer's clusters formed.
-    pub(crate) fn came_together(&self, peer: Peer) -> bool {
+    pub(crate) fn all_formed(&self, peer: Peer) -> bool {
         let joined = self
             .0
             .iter()
@@ -196,15 +196,15 @@ impl Figures {
         // There is no comparison if Serf timed out.
         let serf = values.get(&Peer::Serf).map(Values::median);
         let serf = serf.filter(|serf| serf.is_finite());
-        let beside = |more: f64| Some(median? <= serf? + more);
+        let within_serf = |more: f64| Some(median? <= serf? + more);
         match figure.mark() {
             Mark::None => ("-".to_owned(), None),
             Mark::SerfOfMany if size <= 10 => ("-".to_owned(), None),
             Mark::SerfAnd(more) => (
                 format!("at most Serf's, and {more} for all together"),
-                beside(more / size as f64),
+                within_serf(more / size as f64),
             ),
-            Mark::Serf | Mark::SerfOfMany => ("at most Serf's".to_owned(), beside(0.0)),
+            Mark::Serf | Mark::SerfOfMany => ("at most Serf's".to_owned(), within_serf(0.0)),
             Mark::AboveSerf => (
                 "at least Serf's".to_owned(),
                 median.zip(serf).map(|(ours, theirs)| ours >= theirs),
@@ -227,7 +227,7 @@ mod tests {
     use crate::peer::Peer;
 
     #[test]
-    fn a_line_is_judged_by_median_and_worst_or_beside_serf() {
+    fn targets_are_absolute_or_relative_to_serf() {
         let mut figures = Figures::default();
         for value in [0.05, 0.3, 0.02] {
             figures.add(Figure::KillHint, 10, Peer::Muster, value);
@@ -243,7 +243,7 @@ mod tests {
         figures.add(Figure::Joining, 60, Peer::Muster, f64::INFINITY);
         figures.add(Figure::Joining, 150, Peer::Muster, 2.0);
         figures.add(Figure::Joining, 150, Peer::Serf, f64::INFINITY);
-        let told: Vec<_> = figures
+        let reported: Vec<_> = figures
             .lines()
             .map(|(figure, size, values)| (size, Figures::judged(figure, size, values).1))
             .collect();
@@ -256,6 +256,6 @@ mod tests {
             (60, Some(false)),
             (10, Some(false)),
         ];
-        assert_eq!(told, expected);
+        assert_eq!(reported, expected);
     }
 }

@@ -1,7 +1,7 @@
 //! Compares Muster with Serf, kinship and foca, using real processes with the same workload.
 //! `tests/peers` installs the peers and runs it.
 
-mod crowd;
+mod cluster;
 mod figures;
 mod peer;
 mod report;
@@ -157,7 +157,7 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
         }
     }
     println!("{}", report::table(&heading, &figures));
-    Ok(figures.came_together(Peer::Muster) || !able.contains(&Peer::Muster))
+    Ok(figures.all_formed(Peer::Muster) || !able.contains(&Peer::Muster))
 }
 
 /// The command line, without the machine-specific `--output`.

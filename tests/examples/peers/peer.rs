@@ -22,7 +22,7 @@ pub(crate) enum Peer {
 
 /// An event that a member reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct News {
+pub(crate) struct MemberEvent {
     pub(crate) kind: Kind,
     pub(crate) about: usize,
     /// The view, for programs that have views.
@@ -154,8 +154,8 @@ impl Peer {
     }
 
     /// Parses a line from a member's log or listener.
-    pub(crate) fn read(self, line: &str) -> Vec<News> {
-        let told = match self {
+    pub(crate) fn read(self, line: &str) -> Vec<MemberEvent> {
+        let reported = match self {
             Peer::Muster => return of_event(line).unwrap_or_default(),
             Peer::Serf => line
                 .split_once("serf: Event")
@@ -164,7 +164,7 @@ impl Peer {
                 .split_once(" member=")
                 .and_then(|(before, name)| Some((before.rsplit(' ').next()?, name))),
         };
-        let Some((kind, rest)) = told else {
+        let Some((kind, rest)) = reported else {
             return Vec::new();
         };
         let kinds: &[Kind] = match kind {
@@ -174,7 +174,7 @@ impl Peer {
         };
         let about = rest.split_whitespace().next().and_then(number);
         let news = kinds.iter().zip(about.iter().cycle());
-        let news = news.map(|(&kind, &about)| News {
+        let news = news.map(|(&kind, &about)| MemberEvent {
             kind,
             about,
             view: None,
@@ -184,10 +184,10 @@ impl Peer {
 }
 
 /// A line of `muster watch --output json`.
-fn of_event(line: &str) -> Option<Vec<News>> {
+fn of_event(line: &str) -> Option<Vec<MemberEvent>> {
     let event: Value = serde_json::from_str(line).ok()?;
     let news = |member: &Value, kind: Kind| {
-        Some(News {
+        Some(MemberEvent {
             kind,
             about: number(member["name"].as_str()?)?,
             view: event["view"].as_u64(),
@@ -236,10 +236,10 @@ fn variable(name: &str) -> Result<PathBuf, String> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Kind, News, Peer};
+    use super::{Kind, MemberEvent, Peer};
 
-    fn of(about: usize, view: Option<u64>, kinds: &[Kind]) -> Vec<News> {
-        let news = |&kind| News { kind, about, view };
+    fn of(about: usize, view: Option<u64>, kinds: &[Kind]) -> Vec<MemberEvent> {
+        let news = |&kind| MemberEvent { kind, about, view };
         kinds.iter().map(news).collect()
     }
 
@@ -252,7 +252,7 @@ mod tests {
             {"name":"n1","state":"alive","verdict":"up"},{"name":"n2","state":"alive","verdict":null}]}"#;
         let known = of(1, Some(2), &[Kind::Known]).into_iter();
         let known = known.chain(of(2, Some(2), &[Kind::Known]));
-        let known: Vec<News> = known.chain(of(1, Some(2), &[Kind::Agreed])).collect();
+        let known: Vec<MemberEvent> = known.chain(of(1, Some(2), &[Kind::Agreed])).collect();
         assert_eq!(Peer::Muster.read(reset), known);
         let gone = [Kind::Hint, Kind::Dead];
         let serf = "    2026/01/02 03:04:05 [INFO] serf: EventMemberFailed: n12 127.1.0.12";

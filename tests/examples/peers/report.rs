@@ -118,7 +118,7 @@ mod tests {
     use crate::peer::Peer;
 
     #[test]
-    fn a_page_tells_what_was_reached_and_who_was_left_out() {
+    fn the_report_shows_reached_targets_and_skipped_peers() {
         let mut figures = Figures::default();
         figures.add(Figure::CutHint, 10, Peer::Muster, 1.2);
         figures.add(Figure::CutHint, 10, Peer::Serf, 9.6);

@@ -5,14 +5,14 @@ use std::time::{Duration, Instant};
 use muster_tests::{Cut, Loopback, wait};
 use rustix::process::Signal;
 
-use crate::crowd::Crowd;
+use crate::cluster::Cluster;
 use crate::figures::{Figure, Figures};
 use crate::peer::{Kind, Peer, socket};
 use crate::requests;
 
 /// The timeout for joining and for detection. At 60 members, Serf relies on a full state sync once
 /// a minute to repair what its gossip missed.
-const PATIENCE: Duration = Duration::from_secs(150);
+const TIMEOUT: Duration = Duration::from_secs(150);
 
 /// A scenario, which runs on a fresh cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,13 +76,13 @@ impl Row {
         spans: Spans,
         figures: &mut Figures,
     ) {
-        let mut crowd = Crowd::start(peer, size);
-        let joined = crowd.all_said(Kind::Known, PATIENCE);
-        let agreed = crowd.all_said(Kind::Agreed, PATIENCE);
+        let mut cluster = Cluster::start(peer, size);
+        let joined = cluster.until_all_report(Kind::Known, TIMEOUT);
+        let agreed = cluster.until_all_report(Kind::Agreed, TIMEOUT);
         let mut note = |figure, value| figures.add(figure, size, peer, value);
         if !joined.is_finite() {
             eprintln!("  the cluster did not form: skipping this row");
-            for member in crowd.ended().iter().take(3) {
+            for member in cluster.ended().iter().take(3) {
                 eprintln!("  {member}");
             }
         }
@@ -99,11 +99,11 @@ impl Row {
         let three = victims(size, if size < 10 { 1 } else { 3 }, round);
         match self {
             Row::Quiet => {
-                quiet(peer, size, spans, &crowd, &mut note);
+                quiet(peer, size, spans, &cluster, &mut note);
                 let start = Instant::now();
-                crowd.signal(&three, Signal::KILL);
+                cluster.signal(&three, Signal::KILL);
                 detection(
-                    &crowd,
+                    &cluster,
                     start,
                     &three,
                     [Figure::KillHint, Figure::KillDead],
@@ -114,9 +114,9 @@ impl Row {
                 let start = Instant::now();
                 let (incoming, outgoing) =
                     (Cut::Incoming(three.clone()), Cut::Outgoing(three.clone()));
-                crowd.network.impose(&[incoming, outgoing]);
+                cluster.network.impose(&[incoming, outgoing]);
                 detection(
-                    &crowd,
+                    &cluster,
                     start,
                     &three,
                     [Figure::CutHint, Figure::CutDead],
@@ -125,22 +125,22 @@ impl Row {
             }
             Row::Loss => {
                 let start = Instant::now();
-                crowd.network.impose(&[Cut::UdpLoss(25)]);
+                cluster.network.impose(&[Cut::UdpLoss(25)]);
                 pass(spans.fault);
-                crowd.network.impose(&[]);
-                let count = |kind| crowd.count(start, kind, &[], |_| true) as f64;
+                cluster.network.impose(&[]);
+                let count = |kind| cluster.count(start, kind, &[], |_| true) as f64;
                 note(Figure::LossHint, count(Kind::Hint));
                 note(Figure::LossDead, count(Kind::Dead));
             }
             Row::Stopped => {
                 let start = Instant::now();
                 while start.elapsed() < spans.fault {
-                    crowd.signal(&sick, Signal::STOP);
+                    cluster.signal(&sick, Signal::STOP);
                     pass(Duration::from_secs(2));
-                    crowd.signal(&sick, Signal::CONT);
+                    cluster.signal(&sick, Signal::CONT);
                     pass(Duration::from_millis(500));
                 }
-                let count = |kind| crowd.count(start, kind, &[], |_| true) as f64;
+                let count = |kind| cluster.count(start, kind, &[], |_| true) as f64;
                 note(Figure::StoppedHint, count(Kind::Hint));
                 note(Figure::StoppedDead, count(Kind::Dead));
             }
@@ -148,22 +148,22 @@ impl Row {
                 let start = Instant::now();
                 let part = spans.fault / 3;
                 for _ in 0..3 {
-                    crowd.network.impose(&[Cut::Incoming(sick.clone())]);
+                    cluster.network.impose(&[Cut::Incoming(sick.clone())]);
                     pass(part);
-                    crowd.network.impose(&[]);
+                    cluster.network.impose(&[]);
                     pass(part);
                 }
-                let [well, ill] = deaths(&crowd, start, size, &sick);
+                let [well, ill] = deaths(&cluster, start, size, &sick);
                 note(Figure::IncomingWell, well);
                 note(Figure::IncomingSick, ill);
             }
             Row::Outgoing => {
                 let start = Instant::now();
-                crowd.network.lose_outgoing(80, &sick);
+                cluster.network.lose_outgoing(80, &sick);
                 pass(spans.fault);
-                let [well, ill] = deaths(&crowd, start, size, &sick);
-                let lacking = crowd.lacking(start, &sick);
-                crowd.network.impose(&[]);
+                let [well, ill] = deaths(&cluster, start, size, &sick);
+                let lacking = cluster.lacking(start, &sick);
+                cluster.network.impose(&[]);
                 note(Figure::OutgoingWell, well);
                 note(Figure::OutgoingSick, ill);
                 // The others have no views.
@@ -175,23 +175,29 @@ impl Row {
     }
 }
 
-fn quiet(peer: Peer, size: usize, spans: Spans, crowd: &Crowd, note: &mut impl FnMut(Figure, f64)) {
-    let before = crowd.counters();
+fn quiet(
+    peer: Peer,
+    size: usize,
+    spans: Spans,
+    cluster: &Cluster,
+    note: &mut impl FnMut(Figure, f64),
+) {
+    let before = cluster.counters();
     pass(spans.fault);
-    let cost = crowd.cost_since(&before);
+    let cost = cluster.cost_since(&before);
     note(Figure::Packets, cost.packets);
     note(Figure::Bytes, cost.bytes);
     note(Figure::Cpu, cost.cpu_ms);
-    let (resident, proportional) = crowd.memory();
+    let (resident, proportional) = cluster.memory();
     // A kinship member's memory is mostly the Python interpreter's, so it is not comparable.
     if peer != Peer::Kinship {
         note(Figure::Resident, resident);
         note(Figure::Proportional, proportional);
     }
     let asked = match peer {
-        Peer::Muster => requests::of_muster(&socket(crowd.folder(), size), spans.requests, size),
+        Peer::Muster => requests::of_muster(&socket(cluster.folder(), size), spans.requests, size),
         Peer::Serf => Ok(requests::of_serf_at(
-            crowd.process_id(size),
+            cluster.process_id(size),
             Loopback::address(size),
             spans.requests,
             size,
@@ -205,23 +211,26 @@ fn quiet(peer: Peer, size: usize, spans: Spans, crowd: &Crowd, note: &mut impl F
 }
 
 fn detection(
-    crowd: &Crowd,
+    cluster: &Cluster,
     start: Instant,
     gone: &[usize],
     figures: [Figure; 2],
     mut note: impl FnMut(Figure, f64),
 ) {
     for (figure, kind) in figures.into_iter().zip([Kind::Hint, Kind::Dead]) {
-        note(figure, crowd.others_said(start, kind, gone, PATIENCE));
+        note(
+            figure,
+            cluster.until_others_report(start, kind, gone, TIMEOUT),
+        );
     }
 }
 
 /// The deaths that healthy members reported: the total for healthy members, and the mean per
 /// observer for each faulty one.
-fn deaths(crowd: &Crowd, start: Instant, size: usize, sick: &[usize]) -> [f64; 2] {
+fn deaths(cluster: &Cluster, start: Instant, size: usize, sick: &[usize]) -> [f64; 2] {
     let is_sick = |number| sick.contains(&number);
-    let well = crowd.count(start, Kind::Dead, sick, |number| !is_sick(number)) as f64;
-    let ill = crowd.count(start, Kind::Dead, sick, is_sick) as f64;
+    let well = cluster.count(start, Kind::Dead, sick, |number| !is_sick(number)) as f64;
+    let ill = cluster.count(start, Kind::Dead, sick, is_sick) as f64;
     [well, ill / ((size - sick.len()) * sick.len()) as f64]
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_tests::{Attached, Cluster, Exit, Host, Line, Mark, Options};
 use rustix::process::Signal;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The lines of a host about an app, since a mark.
 fn about(host: &Host, mark: Mark, kind: &str, app: &str) -> Vec<Line> {
@@ -16,7 +16,7 @@ fn about(host: &Host, mark: Mark, kind: &str, app: &str) -> Vec<Line> {
 }
 
 /// Checks that each host logged exactly one `kind` event for the app on `of`, containing `words`.
-fn told<'a>(
+fn logged_once<'a>(
     mut hosts: impl Iterator<Item = (&'a Host, Mark)>,
     kind: &str,
     of: &str,
@@ -37,25 +37,25 @@ fn running<'a>(cluster: &'a Cluster, marks: &'a [Mark]) -> impl Iterator<Item = 
 }
 
 #[test]
-fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
+fn all_members_learn_how_an_app_terminated() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     let mut web = Attached::start(cluster.host(4), "web", &[]);
-    cluster.wait(SOON, "all know that it is up", |cluster| {
-        told(running(cluster, &marks), "app-up", "n4", "health=passing")
+    cluster.wait(TIMEOUT, "all know that it is up", |cluster| {
+        logged_once(running(cluster, &marks), "app-up", "n4", "health=passing")
     });
     // The app is killed: its parent knows by which signal.
     web.signal(Signal::KILL);
-    assert_eq!(web.wait_exit(SOON), Ok(Some(128 + 9)));
-    cluster.wait(SOON, "all know how it ended", |cluster| {
-        told(
+    assert_eq!(web.wait_exit(TIMEOUT), Ok(Some(128 + 9)));
+    cluster.wait(TIMEOUT, "all know how it ended", |cluster| {
+        logged_once(
             running(cluster, &marks),
             "app-down",
             "n4",
             "cause=signalled",
         )?;
-        told(running(cluster, &marks), "app-down", "n4", "signal=SIGKILL")
+        logged_once(running(cluster, &marks), "app-down", "n4", "signal=SIGKILL")
     });
     let lines =
         running(&cluster, &marks).flat_map(|(host, mark)| about(host, mark, "app-down", "web"));
@@ -68,12 +68,12 @@ fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
     // The agent is killed: the verdict marks the app as down, although its process keeps running.
     let marks = cluster.marks();
     let web = Attached::start(cluster.host(4), "web", &[]);
-    cluster.wait(SOON, "all know that it is up again", |cluster| {
-        told(running(cluster, &marks), "app-up", "n4", "attachment=2")
+    cluster.wait(TIMEOUT, "all know that it is up again", |cluster| {
+        logged_once(running(cluster, &marks), "app-up", "n4", "attachment=2")
     });
     cluster.host_mut(4).kill();
-    cluster.wait(SOON, "all know that it is gone", |cluster| {
-        told(
+    cluster.wait(TIMEOUT, "all know that it is gone", |cluster| {
+        logged_once(
             running(cluster, &marks),
             "app-down",
             "n4",
@@ -83,8 +83,8 @@ fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
     // The app reattaches to the restarted agent automatically.
     let marks = cluster.marks();
     cluster.start(4);
-    cluster.wait(SOON, "all know that it is back", |cluster| {
-        told(running(cluster, &marks), "app-up", "n4", "attachment=1")
+    cluster.wait(TIMEOUT, "all know that it is back", |cluster| {
+        logged_once(running(cluster, &marks), "app-up", "n4", "attachment=1")
     });
     cluster.wait_all_see_all();
     for (host, mark) in running(&cluster, &marks) {
@@ -95,7 +95,7 @@ fn the_end_of_an_app_is_known_to_all_whatever_ended_it() {
 }
 
 #[test]
-fn a_member_is_tied_to_the_app_that_it_requires_or_that_takes_it_along() {
+fn a_member_leaves_with_a_required_or_leave_on_exit_app() {
     let mut cluster = Cluster::new(Options::of(6));
     for number in 1..=5 {
         cluster.start(number);
@@ -113,7 +113,7 @@ fn a_member_is_tied_to_the_app_that_it_requires_or_that_takes_it_along() {
     }
     let arguments: Vec<String> = arguments.into_iter().map(str::to_owned).collect();
     cluster.host_mut(6).start(&arguments);
-    cluster.wait(SOON, "it waits for its app", |cluster| {
+    cluster.wait(TIMEOUT, "it waits for its app", |cluster| {
         let status = cluster.host(6).status()?;
         let waits = status["waits_for"] == "web";
         waits.then_some(()).ok_or_else(|| status.to_string())
@@ -128,25 +128,33 @@ fn a_member_is_tied_to_the_app_that_it_requires_or_that_takes_it_along() {
     let mut web = Attached::start(cluster.host(6), "web", &[]);
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
-    cluster.wait(SOON, "all know that it is up", |cluster| {
-        told(running(cluster, &marks), "app-up", "n6", "health=passing")
+    cluster.wait(TIMEOUT, "all know that it is up", |cluster| {
+        logged_once(running(cluster, &marks), "app-up", "n6", "health=passing")
     });
     web.signal(Signal::TERM);
-    assert_eq!(web.wait_exit(SOON), Ok(Some(128 + 15)));
-    assert_eq!(cluster.host_mut(6).wait_exit(SOON), Ok(Exit::Code(0)));
-    cluster.wait(SOON, "all know how it ended, and that it left", |cluster| {
-        told(running(cluster, &marks), "app-down", "n6", "signal=SIGTERM")?;
-        cluster.others_logged(&marks, "member-left", &[6])
-    });
+    assert_eq!(web.wait_exit(TIMEOUT), Ok(Some(128 + 15)));
+    assert_eq!(cluster.host_mut(6).wait_exit(TIMEOUT), Ok(Exit::Code(0)));
+    cluster.wait(
+        TIMEOUT,
+        "all know how it ended, and that it left",
+        |cluster| {
+            logged_once(running(cluster, &marks), "app-down", "n6", "signal=SIGTERM")?;
+            cluster.others_logged(&marks, "member-left", &[6])
+        },
+    );
     // With `--leave-on-exit`, a member leaves with an app that it does not require.
     let marks = cluster.marks();
     let mut web = Attached::start(cluster.host(2), "web", &["--leave-on-exit"]);
     web.signal(Signal::KILL);
-    assert_eq!(web.wait_exit(SOON), Ok(Some(128 + 9)));
-    assert_eq!(cluster.host_mut(2).wait_exit(SOON), Ok(Exit::Code(0)));
-    cluster.wait(SOON, "all know how it ended, and that it left", |cluster| {
-        told(running(cluster, &marks), "app-down", "n2", "signal=SIGKILL")?;
-        cluster.others_logged(&marks, "member-left", &[2])
-    });
-    assert_eq!(cluster.none_but(&marks, "member-dead", &[]), Ok(()));
+    assert_eq!(web.wait_exit(TIMEOUT), Ok(Some(128 + 9)));
+    assert_eq!(cluster.host_mut(2).wait_exit(TIMEOUT), Ok(Exit::Code(0)));
+    cluster.wait(
+        TIMEOUT,
+        "all know how it ended, and that it left",
+        |cluster| {
+            logged_once(running(cluster, &marks), "app-down", "n2", "signal=SIGKILL")?;
+            cluster.others_logged(&marks, "member-left", &[2])
+        },
+    );
+    assert_eq!(cluster.logged_only_for(&marks, "member-dead", &[]), Ok(()));
 }

@@ -4,13 +4,13 @@ use std::time::{Duration, Instant};
 
 use muster_tests::{Cluster, CoordinatorView, Options, View};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The `lan` preset's lease plus an election, doubled for a busy machine.
 const LEASE_AND_ELECTION: Duration = Duration::from_secs(8);
 
 #[test]
-fn a_killed_coordinator_has_a_successor_who_removes_it() {
+fn a_killed_coordinator_is_removed_by_its_successor() {
     let mut cluster = Cluster::formed(Options::of(5));
     cluster.wait_voters(5);
     let before = cluster.wait_all_agree();
@@ -31,11 +31,11 @@ fn a_killed_coordinator_has_a_successor_who_removes_it() {
         },
     );
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "all others have the verdict on the old one",
         |cluster| {
             cluster.others_agree(&[old], "dead")?;
-            cluster.others_were_warned(&marks, &[old])
+            cluster.others_logged_hint_then_death(&marks, &[old])
         },
     );
     println!(
@@ -44,13 +44,13 @@ fn a_killed_coordinator_has_a_successor_who_removes_it() {
     );
     let after = cluster.wait_all_agree();
     assert!(after.epoch > before.epoch, "{after:?} after {before:?}");
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 /// Requests queue up while the coordinator is paused. After it resumes, it must not answer them
 /// from its stale state.
 #[test]
-fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
+fn a_paused_coordinator_serves_no_stale_state_after_it_is_deposed() {
     let cluster = Cluster::formed(Options::of(5));
     cluster.wait_voters(5);
     let before = cluster.wait_all_agree();
@@ -82,28 +82,28 @@ fn a_paused_coordinator_never_says_that_it_decides_after_another_does() {
     cluster.host(old).resume();
     for [coordinator, members] in asked {
         if let (200, body) = coordinator.answer().expect("it answers when it resumes") {
-            let told: CoordinatorView = serde_json::from_str(&body).expect("a coordinator");
+            let reported: CoordinatorView = serde_json::from_str(&body).expect("a coordinator");
             assert!(
-                told.epoch > before.epoch,
-                "the deposed coordinator returned {told:?}"
+                reported.epoch > before.epoch,
+                "the deposed coordinator returned {reported:?}"
             );
         }
         if let (200, body) = members.answer().expect("it answers when it resumes") {
-            let told: View = serde_json::from_str(&body).expect("members");
+            let reported: View = serde_json::from_str(&body).expect("members");
             assert!(
-                told.view >= committed,
-                "view {committed} was committed, but it returned {told}"
+                reported.view >= committed,
+                "view {committed} was committed, but it returned {reported}"
             );
         }
     }
-    cluster.wait(SOON, "it agrees with the others", |cluster| {
-        if let Ok(told) = cluster.host(old).coordinator()
-            && told.epoch <= before.epoch
+    cluster.wait(TIMEOUT, "it agrees with the others", |cluster| {
+        if let Ok(reported) = cluster.host(old).coordinator()
+            && reported.epoch <= before.epoch
         {
-            cluster.fail(&format!("the deposed coordinator returned {told:?}"));
+            cluster.fail(&format!("the deposed coordinator returned {reported:?}"));
         }
         cluster.all_see_all()?;
         cluster.all_agree().map(|_| ())
     });
-    cluster.one_history();
+    cluster.assert_one_history();
 }

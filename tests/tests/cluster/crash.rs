@@ -2,16 +2,16 @@
 
 use muster_tests::{Cluster, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn a_killed_member_is_hinted_at_and_then_dead_to_all() {
+fn a_killed_member_is_declared_dead_everywhere() {
     let cluster = Cluster::formed(Options::default());
     killed_and_noticed(cluster, &[17]);
 }
 
 #[test]
-fn a_killed_third_is_dead_to_all_and_no_survivor_is_accused() {
+fn killing_a_third_of_the_members_causes_no_false_positives() {
     let cluster = Cluster::formed(Options::default());
     let voters = cluster.wait_voters(5);
     // Keep a majority of the voters alive.
@@ -31,22 +31,26 @@ fn killed_and_noticed(mut cluster: Cluster, victims: &[usize]) {
         cluster.host_mut(victim).kill();
     }
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "all survivors have the verdict on the dead",
         |cluster| {
-            cluster.none_but(&marks, "member-unreachable", victims)?;
+            cluster.logged_only_for(&marks, "member-unreachable", victims)?;
             cluster.others_agree(victims, "dead")?;
             cluster.others_see(victims, "dead")
         },
     );
     // The verdict usually arrives before the hint has reached every member.
-    cluster.wait(SOON, "the verdict is logged by all", |cluster| {
+    cluster.wait(TIMEOUT, "the verdict is logged by all", |cluster| {
         cluster.others_logged(&marks, "member-dead", victims)
     });
-    cluster.wait(SOON, "all survivors see each other", Cluster::all_see_all);
+    cluster.wait(
+        TIMEOUT,
+        "all survivors see each other",
+        Cluster::all_see_all,
+    );
     cluster.wait_all_agree();
     for accusation in ["member-suspect", "member-unreachable", "member-dead"] {
-        if let Err(accused) = cluster.none_but(&marks, accusation, victims) {
+        if let Err(accused) = cluster.logged_only_for(&marks, accusation, victims) {
             cluster.fail(&accused);
         }
     }

@@ -7,7 +7,7 @@ use std::thread;
 
 use muster_tests::{Cluster, Host, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 fn curl(host: &Host, path: &str) -> Command {
     let mut command = Command::new("curl");
@@ -85,7 +85,7 @@ fn a_shell_reads_the_members_and_follows_a_crash() {
     let (mut client, lines) = follow(n1, &path);
     cluster.host_mut(9).kill();
     let mut seen: Vec<String> = Vec::new();
-    cluster.wait(SOON, "curl shows the verdict", |_| {
+    cluster.wait(TIMEOUT, "curl shows the verdict", |_| {
         seen.extend(lines.try_iter());
         let kinds = seen.iter().filter_map(|line| line.strip_prefix("event: "));
         let ids = seen.iter().filter(|line| line.starts_with("id: ")).count();

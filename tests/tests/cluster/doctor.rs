@@ -6,7 +6,7 @@ use std::os::unix::fs::PermissionsExt;
 use muster_tests::{Cluster, Cut, Options, PORT};
 use serde::Deserialize;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[derive(Debug, Deserialize)]
 struct Report {
@@ -23,7 +23,7 @@ struct Finding {
 }
 
 /// Runs `muster doctor` on a host. Returns its exit status and report.
-fn examined(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
+fn run_doctor(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
     let host = cluster.host(number);
     let (status, text) = host.muster_inside(&["doctor", "--output", "json"]);
     let report = serde_json::from_str(&text);
@@ -36,8 +36,8 @@ fn examined(cluster: &Cluster, number: usize) -> (Option<i32>, Report) {
 /// Waits for a finding with this check and grade that contains `words` and has advice.
 fn wait_finding(cluster: &Cluster, number: usize, check: &str, grade: &str, words: &str) {
     let what = format!("the doctor on n{number} reports {check}");
-    cluster.wait(SOON, &what, |cluster| {
-        let (status, report) = examined(cluster, number);
+    cluster.wait(TIMEOUT, &what, |cluster| {
+        let (status, report) = run_doctor(cluster, number);
         let mut of_check = report.findings.iter().filter(|found| found.check == check);
         let wanted = of_check.any(|found| {
             let advised = found
@@ -56,10 +56,10 @@ fn wait_finding(cluster: &Cluster, number: usize, check: &str, grade: &str, word
 }
 
 /// Waits until `muster doctor` finds no problem on any host.
-fn wait_well(cluster: &Cluster) {
-    cluster.wait(SOON, "the doctors find nothing wrong", |cluster| {
+fn wait_healthy(cluster: &Cluster) {
+    cluster.wait(TIMEOUT, "the doctors find nothing wrong", |cluster| {
         for number in cluster.running_numbers() {
-            let (status, report) = examined(cluster, number);
+            let (status, report) = run_doctor(cluster, number);
             if status != Some(0) || report.findings.iter().any(|found| found.grade != "ok") {
                 let wrong = report.findings.iter().filter(|found| found.grade != "ok");
                 return Err(format!("n{number}: {:?}", wrong.collect::<Vec<_>>()));
@@ -70,11 +70,11 @@ fn wait_well(cluster: &Cluster) {
 }
 
 #[test]
-fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
+fn network_and_host_faults_are_reported_until_they_are_fixed() {
     // Two members are neighbours on every ring.
     let cluster = Cluster::formed(Options::of(2).with(&["--period", "1s"]));
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
-    wait_well(&cluster);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
+    wait_healthy(&cluster);
 
     let network = cluster.network();
     network.impose(&[Cut::Datagrams(vec![2], vec![1])]);
@@ -93,21 +93,21 @@ fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
         "those from this host to 10.77.0.1:7946 are lost",
     );
     network.heal();
-    wait_well(&cluster);
+    wait_healthy(&cluster);
 
     network.impose(&[Cut::Streams(vec![2], vec![1], PORT)]);
     network.reset_streams(1, PORT);
     wait_finding(&cluster, 1, "tcp", "warn", "n2 should have opened a link");
     wait_finding(&cluster, 2, "tcp", "fail", "cannot connect to n1");
     network.heal();
-    wait_well(&cluster);
+    wait_healthy(&cluster);
 
     network.set_mtu(2, 1000);
     // The host knows its own MTU. Its peer infers it from the TCP segment size.
     wait_finding(&cluster, 2, "mtu", "warn", "carries at most 1000 bytes");
     wait_finding(&cluster, 1, "mtu", "warn", "carries at most 1000 bytes");
     network.set_mtu(2, 1500);
-    wait_well(&cluster);
+    wait_healthy(&cluster);
 
     cluster.host(1).limit_files(512);
     wait_finding(&cluster, 1, "files", "warn", "may open 512 files");
@@ -127,11 +127,11 @@ fn each_fault_of_a_network_or_a_host_is_told_and_goes_with_it() {
     fs::set_permissions(&data, Permissions::from_mode(0o777)).expect("root may do that");
     wait_finding(&cluster, 1, "data", "fail", "other users can write to it");
     fs::set_permissions(&data, Permissions::from_mode(0o700)).expect("root may do that");
-    wait_well(&cluster);
+    wait_healthy(&cluster);
 }
 
 #[test]
-fn seeds_of_another_cluster_or_without_an_address_and_a_missing_agent_are_told() {
+fn foreign_seeds_unresolved_seeds_and_a_missing_agent_are_reported() {
     let mut cluster = Cluster::new(Options::of(3).with(&["--plaintext", "send"]));
     cluster.network().set_hosts_file(3, "127.0.0.1 localhost\n");
     for number in [1, 2] {

@@ -24,7 +24,7 @@ fn own() -> usize {
 }
 
 #[test]
-fn a_network_is_removed_also_after_a_panic() {
+fn a_network_is_removed_after_a_panic() {
     let outcome = panic::catch_unwind(|| {
         let _network = Network::new(2);
         assert_eq!(own(), 3, "two hosts and a switch");
@@ -36,10 +36,10 @@ fn a_network_is_removed_also_after_a_panic() {
 }
 
 #[test]
-fn what_a_killed_run_left_is_swept_and_nothing_else() {
+fn only_the_leftovers_of_killed_runs_are_removed() {
     // No process has an id that large.
-    let (orphan, stranger) = ("muster-4194305-77-n1", "muster-own-lab");
-    for name in [orphan, stranger] {
+    let (orphan, unrelated) = ("muster-4194305-77-n1", "muster-own-lab");
+    for name in [orphan, unrelated] {
         let added = Command::new("ip").args(["netns", "add", name]).output();
         assert!(
             added
@@ -52,7 +52,9 @@ fn what_a_killed_run_left_is_swept_and_nothing_else() {
     let network = Network::new(1);
     let present = namespaces();
     drop(network);
-    let removed = Command::new("ip").args(["netns", "del", stranger]).output();
+    let removed = Command::new("ip")
+        .args(["netns", "del", unrelated])
+        .output();
     assert!(
         removed
             .expect("`ip` of iproute2 is installed")
@@ -64,7 +66,7 @@ fn what_a_killed_run_left_is_swept_and_nothing_else() {
         "an orphan was not removed: {present:?}"
     );
     assert!(
-        present.iter().any(|name| name == stranger),
+        present.iter().any(|name| name == unrelated),
         "an unrelated namespace was removed: {present:?}"
     );
 }

@@ -18,10 +18,10 @@ use muster_swim::{Instance, Key, Keyring, Lineage, View, limits};
 use muster_tests::{Capture, Cluster, Network, Options, inside, raise_file_limit};
 use tempfile::TempDir;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The first byte of an encrypted datagram.
-const SEALED: u8 = 0x81;
+const ENCRYPTED: u8 = 0x81;
 
 /// Deterministic pseudorandom numbers, from Knuth's linear congruential generator.
 struct Numbers(u64);
@@ -54,7 +54,7 @@ fn dropped(cluster: &Cluster, number: usize, reasons: &[&str]) -> Result<u64, St
 
 fn wait_dropped(cluster: &Cluster, number: usize, reasons: &[&str], least: u64) {
     let what = format!("{least} are dropped as {}", reasons.join(" or "));
-    cluster.wait(SOON, &what, |cluster| {
+    cluster.wait(TIMEOUT, &what, |cluster| {
         let count = dropped(cluster, number, reasons)?;
         let done = count >= least;
         done.then_some(()).ok_or_else(|| format!("{count}"))
@@ -87,7 +87,7 @@ fn flood(
 }
 
 #[test]
-fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
+fn replays_flipped_bits_and_floods_remove_no_member() {
     const MEMBERS: usize = 5;
     const ATTACKER: usize = 6;
     let folder = folder();
@@ -98,7 +98,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     cluster.wait_all_agree();
     let to = cluster.address(1, false);
     let mut caught = Vec::new();
-    cluster.wait(SOON, "enough datagrams are caught", |_| {
+    cluster.wait(TIMEOUT, "enough datagrams are caught", |_| {
         caught = capture.datagrams_to(to.ip());
         let enough = caught.len() >= 60;
         enough
@@ -106,7 +106,7 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
             .ok_or_else(|| format!("{}", caught.len()))
     });
     drop(capture);
-    assert!(caught.iter().all(|datagram| datagram[0] == SEALED));
+    assert!(caught.iter().all(|datagram| datagram[0] == ENCRYPTED));
     let marks = cluster.marks();
     let mut before = cluster.network().traffic(ATTACKER);
     // No amplification: the responses must be smaller than the attacker's traffic.
@@ -135,8 +135,8 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
         socket.send_to(datagram, other).expect("it can be sent");
     }
     wait_dropped(&cluster, 2, &["forged"], known + caught.len() as u64);
-    let patience = Some(Duration::from_millis(100));
-    socket.set_read_timeout(patience).expect("it is not zero");
+    let timeout = Some(Duration::from_millis(100));
+    socket.set_read_timeout(timeout).expect("it is not zero");
     assert!(socket.recv(&mut [0; 1500]).is_err(), "nobody answers");
 
     // Modified datagrams are dropped.
@@ -173,10 +173,10 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     let key = caught[0][1];
     let mut heads: Vec<Vec<u8>> = (0..64).map(|_| numbers.bytes(1200)).collect();
     for head in &mut heads {
-        head[..2].copy_from_slice(&[SEALED, key]);
+        head[..2].copy_from_slice(&[ENCRYPTED, key]);
     }
     let host = cluster.host(1);
-    for (kind, datagrams) in [("garbage", garbage), ("sealed heads", heads)] {
+    for (kind, datagrams) in [("garbage", garbage), ("valid headers", heads)] {
         let known = dropped(&cluster, 1, &reasons).expect("it answers");
         let (memory, time) = (host.footprint(), host.processor_time());
         let span = Duration::from_secs(4);
@@ -215,29 +215,29 @@ fn replays_flipped_bits_and_floods_cost_no_member_its_place() {
     compare("streams", &cluster);
     cluster.hold(Duration::from_secs(8), "after the attack", |cluster| {
         for kind in ["member-unreachable", "member-dead", "member-left"] {
-            cluster.none_but(&marks, kind, &[])?;
+            cluster.logged_only_for(&marks, kind, &[])?;
         }
         Ok(())
     });
-    cluster.wait(SOON, "all see all", Cluster::all_see_all);
+    cluster.wait(TIMEOUT, "all see all", Cluster::all_see_all);
     cluster.wait_all_agree();
 }
 
 /// Stops the connection flood on drop.
-struct Knocking<'a> {
+struct StopOnDrop<'a> {
     over: &'a AtomicBool,
 }
 
-impl Drop for Knocking<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
     }
 }
 
-fn knock(to: SocketAddr, over: &AtomicBool) {
-    let patience = Duration::from_secs(1);
+fn hold_connections(to: SocketAddr, over: &AtomicBool) {
+    let timeout = Duration::from_secs(1);
     let open = |n: usize| {
-        let mut stream = TcpStream::connect_timeout(&to, patience).ok()?;
+        let mut stream = TcpStream::connect_timeout(&to, timeout).ok()?;
         // Half of them begin a handshake.
         let _ = stream.write_all(if n.is_multiple_of(2) {
             b""
@@ -261,7 +261,7 @@ fn knock(to: SocketAddr, over: &AtomicBool) {
 }
 
 #[test]
-fn a_thousand_half_open_streams_keep_no_newcomer_out() {
+fn a_thousand_half_open_connections_do_not_block_a_join() {
     const ATTACKER: usize = 6;
     /// The descriptor limit: unauthenticated connections, connections that are being closed
     /// (sidecar/src/agent/streams.rs), and the agent's own.
@@ -277,7 +277,7 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
     let join = |cluster: &mut Cluster, number: usize| {
         let start = Instant::now();
         cluster.start_with(number, &format!("n{number}"), false, &[seed.to_string()]);
-        cluster.wait(SOON, "it is a member to all", |cluster| {
+        cluster.wait(TIMEOUT, "it is a member to all", |cluster| {
             cluster.all_see_all()?;
             cluster.all_agree().map(|_| ())
         });
@@ -288,10 +288,10 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
     let over = AtomicBool::new(false);
     let attacker = cluster.network().namespace(ATTACKER).to_owned();
     thread::scope(|scope| {
-        let _knocking = Knocking { over: &over };
-        scope.spawn(|| inside(&attacker, || knock(seed, &over)));
+        let _stop = StopOnDrop { over: &over };
+        scope.spawn(|| inside(&attacker, || hold_connections(seed, &over)));
         cluster.wait(
-            SOON,
+            TIMEOUT,
             "unauthenticated connections fill all slots",
             |cluster| {
                 let open = cluster.host(1).footprint().descriptors;
@@ -318,7 +318,7 @@ fn a_thousand_half_open_streams_keep_no_newcomer_out() {
             "{open:?}"
         );
     });
-    cluster.wait(SOON, "they are all closed", |cluster| {
+    cluster.wait(TIMEOUT, "they are all closed", |cluster| {
         let open = cluster.host(1).footprint().descriptors;
         let few = open <= before.descriptors + 16;
         few.then_some(())
@@ -334,7 +334,7 @@ fn count(bytes: &[u8], word: &str) -> usize {
 
 /// Captures one member's traffic while three members with recognizable names form a cluster and one
 /// leaves.
-fn overheard(folder: &Path, arguments: &[&str]) -> Vec<u8> {
+fn captured_traffic(folder: &Path, arguments: &[&str]) -> Vec<u8> {
     let common = [
         "--cluster",
         "confidential-cluster",
@@ -358,22 +358,24 @@ fn overheard(folder: &Path, arguments: &[&str]) -> Vec<u8> {
             same.then_some(()).ok_or_else(|| format!("{seen:?}"))
         })
     };
-    cluster.wait(SOON, "they see each other", |cluster| see(&names, cluster));
+    cluster.wait(TIMEOUT, "they see each other", |cluster| {
+        see(&names, cluster)
+    });
     cluster.host(3).terminate();
-    let _ = cluster.host_mut(3).wait_exit(SOON);
+    let _ = cluster.host_mut(3).wait_exit(TIMEOUT);
     let rest: BTreeSet<String> = names.into_iter().take(2).collect();
-    cluster.wait(SOON, "one has left", |cluster| see(&rest, cluster));
+    cluster.wait(TIMEOUT, "one has left", |cluster| see(&rest, cluster));
     capture.end()
 }
 
 #[test]
-fn nothing_of_a_sealed_cluster_can_be_read_on_its_cables() {
-    let (sealed, plain) = (folder(), folder());
-    let bytes = overheard(sealed.path(), &[]);
+fn encrypted_traffic_reveals_no_names_or_tags() {
+    let (encrypted, plain) = (folder(), folder());
+    let bytes = captured_traffic(encrypted.path(), &[]);
     assert!(bytes.len() > 4000, "{} bytes were caught", bytes.len());
     assert_eq!(count(&bytes, "confidential"), 0);
     // Control: the same strings are visible in plaintext mode.
-    let bytes = overheard(plain.path(), &["--plaintext", "send"]);
+    let bytes = captured_traffic(plain.path(), &["--plaintext", "send"]);
     for word in [
         "confidential-1",
         "confidential-3",
@@ -386,7 +388,7 @@ fn nothing_of_a_sealed_cluster_can_be_read_on_its_cables() {
 }
 
 #[test]
-fn another_key_and_another_cluster_of_the_same_key_stay_outside() {
+fn an_agent_with_another_key_or_cluster_name_cannot_join() {
     let mut cluster = Cluster::new(Options {
         expect: Some(3),
         ..Options::of(5)
@@ -427,13 +429,13 @@ fn another_key_and_another_cluster_of_the_same_key_stay_outside() {
         cluster.host_mut(number).start(&arguments);
     }
     for number in [4, 5] {
-        cluster.wait(SOON, "it says why it does not join", |cluster| {
+        cluster.wait(TIMEOUT, "it says why it does not join", |cluster| {
             let status = cluster.host(number).status()?;
             let error = status["seeds"][0]["last_error"]
                 .as_str()
                 .unwrap_or_default();
-            let told = error.contains("key") || error.contains("cluster");
-            told.then_some(()).ok_or_else(|| status.to_string())
+            let explained = error.contains("key") || error.contains("cluster");
+            explained.then_some(()).ok_or_else(|| status.to_string())
         });
     }
     cluster.hold(Duration::from_secs(5), "nobody came in", |cluster| {
@@ -480,7 +482,7 @@ fn history(cluster: &Cluster) -> Result<(Lineage, View), String> {
 /// An attacker with the key impersonates members, and attacks each member in turn with forged
 /// suspicions, leave messages, reports, testimonies, and views that remove it.
 #[test]
-fn whoever_has_the_key_and_lies_removes_nobody() {
+fn an_attacker_with_the_key_cannot_remove_a_member() {
     let mut cluster = Cluster::new(Options {
         expect: Some(5),
         ..Options::of(6)
@@ -501,7 +503,7 @@ fn whoever_has_the_key_and_lies_removes_nobody() {
         .inside(6, || UdpSocket::bind(("0.0.0.0", 0)))
         .expect("an address is free");
     let start = Instant::now();
-    let mut said = 0;
+    let mut forged = 0;
     while start.elapsed() < Duration::from_secs(10) {
         let history = history(&cluster).expect("the first member answers");
         for victim in 1..=5 {
@@ -512,24 +514,26 @@ fn whoever_has_the_key_and_lies_removes_nobody() {
                 for word in liar.slander(&name, (&by, &about), history) {
                     let to = cluster.address(to, false);
                     socket.send_to(&word, to).expect("the host can be reached");
-                    said += 1;
+                    forged += 1;
                 }
             }
         }
     }
-    assert!(said > 1000, "only {said} forged messages were sent");
+    assert!(forged > 1000, "only {forged} forged messages were sent");
     for number in 1..=5 {
         // Views that no voter signed.
         wait_dropped(&cluster, number, &["forged"], 10);
     }
-    cluster.wait(SOON, "all see all again", |cluster| cluster.all_see_all());
+    cluster.wait(TIMEOUT, "all see all again", |cluster| {
+        cluster.all_see_all()
+    });
     for kind in ["member-dead", "member-left", "self-removed"] {
-        if let Err(line) = cluster.none_but(&marks, kind, &[]) {
+        if let Err(line) = cluster.logged_only_for(&marks, kind, &[]) {
             cluster.fail(&line);
         }
     }
     // Some members may have been investigated and briefly marked as degraded.
     assert_eq!(cluster.wait_all_agree().up, before.up);
-    cluster.one_history();
-    println!("{said} lies in {:?}", start.elapsed());
+    cluster.assert_one_history();
+    println!("{forged} lies in {:?}", start.elapsed());
 }

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use muster_tests::{Cluster, Options};
 use serde_json::Value;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The JSON output of `muster keys list` on a host.
 fn keys(cluster: &Cluster, number: usize) -> Result<Value, String> {
@@ -51,23 +51,23 @@ fn folder(cluster: &Cluster, number: usize) -> PathBuf {
     file.parent().expect("it has a parent").to_owned()
 }
 
-fn goes_away(cluster: &mut Cluster, number: usize) {
+fn kill_and_wait(cluster: &mut Cluster, number: usize) {
     cluster.host_mut(number).kill();
-    cluster.wait(SOON, "all agree that it is dead", |cluster| {
+    cluster.wait(TIMEOUT, "all agree that it is dead", |cluster| {
         cluster.others_agree(&[number], "dead")
     });
 }
 
-fn comes_back(cluster: &mut Cluster, number: usize) {
+fn restart_and_wait(cluster: &mut Cluster, number: usize) {
     cluster.start(number);
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
 }
 
 #[test]
-fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
+fn a_member_that_missed_a_rotation_rejoins_only_within_the_grace_period() {
     let mut cluster = Cluster::formed(Options::of(5));
-    goes_away(&mut cluster, 5);
+    kill_and_wait(&mut cluster, 5);
     let marks = cluster.marks();
     let first = primary(&cluster, 1);
 
@@ -103,14 +103,14 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         );
         assert_ne!(primary(&cluster, number), first);
     }
-    let told = ["member-dead", "member-unreachable", "member-left"];
-    for kind in told {
-        assert_eq!(cluster.none_but(&marks, kind, &[]), Ok(()));
+    let failures = ["member-dead", "member-unreachable", "member-left"];
+    for kind in failures {
+        assert_eq!(cluster.logged_only_for(&marks, kind, &[]), Ok(()));
     }
 
     // The absent member rejoins with the old key and receives the keyring.
     let old = file(&cluster, 5);
-    comes_back(&mut cluster, 5);
+    restart_and_wait(&mut cluster, 5);
     assert_eq!(primary(&cluster, 5), primary(&cluster, 1));
     let text = file(&cluster, 5);
     assert!(
@@ -119,7 +119,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     );
 
     // Rotate again, with a grace period that expires before the member returns.
-    goes_away(&mut cluster, 5);
+    kill_and_wait(&mut cluster, 5);
     let second = primary(&cluster, 1);
     // Remove the first key too, because the member could also join with it.
     let done = cluster
@@ -128,7 +128,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     done.unwrap_or_else(|why| cluster.fail(&why));
     let done = cluster.host(3).muster(&["keys", "rotate", "--grace", "2s"]);
     done.unwrap_or_else(|why| cluster.fail(&why));
-    cluster.wait(SOON, "the old key expires", |cluster| {
+    cluster.wait(TIMEOUT, "the old key expires", |cluster| {
         (1..=4).try_for_each(|number| {
             let ring = ring(cluster, number)?;
             let has = ring.iter().any(|(id, _)| *id == second);
@@ -137,7 +137,7 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
     });
     let marks = cluster.marks();
     cluster.start(5);
-    cluster.wait(SOON, "both sides report why it cannot join", |cluster| {
+    cluster.wait(TIMEOUT, "both sides report why it cannot join", |cluster| {
         let status = cluster.host(5).status()?;
         let error = status["seeds"][0]["last_error"]
             .as_str()
@@ -148,15 +148,15 @@ fn the_key_is_changed_while_all_go_on_and_who_was_away_gets_in_for_the_grace() {
         let warned = (1..=3).any(|number| log(number).contains("stranger-refused"));
         is(warned, "no seed logs it")
     });
-    assert_eq!(cluster.not_logged(&marks, "member-up", &[5]).len(), 4);
+    assert_eq!(cluster.missing_events(&marks, "member-up", &[5]).len(), 4);
     // Follow the advice in the error: copy another member's key file.
     cluster.host_mut(5).kill();
     fs::copy(cluster.key_file(1), cluster.key_file(5)).expect("it can be written");
-    comes_back(&mut cluster, 5);
+    restart_and_wait(&mut cluster, 5);
 }
 
 #[test]
-fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
+fn encryption_can_be_enabled_in_a_running_cluster() {
     let options = Options {
         settings: true,
         ..Options::of(4)
@@ -183,11 +183,11 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     for number in 1..=3 {
         give(&cluster, number, "plaintext = \"send\"\n");
     }
-    cluster.wait(SOON, "the member without the key is named", |cluster| {
+    cluster.wait(TIMEOUT, "the member without the key is named", |cluster| {
         says(cluster, "without any of these keys: n4.")
     });
     give(&cluster, 4, "plaintext = \"send\"\n");
-    cluster.wait(SOON, "the next step is shown", |cluster| {
+    cluster.wait(TIMEOUT, "the next step is shown", |cluster| {
         says(
             cluster,
             "All members have the key. Next, set plaintext = \"accept\"",
@@ -196,13 +196,13 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     for number in 1..=4 {
         give(&cluster, number, "plaintext = \"accept\"\n");
     }
-    cluster.wait(SOON, "the last step is shown", |cluster| {
+    cluster.wait(TIMEOUT, "the last step is shown", |cluster| {
         says(cluster, "All members encrypt. Next, remove the plaintext")
     });
     for number in 1..=4 {
         give(&cluster, number, "");
     }
-    cluster.wait(SOON, "all traffic is encrypted", |cluster| {
+    cluster.wait(TIMEOUT, "all traffic is encrypted", |cluster| {
         says(
             cluster,
             "All traffic between the responding members is encrypted.",
@@ -214,7 +214,7 @@ fn encryption_is_turned_on_in_a_cluster_that_runs_as_the_commands_say() {
     done.unwrap_or_else(|why| cluster.fail(&why));
     assert_eq!(states(&cluster, 4), Ok(vec!["primary".into()]));
     for kind in ["member-dead", "member-unreachable", "member-suspect"] {
-        assert_eq!(cluster.none_but(&marks, kind, &[]), Ok(()));
+        assert_eq!(cluster.logged_only_for(&marks, kind, &[]), Ok(()));
     }
     cluster.wait_all_agree();
 }

@@ -2,10 +2,10 @@
 
 use muster_tests::{Cluster, Exit, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn members_that_leave_have_left_and_are_not_lost() {
+fn members_that_leave_are_not_declared_dead() {
     let mut cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
     // A seed, a single member, and two at once.
@@ -14,15 +14,15 @@ fn members_that_leave_have_left_and_are_not_lost() {
             cluster.host(leaver).terminate();
         }
         for &leaver in &leavers {
-            let ended = cluster.host_mut(leaver).wait_exit(SOON);
+            let ended = cluster.host_mut(leaver).wait_exit(TIMEOUT);
             if ended != Ok(Exit::Code(0)) {
                 cluster.fail(&format!("n{leaver} must exit with status 0: {ended:?}"));
             }
         }
-        cluster.wait(SOON, "all see that they left", |cluster| {
+        cluster.wait(TIMEOUT, "all see that they left", |cluster| {
             cluster.others_see(&leavers, "left")
         });
-        cluster.wait(SOON, "all agree that they left", |cluster| {
+        cluster.wait(TIMEOUT, "all agree that they left", |cluster| {
             cluster.others_agree(&leavers, "left")?;
             cluster.others_logged(&marks, "member-left", &leavers)
         });
@@ -30,17 +30,17 @@ fn members_that_leave_have_left_and_are_not_lost() {
     // A member that receives the view before the leave message logs only the verdict. At least one
     // must have received the leave message first.
     for leaver in [2, 13, 22, 23] {
-        let lacks = cluster.not_logged(&marks, "member-unreachable", &[leaver]);
+        let lacks = cluster.missing_events(&marks, "member-unreachable", &[leaver]);
         if lacks.len() >= cluster.running_numbers().len() {
             cluster.fail(&format!(
                 "no member received the leave message of n{leaver}"
             ));
         }
     }
-    cluster.wait(SOON, "the others see each other", Cluster::all_see_all);
+    cluster.wait(TIMEOUT, "the others see each other", Cluster::all_see_all);
     cluster.wait_all_agree();
     for accusation in ["member-suspect", "member-dead"] {
-        if let Err(lost) = cluster.none_but(&marks, accusation, &[]) {
+        if let Err(lost) = cluster.logged_only_for(&marks, accusation, &[]) {
             cluster.fail(&lost);
         }
     }
@@ -58,7 +58,7 @@ fn members_that_leave_have_left_and_are_not_lost() {
 }
 
 #[test]
-fn while_the_coordinator_stops_nobody_hears_of_none_or_of_two() {
+fn clients_see_exactly_one_coordinator_during_a_handover() {
     let mut cluster = Cluster::formed(Options::of(5));
     cluster.wait_voters(5);
     let handover = cluster.stop_coordinator();

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Cut, Options, PORT};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn a_reset_of_every_connection_costs_nobody_its_life() {
+fn resetting_every_connection_removes_no_member() {
     let cluster = Cluster::formed(Options::default());
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     let broken = |host: &muster_tests::Host| {
         let status = host.status().expect("it answers");
@@ -21,7 +21,7 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
         for host in 1..=cluster.network().hosts() {
             cluster.network().reset_streams(host, PORT);
         }
-        cluster.wait(SOON, "nearly all links broke, at both ends", |_| {
+        cluster.wait(TIMEOUT, "nearly all links broke, at both ends", |_| {
             let broken = all_broken() - before;
             let enough = broken * 10 >= ends * 9;
             enough
@@ -29,50 +29,53 @@ fn a_reset_of_every_connection_costs_nobody_its_life() {
                 .ok_or_else(|| format!("{broken} of {ends}"))
         });
         cluster.hold(Duration::from_secs(3), "nobody is lost", |cluster| {
-            cluster.none_but(&marks, "member-unreachable", &[])?;
-            cluster.none_but(&marks, "member-dead", &[])
+            cluster.logged_only_for(&marks, "member-unreachable", &[])?;
+            cluster.logged_only_for(&marks, "member-dead", &[])
         });
-        cluster.wait(SOON, "all links are up again", Cluster::all_linked);
+        cluster.wait(TIMEOUT, "all links are up again", Cluster::all_linked);
         cluster.all_see_all().expect("no suspicion lasts");
     }
 }
 
 #[test]
-fn a_killed_process_is_told_by_refusals_and_explained_so() {
+fn a_killed_process_is_detected_by_refused_connections() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     cluster.host_mut(7).kill();
-    cluster.wait(SOON, "all have the verdict", |cluster| {
+    cluster.wait(TIMEOUT, "all have the verdict", |cluster| {
         cluster.others_logged(&marks, "member-dead", &[7])
     });
-    let told = cluster.host(1).muster(&["explain", "n7"]);
-    let told = told.expect("it explains");
-    assert!(told.contains("refused: host up, process gone"), "{told}");
-    cluster.wait(SOON, "links follow the rings", Cluster::all_linked);
+    let reported = cluster.host(1).muster(&["explain", "n7"]);
+    let reported = reported.expect("it explains");
+    assert!(
+        reported.contains("refused: host up, process gone"),
+        "{reported}"
+    );
+    cluster.wait(TIMEOUT, "links follow the rings", Cluster::all_linked);
 }
 
 /// A link can be idle for hours, so a middlebox may silently forget it.
 #[test]
-fn links_that_are_swallowed_on_the_way_cost_nobody_its_life_and_hide_no_death() {
+fn silently_dropped_links_cause_no_false_or_missed_deaths() {
     let mut cluster = Cluster::formed(Options::of(10));
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
     let marks = cluster.marks();
     cluster.network().impose(&[Cut::Forgotten(PORT)]);
     cluster.hold(Duration::from_secs(10), "nobody is lost", |cluster| {
-        cluster.none_but(&marks, "member-unreachable", &[])?;
-        cluster.none_but(&marks, "member-dead", &[])
+        cluster.logged_only_for(&marks, "member-unreachable", &[])?;
+        cluster.logged_only_for(&marks, "member-dead", &[])
     });
     cluster.host_mut(7).kill();
-    cluster.wait(SOON, "all have the verdict", |cluster| {
+    cluster.wait(TIMEOUT, "all have the verdict", |cluster| {
         cluster.others_logged(&marks, "member-dead", &[7])
     });
     assert!(
-        cluster.network().swallowed() > 0,
+        cluster.network().dropped_packets() > 0,
         "packets of the old links are dropped"
     );
     cluster.hold(Duration::from_secs(3), "nobody else is lost", |cluster| {
-        cluster.none_but(&marks, "member-dead", &[7])
+        cluster.logged_only_for(&marks, "member-dead", &[7])
     });
-    cluster.wait(SOON, "links follow the rings", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "links follow the rings", Cluster::all_linked);
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// Busy processes for each core.
 const EACH: usize = 2;
@@ -53,24 +53,28 @@ impl Drop for Load {
 }
 
 #[test]
-fn two_busy_processes_for_each_core_cost_nobody_its_life_and_hide_no_death() {
+fn cpu_overload_causes_no_false_or_missed_deaths() {
     let mut cluster = Cluster::formed(Options::of(20));
     cluster.wait_voters(5);
     let victim = cluster.coordinator() % 20 + 1;
     let marks = cluster.marks();
     let lost_is_only = |cluster: &Cluster, expected: &[usize]| {
-        cluster.none_but(&marks, "member-unreachable", expected)?;
-        cluster.none_but(&marks, "member-dead", expected)
+        cluster.logged_only_for(&marks, "member-unreachable", expected)?;
+        cluster.logged_only_for(&marks, "member-dead", expected)
     };
     let load = Load::start();
     cluster.hold(Duration::from_secs(15), "under load", |cluster| {
         lost_is_only(cluster, &[])
     });
     cluster.host_mut(victim).kill();
-    cluster.wait(SOON, "all have the verdict on the killed one", |cluster| {
-        lost_is_only(cluster, &[victim])?;
-        cluster.others_logged(&marks, "member-dead", &[victim])
-    });
+    cluster.wait(
+        TIMEOUT,
+        "all have the verdict on the killed one",
+        |cluster| {
+            lost_is_only(cluster, &[victim])?;
+            cluster.others_logged(&marks, "member-dead", &[victim])
+        },
+    );
     cluster.hold(Duration::from_secs(15), "under load still", |cluster| {
         lost_is_only(cluster, &[victim])
     });
@@ -78,6 +82,6 @@ fn two_busy_processes_for_each_core_cost_nobody_its_life_and_hide_no_death() {
     println!("processor time of the others, in ticks: {ticks:?}");
     assert!(ticks.iter().all(|ticks| *ticks >= 100), "{ticks:?}");
     drop(load);
-    cluster.wait(SOON, "all see all afterwards", Cluster::all_see_all);
+    cluster.wait(TIMEOUT, "all see all afterwards", Cluster::all_see_all);
     cluster.wait_all_agree();
 }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use muster_tests::{Candidate, Cluster, Cut, Leaders, Led, Options};
+use muster_tests::{Candidate, Cluster, Cut, Leaders, Options, Term};
 use rustix::process::Signal;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// Longer than any lease.
 const LEASE: Duration = Duration::from_secs(6);
@@ -42,7 +42,7 @@ impl Race {
 
     /// Waits until there have been `count` leaders.
     fn wait_led(&self, count: usize, what: &str) {
-        self.cluster.wait(SOON, what, |_| {
+        self.cluster.wait(TIMEOUT, what, |_| {
             let led = self.leaders.led();
             let enough = led.len() >= count;
             enough.then_some(()).ok_or_else(|| format!("{led:?}"))
@@ -57,7 +57,7 @@ impl Race {
     }
 
     /// Waits for the next leader after a fault.
-    fn next(&self, before: &[Led], what: &str) {
+    fn next(&self, before: &[Term], what: &str) {
         self.wait_led(before.len() + 1, what);
     }
 
@@ -67,7 +67,7 @@ impl Race {
 }
 
 #[test]
-fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
+fn a_failed_leader_terminates_before_its_successor_starts() {
     let mut race = Race::new();
     race.wait_led(1, "there is a leader");
 
@@ -86,7 +86,7 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     race.cluster.host(leader).pause();
     race.next(
         &led,
-        "there is a new leader when the sidecar of the first is stopped",
+        "there is a new leader when the first one's agent is stopped",
     );
     race.cluster.host(leader).resume();
 
@@ -103,7 +103,7 @@ fn when_the_leader_is_hurt_it_has_ended_before_the_next_one_leads() {
     race.cluster.host_mut(leader).kill();
     race.next(
         &led,
-        "there is a new leader when the sidecar of the first is killed",
+        "there is a new leader when the first one's agent is killed",
     );
     race.cluster.start(leader);
     race.cluster.hold(
@@ -120,7 +120,7 @@ fn the_leader_keeps_its_lock_while_its_own_agent_restarts() {
     let (led, leader) = (race.leaders.led(), race.leader());
     race.cluster.host(leader).terminate();
     let host = race.cluster.host_mut(leader);
-    host.wait_exit(SOON).expect("it leaves");
+    host.wait_exit(TIMEOUT).expect("it leaves");
     race.cluster.start(leader);
     race.cluster.wait_all_see_all();
     race.cluster.host_mut(leader).kill();
@@ -134,14 +134,14 @@ fn the_leader_keeps_its_lock_while_its_own_agent_restarts() {
 }
 
 #[test]
-fn who_leads_goes_on_while_all_others_are_restarted() {
+fn the_leader_keeps_its_lock_while_all_other_agents_restart() {
     let mut race = Race::new();
     race.wait_led(1, "there is a leader");
     let (led, leader) = (race.leaders.led(), race.leader());
     for number in (1..=HOSTS).filter(|number| *number != leader) {
         race.cluster.host(number).terminate();
         let host = race.cluster.host_mut(number);
-        host.wait_exit(SOON).expect("it leaves");
+        host.wait_exit(TIMEOUT).expect("it leaves");
         race.cluster.start(number);
         race.cluster.wait_all_see_all();
     }

@@ -8,34 +8,34 @@ mod apps;
 mod coordinator;
 mod crash;
 mod curl;
-mod cut;
 mod doctor;
-mod forming;
-mod fresh;
-mod growth;
+mod formation;
 mod harness;
 mod hostile;
 mod keys;
+mod leaks;
 mod leave;
 mod links;
 mod load;
 mod locks;
 mod loss;
-mod memory;
 #[path = "../upgrade/mixed.rs"]
 mod mixed;
-mod operate;
+mod monotonic_reads;
+mod operator_commands;
+mod partitions;
 mod pause;
 mod quickstart;
 mod quorum;
 mod releases;
 mod restart;
+mod storage;
 mod voters;
 
 use std::time::Duration;
 
 /// The timeout for anything that takes seconds on an idle machine.
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for anything that takes several reconnection intervals.
-const PATIENT: Duration = Duration::from_secs(150);
+const LONG_TIMEOUT: Duration = Duration::from_secs(150);

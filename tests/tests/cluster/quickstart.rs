@@ -7,7 +7,7 @@ use muster_tests::wait;
 
 use self::hosts::{Hosts, NAMES};
 use self::page::{Page, shape};
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
 fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
@@ -22,7 +22,7 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     let mut agents = vec![hosts.open("db1", &start)];
     let alone = page.next("");
     until_same(&alone, || Ok(agents[0].shown()));
-    until_told_of_db3(&hosts, "is a muster agent running there?");
+    until_doctor_reports_db3(&hosts, "is a muster agent running there?");
     agents.extend(NAMES[1..].iter().map(|name| hosts.open(name, &start)));
     let (command, members) = page.next_sample();
     let until_all_are_members = || until_same(&members, || hosts.run("db1", &command));
@@ -54,18 +54,18 @@ fn the_quickstart_works_as_typed_and_all_hosts_may_restart() {
     hosts.in_clone(&page.next("sh"));
     for name in NAMES {
         let restarted = || hosts.run(name, "test ! -e /run/before && muster status --quiet");
-        wait::until(SOON, || restarted().map(drop)).expect("it restarts, and is a member again");
+        wait::until(TIMEOUT, || restarted().map(drop)).expect("it restarts, and is a member again");
     }
     until_all_are_members();
     assert!(page.is_read(), "the page has a block that was not run");
 
     hosts.network.set_cable(3, false);
-    until_told_of_db3(&hosts, "has been dead for");
+    until_doctor_reports_db3(&hosts, "has been dead for");
 }
 
 /// Waits until the output matches the sample on the page.
 fn until_same(page: &str, output: impl Fn() -> Result<String, String>) {
-    let same = wait::until(SOON, || {
+    let same = wait::until(TIMEOUT, || {
         let output = output()?;
         let is_same = shape(&output) == shape(page);
         is_same.then_some(()).ok_or(output)
@@ -74,16 +74,16 @@ fn until_same(page: &str, output: impl Fn() -> Result<String, String>) {
 }
 
 /// Waits until `muster doctor` on `db1` reports a problem with `db3` that contains `words`.
-fn until_told_of_db3(hosts: &Hosts, words: &str) {
-    let told = wait::until(SOON, || {
-        let said = hosts.run("db1", "muster doctor");
+fn until_doctor_reports_db3(hosts: &Hosts, words: &str) {
+    let reported = wait::until(TIMEOUT, || {
+        let report = hosts.run("db1", "muster doctor");
         // The exit status is nonzero if a check fails.
-        let said = said.unwrap_or_else(|said| said);
-        let mut lines = said.lines().filter(|line| !line.starts_with("ok"));
-        let is_told = lines.any(|line| line.contains("db3") && line.contains(words));
-        is_told.then_some(()).ok_or(said)
+        let report = report.unwrap_or_else(|report| report);
+        let mut lines = report.lines().filter(|line| !line.starts_with("ok"));
+        let is_reported = lines.any(|line| line.contains("db3") && line.contains(words));
+        is_reported.then_some(()).ok_or(report)
     });
-    told.unwrap_or_else(|said| panic!("the doctor does not say that db3 {words}:\n{said}"));
+    reported.unwrap_or_else(|report| panic!("the doctor does not say that db3 {words}:\n{report}"));
 }
 
 /// Waits until the cluster has three voters and a coordinator, so that no event of its formation
@@ -91,7 +91,7 @@ fn until_told_of_db3(hosts: &Hosts, words: &str) {
 fn until_all_vote(hosts: &Hosts) {
     let check = "curl --silent --unix-socket /run/muster/muster.sock http://muster/metrics \
                  | grep 'muster_fault_tolerance 1' && muster members --consistent";
-    let formed = wait::until(SOON, || hosts.run("db1", check).map(drop));
+    let formed = wait::until(TIMEOUT, || hosts.run("db1", check).map(drop));
     formed.expect("all three hosts vote");
 }
 
@@ -99,6 +99,6 @@ fn until_all_vote(hosts: &Hosts) {
 fn until_watched(hosts: &Hosts) {
     let ask = "curl --silent --unix-socket /run/muster/muster.sock http://muster/metrics \
                | grep 'muster_subscribers 1'";
-    let watched = wait::until(SOON, || hosts.run("db1", ask).map(drop));
+    let watched = wait::until(TIMEOUT, || hosts.run("db1", ask).map(drop));
     watched.expect("`muster watch` finds the agent");
 }

@@ -2,10 +2,10 @@
 
 use muster_tests::{Cluster, Cut, Host, Options};
 
-use crate::{PATIENT, SOON};
+use crate::{LONG_TIMEOUT, TIMEOUT};
 
 #[test]
-fn two_of_five_voters_decide_nothing_and_are_removed_by_the_three() {
+fn a_minority_of_voters_commits_nothing_and_is_removed() {
     let cluster = Cluster::formed(Options::of(5).with(&["--voters", "5"]));
     cluster.wait_voters(5);
     let before = cluster.wait_all_agree();
@@ -16,7 +16,7 @@ fn two_of_five_voters_decide_nothing_and_are_removed_by_the_three() {
     cluster
         .network()
         .impose(&[Cut::Between(two.clone(), three.clone())]);
-    cluster.wait(PATIENT, "the three have removed the two", |cluster| {
+    cluster.wait(LONG_TIMEOUT, "the three have removed the two", |cluster| {
         frozen(cluster, &two, before.view)?;
         for host in cluster.others(&two) {
             let epoch = host.coordinator()?.epoch;
@@ -27,30 +27,34 @@ fn two_of_five_voters_decide_nothing_and_are_removed_by_the_three() {
         cluster.others_see(&two, "dead")?;
         cluster.others_agree(&two, "dead")
     });
-    cluster.wait(PATIENT, "the two know that they cannot decide", |cluster| {
-        frozen(cluster, &two, before.view)?;
-        for host in cluster.others(&three) {
-            has_lost(host)?;
-        }
-        // Hints continue, but do not become verdicts.
-        cluster.others_see(&three, "unreachable")?;
-        cluster.others_agree(&three, "up")
-    });
+    cluster.wait(
+        LONG_TIMEOUT,
+        "the two know that they cannot decide",
+        |cluster| {
+            frozen(cluster, &two, before.view)?;
+            for host in cluster.others(&three) {
+                has_lost(host)?;
+            }
+            // Hints continue, but do not become verdicts.
+            cluster.others_see(&three, "unreachable")?;
+            cluster.others_agree(&three, "up")
+        },
+    );
     cluster.network().heal();
-    cluster.wait(PATIENT, "all see all and agree", |cluster| {
+    cluster.wait(LONG_TIMEOUT, "all see all and agree", |cluster| {
         cluster.all_see_all()?;
         cluster.all_agree().map(|_| ())
     });
     for &number in &two {
-        let told = cluster.host(number).kinds_about_itself(marks[number - 1]);
-        assert_eq!(told, ["self-removed", "self-readmitted"], "n{number}");
+        let reported = cluster.host(number).self_event_kinds(marks[number - 1]);
+        assert_eq!(reported, ["self-removed", "self-readmitted"], "n{number}");
     }
     let after = cluster.wait_all_agree();
     for (number, name) in (1..=5).map(|number| (number, format!("n{number}"))) {
         let is_same = after.up[&name].0 == before.up[&name].0;
         assert_eq!(is_same, three.contains(&number), "the instance of {name}");
     }
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 /// Panics if one of these hosts has committed a new view.
@@ -76,7 +80,7 @@ fn has_lost(host: &Host) -> Result<(), String> {
 }
 
 #[test]
-fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
+fn an_operator_can_recover_only_after_the_quorum_is_lost() {
     let mut cluster = Cluster::formed(Options::of(4));
     let voters = cluster.wait_voters(3);
     let before = cluster.wait_all_agree();
@@ -98,7 +102,7 @@ fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
         cluster.host_mut(number).kill();
     }
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "the survivors know that nothing can be decided",
         |cluster| {
             cluster.running().try_for_each(has_lost)?;
@@ -121,7 +125,7 @@ fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
         "{done}"
     );
 
-    cluster.wait(SOON, "the survivors have removed the lost", |cluster| {
+    cluster.wait(TIMEOUT, "the survivors have removed the lost", |cluster| {
         cluster.others_agree(&lost, "dead")?;
         cluster.all_agree().map(|_| ())
     });
@@ -147,7 +151,7 @@ fn a_lost_majority_is_recovered_by_an_operator_and_not_while_it_lives() {
     }
     cluster.wait_all_see_all();
     cluster.wait_all_agree();
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 fn lineage(host: &Host) -> String {

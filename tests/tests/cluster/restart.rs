@@ -5,22 +5,22 @@ use std::time::{Duration, SystemTime};
 use muster_tests::{Cluster, Cut, Exit, Line, Options};
 use serde_json::Value;
 
-use crate::{PATIENT, SOON};
+use crate::{LONG_TIMEOUT, TIMEOUT};
 
 #[test]
-fn a_restart_replaces_the_old_life_at_once() {
+fn a_restart_replaces_the_old_instance_immediately() {
     restarted(&Options::default(), false);
 }
 
 #[test]
-fn a_restart_on_another_address_replaces_the_old_life_at_once() {
+fn a_restart_on_another_address_replaces_the_old_instance_immediately() {
     restarted(&Options::default(), true);
 }
 
 #[test]
-fn a_restart_without_a_data_directory_replaces_the_old_life_at_once() {
+fn a_restart_without_a_data_directory_replaces_the_old_instance_immediately() {
     let options = Options {
-        memory: false,
+        data_dirs: false,
         ..Options::of(20)
     };
     restarted(&options, false);
@@ -43,7 +43,7 @@ fn restarted(options: &Options, elsewhere: bool) {
     cluster.host_mut(victim).kill();
     cluster.start_as(victim, &name, elsewhere);
     let address = cluster.address(victim, elsewhere).to_string();
-    cluster.wait(SOON, "all see the new instance", |cluster| {
+    cluster.wait(TIMEOUT, "all see the new instance", |cluster| {
         cluster.all_see_all()?;
         for host in cluster.running() {
             let view = host.view()?;
@@ -58,7 +58,7 @@ fn restarted(options: &Options, elsewhere: bool) {
         Ok(())
     });
     let new = cluster.wait_all_agree().up[&name].0;
-    cluster.wait(SOON, "both verdicts are logged by all", |cluster| {
+    cluster.wait(TIMEOUT, "both verdicts are logged by all", |cluster| {
         cluster.others_logged(&marks, "member-dead", &[victim])?;
         cluster.others_logged(&marks, "member-up", &[victim])
     });
@@ -68,33 +68,33 @@ fn restarted(options: &Options, elsewhere: bool) {
             let about = |line: &&Line| line.kind == kind && line.member == name;
             events.iter().filter(about).collect()
         };
-        let lives = |kind| {
+        let instances = |kind| {
             of(kind)
                 .iter()
                 .map(|line| line.number("instance"))
                 .collect()
         };
-        let (ups, deaths): (Vec<_>, Vec<_>) = (lives("member-up"), lives("member-dead"));
+        let (ups, deaths): (Vec<_>, Vec<_>) = (instances("member-up"), instances("member-dead"));
         let came = of("member-up").first().and_then(|line| line.time());
         let came = came.and_then(|time| time.duration_since(began).ok());
         let once = ups == [Some(new)] && deaths == [Some(old)];
         let at_once = came.is_some_and(|came| came < STABLE);
         if number != victim && !(once && at_once) {
             cluster.fail(&format!(
-                "n{number} told ends of {deaths:?} and a beginning of {ups:?} after {came:?}; the \
-                 lives were {old} and {new}"
+                "n{number} logged member-dead for {deaths:?} and member-up for {ups:?} after {came:?}; the \
+                 instances were {old} and {new}"
             ));
         }
     }
     for accusation in ["member-suspect", "member-unreachable", "member-dead"] {
-        if let Err(accused) = cluster.none_but(&marks, accusation, &[victim]) {
+        if let Err(accused) = cluster.logged_only_for(&marks, accusation, &[victim]) {
             cluster.fail(&accused);
         }
     }
 }
 
 #[test]
-fn of_two_live_members_with_one_name_the_first_stays() {
+fn a_duplicate_name_stays_with_the_first_member() {
     let mut cluster = Cluster::new(Options {
         hosts: 31,
         ..Options::default()
@@ -105,7 +105,7 @@ fn of_two_live_members_with_one_name_the_first_stays() {
     cluster.wait_all_see_all();
     let first = instance(&cluster, 1, "n5").expect("n5 is known");
     cluster.start_as(31, "n5", false);
-    let ended = cluster.host_mut(31).wait_exit(SOON);
+    let ended = cluster.host_mut(31).wait_exit(TIMEOUT);
     if ended != Ok(Exit::Code(3)) {
         cluster.fail(&format!("the second n5 must exit with status 3: {ended:?}"));
     }
@@ -130,7 +130,7 @@ fn instance(cluster: &Cluster, observer: usize, name: &str) -> Option<u64> {
 }
 
 #[test]
-fn who_was_cut_off_and_replaced_goes_on_running_and_waits_for_its_name() {
+fn a_member_replaced_during_a_partition_keeps_running_and_waits_for_its_name() {
     let mut cluster = Cluster::new(Options::of(6));
     for number in 1..=5 {
         cluster.start(number);
@@ -151,23 +151,27 @@ fn who_was_cut_off_and_replaced_goes_on_running_and_waits_for_its_name() {
         }
         Ok(())
     };
-    cluster.wait(PATIENT, "the new member has the name", |cluster| {
+    cluster.wait(LONG_TIMEOUT, "the new member has the name", |cluster| {
         is_at(cluster, 6)
     });
     cluster.network().heal();
     let holder = cluster.address(6, false).to_string();
-    cluster.wait(PATIENT, "the old one says who has its name", |cluster| {
-        let status = cluster.host(5).status()?;
-        let awaits = status["awaits"].as_str().unwrap_or_default();
-        let waits = awaits.contains(&holder);
-        waits.then_some(()).ok_or_else(|| status.to_string())
-    });
+    cluster.wait(
+        LONG_TIMEOUT,
+        "the old one says who has its name",
+        |cluster| {
+            let status = cluster.host(5).status()?;
+            let awaits = status["awaits"].as_str().unwrap_or_default();
+            let waits = awaits.contains(&holder);
+            waits.then_some(()).ok_or_else(|| status.to_string())
+        },
+    );
     is_at(&cluster, 6).expect("the new member keeps the name");
     cluster.host_mut(6).kill();
-    cluster.wait(PATIENT, "the old one has its name again", |cluster| {
+    cluster.wait(LONG_TIMEOUT, "the old one has its name again", |cluster| {
         is_at(cluster, 5)
     });
     cluster.host(5).terminate();
-    let ended = cluster.host_mut(5).wait_exit(SOON);
+    let ended = cluster.host_mut(5).wait_exit(TIMEOUT);
     assert_eq!(ended, Ok(Exit::Code(0)));
 }

@@ -5,13 +5,13 @@ use std::fs;
 
 use muster_tests::{Cluster, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// Voters that are killed, one after the other.
 const KILLS: usize = 20;
 
 #[test]
-fn a_voter_that_is_gone_for_good_is_replaced() {
+fn a_permanently_failed_voter_is_replaced() {
     let mut cluster = Cluster::formed(Options::of(4));
     let voters = cluster.wait_voters(3);
     let old = cluster.coordinator();
@@ -20,7 +20,7 @@ fn a_voter_that_is_gone_for_good_is_replaced() {
         .find(|&&voter| voter != old)
         .expect("there are three");
     cluster.host_mut(gone).kill();
-    cluster.wait(SOON, "it is removed", |cluster| {
+    cluster.wait(TIMEOUT, "it is removed", |cluster| {
         cluster.others_agree(&[gone], "dead")
     });
     let now = cluster.wait_voters(3);
@@ -31,7 +31,7 @@ fn a_voter_that_is_gone_for_good_is_replaced() {
 }
 
 #[test]
-fn a_voter_that_lost_its_memory_is_taken_in_again() {
+fn a_voter_that_lost_its_storage_votes_again() {
     let mut cluster = Cluster::formed(Options::of(3));
     cluster.wait_voters(3);
     let before = cluster.wait_all_agree();
@@ -39,7 +39,7 @@ fn a_voter_that_lost_its_memory_is_taken_in_again() {
     cluster.host_mut(wiped).kill();
     fs::remove_dir_all(cluster.host(wiped).data()).expect("it has a data directory");
     cluster.start(wiped);
-    cluster.wait(SOON, "it votes again, as another voter", |cluster| {
+    cluster.wait(TIMEOUT, "it votes again, as another voter", |cluster| {
         cluster.all_see_all()?;
         let agreed = cluster.all_agree()?;
         let name = cluster.host(wiped).name();
@@ -51,11 +51,11 @@ fn a_voter_that_lost_its_memory_is_taken_in_again() {
         }
     });
     cluster.wait_voters(3);
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 #[test]
-fn voters_killed_again_and_again_never_cost_a_healthy_member() {
+fn repeatedly_killing_voters_removes_no_healthy_member() {
     let mut cluster = Cluster::formed(Options {
         non_voting: vec![5, 6],
         ..Options::of(6)
@@ -82,7 +82,7 @@ fn voters_killed_again_and_again_never_cost_a_healthy_member() {
             }
         }
         agreed = cluster.wait_all_agree();
-        cluster.wait(SOON, "a majority votes", |cluster| {
+        cluster.wait(TIMEOUT, "a majority votes", |cluster| {
             let voting = cluster
                 .running()
                 .filter(|host| host.status().is_ok_and(|status| status["role"] == "voter"));
@@ -101,11 +101,11 @@ fn voters_killed_again_and_again_never_cost_a_healthy_member() {
             if line.kind != "member-dead" {
                 continue;
             }
-            let life = (
+            let instance = (
                 line.member.clone(),
                 line.number("instance").expect("an instance"),
             );
-            if !killed.contains(&life) {
+            if !killed.contains(&instance) {
                 cluster.fail(&format!(
                     "{} removed a healthy one: {}",
                     host.name(),
@@ -115,5 +115,5 @@ fn voters_killed_again_and_again_never_cost_a_healthy_member() {
         }
     }
     cluster.wait_all_see_all();
-    cluster.one_history();
+    cluster.assert_one_history();
 }

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The image under test.
 pub(crate) const IMAGE: &str = "muster:test";
@@ -66,7 +66,7 @@ impl Docker {
             .spawn()
             .expect("Docker is installed: `tests/run container`");
         let docker = Docker { daemon, folder };
-        let up = wait::until(SOON, || docker.try_docker(&["info"]).map(drop));
+        let up = wait::until(TIMEOUT, || docker.try_docker(&["info"]).map(drop));
         up.unwrap_or_else(|why| panic!("{why}\n{}", docker.log()));
         docker.build();
         docker
@@ -232,8 +232,8 @@ impl Docker {
         let connect = || TcpStream::connect((host.as_str(), 7980));
         let connected = within(Path::new(&namespace), connect);
         let mut stream = connected.expect("it listens");
-        let patience = Some(Duration::from_secs(10));
-        stream.set_read_timeout(patience).expect("it is not zero");
+        let timeout = Some(Duration::from_secs(10));
+        stream.set_read_timeout(timeout).expect("it is not zero");
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         stream.write_all(request.as_bytes()).expect("it reads");
         let mut answer = String::new();
@@ -266,11 +266,11 @@ impl Docker {
     /// Waits until `check` succeeds. On timeout, panics with the logs of all containers.
     pub(crate) fn wait(
         &self,
-        patience: Duration,
+        timeout: Duration,
         what: &str,
         check: impl FnMut() -> Result<(), String>,
     ) {
-        if let Err(why) = wait::until(patience, check) {
+        if let Err(why) = wait::until(timeout, check) {
             let services = ["muster1", "muster2", "muster3", "app1", "app2", "app3"];
             let log = |service| {
                 let log = self.try_docker(&["logs", &self.name(service)]);
@@ -294,7 +294,7 @@ impl Drop for Docker {
         if let Some(pid) = pid {
             let _ = kill_process(pid, Signal::TERM);
         }
-        let ended = wait::until(SOON, || match self.daemon.try_wait() {
+        let ended = wait::until(TIMEOUT, || match self.daemon.try_wait() {
             Ok(None) => Err("it is still running".to_owned()),
             Ok(Some(_)) | Err(_) => Ok(()),
         });

@@ -14,10 +14,10 @@ use muster_tests::wait;
 use serde_json::Value;
 
 /// The timeout for anything that takes seconds on an idle machine.
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The timeout for readmission.
-const PATIENT: Duration = Duration::from_secs(120);
+const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The image must stay below this.
 const IMAGE_BYTES: u64 = 17_000_000;
@@ -36,7 +36,7 @@ fn seen(docker: &Docker, number: usize, member: &str) -> Result<(String, String,
 /// Waits until these apps see a member with this state and verdict.
 fn all_see(docker: &Docker, apps: &[usize], member: &str, state: &str, verdict: &str) {
     let what = format!("{apps:?} see {member} {state} and {verdict}");
-    docker.wait(PATIENT, &what, || {
+    docker.wait(LONG_TIMEOUT, &what, || {
         for app in apps {
             let (found, decided, _) = seen(docker, *app, member)?;
             if (found.as_str(), decided.as_str()) != (state, verdict) {
@@ -48,9 +48,9 @@ fn all_see(docker: &Docker, apps: &[usize], member: &str, state: &str, verdict: 
 }
 
 /// Waits until an app's event stream has shown this event for a member `times` times.
-fn is_told(docker: &Docker, app: usize, event: &str, member: &str, times: usize) {
+fn wait_event(docker: &Docker, app: usize, event: &str, member: &str, times: usize) {
     docker.wait(
-        SOON,
+        TIMEOUT,
         &format!("app{app} receives {event} for {member}"),
         || {
             let log = docker.logs(&format!("app{app}"));
@@ -98,7 +98,7 @@ fn the_image_is_small_and_holds_nothing_but_the_program() {
 }
 
 #[test]
-fn apps_see_through_the_shared_socket_what_happens_to_containers() {
+fn apps_observe_container_failures_through_the_shared_socket() {
     let docker = Docker::start();
     docker.up();
     the_cluster_forms(&docker);
@@ -110,7 +110,7 @@ fn apps_see_through_the_shared_socket_what_happens_to_containers() {
 
 fn the_cluster_forms(docker: &Docker) {
     for number in 1..=3 {
-        docker.wait(SOON, "healthy sidecars", || {
+        docker.wait(TIMEOUT, "healthy sidecars", || {
             match docker.health(&format!("muster{number}")).as_str() {
                 "healthy" => Ok(()),
                 other => Err(format!("muster{number} is {other}")),
@@ -134,8 +134,8 @@ fn the_cluster_forms(docker: &Docker) {
 
 fn one_is_killed_and_comes_back_elsewhere(docker: &Docker) {
     docker.docker(&["kill", &docker.name("muster3")]);
-    is_told(docker, 1, "member-dead", "muster3", 1);
-    is_told(docker, 2, "member-dead", "muster3", 1);
+    wait_event(docker, 1, "member-dead", "muster3", 1);
+    wait_event(docker, 2, "member-dead", "muster3", 1);
     all_see(docker, &[1, 2], "muster3", "dead", "dead");
 
     docker.disconnect("muster3");
@@ -144,26 +144,26 @@ fn one_is_killed_and_comes_back_elsewhere(docker: &Docker) {
     all_see(docker, &[1, 2, 3], "muster3", "alive", "up");
     let (_, _, addr) = seen(docker, 1, "muster3").expect("it was seen just now");
     assert_eq!(addr, format!("{}:7946", docker::address(33)));
-    is_told(docker, 1, "member-up", "muster3", 1);
+    wait_event(docker, 1, "member-up", "muster3", 1);
 }
 
 fn one_is_paused(docker: &Docker) {
     docker.docker(&["pause", &docker.name("muster2")]);
-    is_told(docker, 1, "member-dead", "muster2", 1);
-    is_told(docker, 3, "member-dead", "muster2", 1);
+    wait_event(docker, 1, "member-dead", "muster2", 1);
+    wait_event(docker, 3, "member-dead", "muster2", 1);
     docker.docker(&["unpause", &docker.name("muster2")]);
     // It is readmitted automatically, once it has been reachable for a while.
     all_see(docker, &[1, 2, 3], "muster2", "alive", "up");
-    is_told(docker, 2, "self-readmitted", "muster2", 1);
+    wait_event(docker, 2, "self-readmitted", "muster2", 1);
 }
 
 fn one_is_cut_off_and_comes_back(docker: &Docker) {
     let before = docker.address_of("muster2");
     docker.disconnect("muster2");
-    is_told(docker, 1, "member-dead", "muster2", 2);
+    wait_event(docker, 1, "member-dead", "muster2", 2);
     // Its app learns that the quorum is lost.
-    is_told(docker, 2, "quorum-lost", "muster2", 1);
-    docker.wait(SOON, "a member that is not ready", || {
+    wait_event(docker, 2, "quorum-lost", "muster2", 1);
+    docker.wait(TIMEOUT, "a member that is not ready", || {
         match docker.exec(2, &["status", "--quiet"]) {
             Err(why) if why.contains("the quorum is lost") => Ok(()),
             other => Err(format!("it says {other:?}")),
@@ -175,9 +175,9 @@ fn one_is_cut_off_and_comes_back(docker: &Docker) {
     assert_eq!(docker.health("muster2"), "healthy");
 
     docker.connect("muster2", before);
-    is_told(docker, 2, "quorum-regained", "muster2", 1);
+    wait_event(docker, 2, "quorum-regained", "muster2", 1);
     all_see(docker, &[1, 2, 3], "muster2", "alive", "up");
-    docker.wait(PATIENT, "a member that is ready again", || {
+    docker.wait(LONG_TIMEOUT, "a member that is ready again", || {
         docker.exec(2, &["status", "--quiet"]).map(drop)
     });
 }
@@ -189,7 +189,7 @@ fn one_is_stopped(docker: &Docker) {
     assert!(took < Duration::from_secs(15), "leaving took {took:?}");
     let state = docker.inspect("container", "muster3");
     assert_eq!(state["State"]["ExitCode"], 0, "{}", state["State"]);
-    is_told(docker, 1, "member-left", "muster3", 1);
+    wait_event(docker, 1, "member-left", "muster3", 1);
     all_see(docker, &[1, 2], "muster3", "left", "left");
 }
 
@@ -214,7 +214,7 @@ fn the_image_needs_nothing_but_a_place_for_its_socket() {
         docker::IMAGE,
     ];
     docker.docker(&[&run[..], &rights[..]].concat());
-    let ready = wait::until(SOON, || {
+    let ready = wait::until(TIMEOUT, || {
         docker
             .try_docker(&["exec", "alone", "/usr/bin/muster", "status", "--quiet"])
             .map(drop)
@@ -228,7 +228,7 @@ fn the_image_needs_nothing_but_a_place_for_its_socket() {
 /// As in the DaemonSet: root without capabilities, with a host directory that root owns. The
 /// socket's group may connect, and the access lists decide which users may read or write.
 #[test]
-fn on_a_folder_of_the_host_the_lists_say_who_reads_and_who_changes() {
+fn access_lists_apply_to_a_socket_in_a_host_directory() {
     let docker = Docker::start();
     let folder = docker.host_folder();
     let volume = format!("{folder}:/run/muster");
@@ -271,13 +271,18 @@ fn on_a_folder_of_the_host_the_lists_say_who_reads_and_who_changes() {
         let image = ["--volume", &volume, docker::IMAGE];
         docker.try_docker(&[&run[..], &image[..], arguments].concat())
     };
-    let ready = wait::until(SOON, || pod("1000:65532", &["status", "--quiet"]).map(drop));
+    let ready = wait::until(TIMEOUT, || {
+        pod("1000:65532", &["status", "--quiet"]).map(drop)
+    });
     ready.expect("a user of the list reads");
     let unlisted = pod("2000:65532", &["members"]).expect_err("it is not on the list");
     assert!(unlisted.contains("read access requires"), "{unlisted}");
     let refused = pod("1000:65532", &["tag", "set", "a=1"]).expect_err("it may not change");
     assert!(refused.contains("user 1000, group 65532"), "{refused}");
     pod("4000:65532", &["tag", "set", "a=1"]).expect("this user is on the list");
-    let stranger = pod("1000:1000", &["members"]).expect_err("it may not open the socket");
-    assert!(stranger.contains("ermission denied"), "{stranger}");
+    let outside_group = pod("1000:1000", &["members"]).expect_err("it may not open the socket");
+    assert!(
+        outside_group.contains("ermission denied"),
+        "{outside_group}"
+    );
 }

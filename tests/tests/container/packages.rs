@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::{env, fs};
 
-use crate::SOON;
+use crate::TIMEOUT;
 use crate::docker::Docker;
 
 /// The first code block under a heading of docs/install.md.
@@ -87,12 +87,12 @@ impl Host {
 
     /// Runs commands as root, which must succeed.
     fn run(&self, commands: &str) -> String {
-        let said = self.try_run(commands);
-        said.unwrap_or_else(|why| panic!("{commands}: {why}"))
+        let result = self.try_run(commands);
+        result.unwrap_or_else(|why| panic!("{commands}: {why}"))
     }
 
     fn until(&self, commands: &str) {
-        let done = muster_tests::wait::until(SOON, || self.try_run(commands).map(drop));
+        let done = muster_tests::wait::until(TIMEOUT, || self.try_run(commands).map(drop));
         done.unwrap_or_else(|why| panic!("timed out: {commands}: {why}\n{}", self.log()));
     }
 
@@ -158,7 +158,7 @@ fn the_archive_is_unpacked_and_runs(host: &Host) {
 
 /// The same commit gives the same bytes.
 #[test]
-fn packages_are_the_same_when_they_are_made_again() {
+fn packages_are_reproducible() {
     let sums = |folder: &Path| fs::read_to_string(folder.join("SHA256SUMS")).expect("checksums");
     let (once, again) = (
         sums(&named("MUSTER_PACKAGES")),

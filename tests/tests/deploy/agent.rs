@@ -9,7 +9,7 @@ use muster_tests::{muster_binary, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// A running agent and its folder.
 pub(crate) struct Agent {
@@ -44,7 +44,7 @@ impl Agent {
 
     /// Starts another agent that joins this one.
     pub(crate) fn joined_by(&self, name: &str, host: Ipv4Addr) -> Agent {
-        let addr = self.told(" agent-started ");
+        let addr = self.logged_addr(" agent-started ");
         let addr = addr.expect("the log has its address");
         Agent::start_as(name, host, |command| {
             command.arg("--join").arg(addr.to_string());
@@ -72,7 +72,7 @@ impl Agent {
             folder,
             http: SocketAddr::from(([127, 0, 0, 1], 0)),
         };
-        let ready = wait::until(SOON, || match agent.told(" http-started ") {
+        let ready = wait::until(TIMEOUT, || match agent.logged_addr(" http-started ") {
             Some(http) => {
                 agent.http = http;
                 let ready = agent.command(&["status", "--quiet"]).output();
@@ -87,7 +87,7 @@ impl Agent {
     }
 
     /// The `addr` field of the first log line that contains `line`.
-    fn told(&self, line: &str) -> Option<SocketAddr> {
+    fn logged_addr(&self, line: &str) -> Option<SocketAddr> {
         let log = self.log();
         let line = log.lines().find(|whole| whole.contains(line))?;
         let (_, addr) = line.split_once(" addr=")?;
@@ -119,7 +119,7 @@ impl Agent {
     /// Waits for the agent to exit.
     pub(crate) fn wait(&mut self) -> ExitStatus {
         let mut end = None;
-        let ended = wait::until(SOON, || {
+        let ended = wait::until(TIMEOUT, || {
             end = self.process.try_wait().expect("it is our child");
             end.map(drop)
                 .ok_or_else(|| "it is still running".to_owned())

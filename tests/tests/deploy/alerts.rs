@@ -7,10 +7,10 @@ use rustix::process::Signal;
 
 use crate::agent::Agent;
 use crate::prometheus::{Prometheus, RULES};
-use crate::{SOON, root, succeed};
+use crate::{TIMEOUT, root, succeed};
 
 #[test]
-fn promtool_takes_the_alerts_and_fires_each_for_its_reason() {
+fn the_alerts_pass_the_promtool_checks_and_tests() {
     let promtool = |what: &str, file: &str| {
         let mut command = Command::new("promtool");
         succeed(command.args([what, "rules"]).arg(root().join(file)))
@@ -21,7 +21,7 @@ fn promtool_takes_the_alerts_and_fires_each_for_its_reason() {
 
 /// Waits until this alert fires.
 fn wait_fired(prometheus: &Prometheus, alert: &str) {
-    let fired = wait::until(SOON, || {
+    let fired = wait::until(TIMEOUT, || {
         let alerts = prometheus.query("ALERTS")?;
         let fires = |sample: &serde_json::Value| {
             let labels = &sample["metric"];
@@ -36,10 +36,10 @@ fn wait_fired(prometheus: &Prometheus, alert: &str) {
 }
 
 #[test]
-fn a_death_and_then_a_lost_quorum_are_told() {
+fn a_death_and_a_lost_quorum_fire_alerts() {
     let agents = Agent::start_three(["n1", "n2", "n3"]);
     let prometheus = Prometheus::start(&agents);
-    let calm = wait::until(SOON, || {
+    let calm = wait::until(TIMEOUT, || {
         let voters = prometheus.query("min(muster_voters) == 3 and count(muster_voters) == 3")?;
         (!voters.is_empty())
             .then_some(())

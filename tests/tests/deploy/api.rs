@@ -10,7 +10,7 @@ use std::thread;
 use muster_tests::muster_binary;
 
 use crate::agent::Agent;
-use crate::{SOON, python, root, succeed};
+use crate::{TIMEOUT, python, root, succeed};
 
 /// Endless streams, and the operation that stops the agent. The sidecar's own tests check these
 /// against the description.
@@ -38,7 +38,7 @@ fn schemathesis(url: &str) -> Command {
         command.args(["--exclude-operation-id", operation]);
     }
     // The result must not depend on the speed of the machine; the timeout only detects a hang.
-    command.args(["--request-timeout", &SOON.as_secs().to_string()]);
+    command.args(["--request-timeout", &TIMEOUT.as_secs().to_string()]);
     command.args(["--suppress-health-check", "too_slow"]);
     command.args(["--warnings", "off", "--no-color"]);
     command
@@ -80,7 +80,7 @@ fn join(outer: TcpStream, socket: &Path) -> io::Result<()> {
 }
 
 #[test]
-fn the_socket_answers_as_described_whatever_it_is_asked() {
+fn the_socket_conforms_to_the_openapi_description() {
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let keys = folder.path().join("keys");
     let mut generate = Command::new(muster_binary());
@@ -97,7 +97,7 @@ fn the_socket_answers_as_described_whatever_it_is_asked() {
 }
 
 #[test]
-fn the_tcp_address_answers_as_described_whatever_it_is_asked() {
+fn the_tcp_address_conforms_to_the_openapi_description() {
     let agent = Agent::start();
     let mut command = schemathesis(&format!("http://{}", agent.http));
     let report = succeed(command.current_dir(agent.folder.path()));

@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
 use crate::agent::Agent;
-use crate::{SOON, root, succeed};
+use crate::{TIMEOUT, root, succeed};
 
 /// A process that gets SIGTERM on drop, and then stops its own children.
 struct Running(Child);
@@ -95,7 +95,7 @@ impl Site {
             .args(["--bind", &host.to_string()]);
         attach.arg("--directory").arg(files).stderr(Stdio::null());
         let server = Running::start(&mut attach);
-        let up = wait::until(SOON, || {
+        let up = wait::until(TIMEOUT, || {
             let connected = TcpStream::connect((host, self.port));
             connected.map(drop).map_err(|error| error.to_string())
         });
@@ -124,7 +124,7 @@ impl Site {
             .arg(self.members());
         let haproxy = Running::start(&mut haproxy);
         let mut client = Client { addr, kept: None };
-        let up = wait::until(SOON, || {
+        let up = wait::until(TIMEOUT, || {
             client.ask().map(drop).map_err(|error| error.to_string())
         });
         up.unwrap_or_else(|why| panic!("HAProxy: {why}"));
@@ -134,7 +134,7 @@ impl Site {
     /// Waits until HAProxy has these servers and no others. Meanwhile no request may fail.
     fn wait_balanced(&self, client: &mut Client, hosts: &[Ipv4Addr]) {
         let hosts: BTreeSet<String> = hosts.iter().map(ToString::to_string).collect();
-        let balanced = wait::until(SOON, || {
+        let balanced = wait::until(TIMEOUT, || {
             let who = |_| client.ask().expect("a request fails");
             let seen: BTreeSet<String> = (0..20).map(who).collect();
             let file = fs::read_to_string(self.members()).expect("it is there");
@@ -226,9 +226,11 @@ fn haproxy_follows_the_members_and_loses_no_request() {
     let killed = kill_process(wrapped_command(first.pid()), Signal::KILL);
     killed.expect("the server runs");
     // Wait for it to exit, because a request that it has accepted would be lost.
-    let gone = wait::until(SOON, || match TcpStream::connect((hosts[0], site.port)) {
-        Ok(_) => Err("it still accepts connections".to_owned()),
-        Err(_) => Ok(()),
+    let gone = wait::until(TIMEOUT, || {
+        match TcpStream::connect((hosts[0], site.port)) {
+            Ok(_) => Err("it still accepts connections".to_owned()),
+            Err(_) => Ok(()),
+        }
     });
     gone.expect("the server is gone");
     site.wait_balanced(&mut client, &hosts[1..3]);

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::agent::Agent;
 use crate::prometheus::Prometheus;
-use crate::{SOON, root};
+use crate::{TIMEOUT, root};
 
 /// The panel title and expression of each query.
 fn queries() -> Vec<(String, String)> {
@@ -36,7 +36,7 @@ fn every_panel_of_the_dashboard_shows_something() {
     let prometheus = Prometheus::start(&agents);
     let queries = queries();
     assert!(queries.len() > 10, "{queries:?}");
-    let shown = wait::until(SOON, || {
+    let shown = wait::until(TIMEOUT, || {
         for (title, query) in &queries {
             if prometheus.query(query)?.is_empty() {
                 return Err(format!("{title} is empty: {query}"));

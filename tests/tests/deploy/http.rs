@@ -6,7 +6,7 @@ use std::process::Command;
 
 use muster_tests::{muster_binary, wait};
 
-use crate::SOON;
+use crate::TIMEOUT;
 use crate::agent::Agent;
 
 /// The HTTP status that `curl` gets with these arguments.
@@ -19,7 +19,7 @@ fn status(agent: &Agent, path: &str, more: &[&str]) -> String {
 }
 
 #[test]
-fn programs_read_and_pages_of_other_sites_do_not() {
+fn tcp_allows_reads_but_refuses_writes_and_cross_site_requests() {
     let agent = Agent::start();
     for path in ["/v1/status", "/metrics", "/healthz", "/readyz"] {
         assert_eq!(status(&agent, path, &[]), "200", "{path}");
@@ -34,7 +34,7 @@ fn programs_read_and_pages_of_other_sites_do_not() {
 }
 
 #[test]
-fn an_address_on_the_network_is_told_as_a_warning() {
+fn a_non_loopback_address_logs_a_warning() {
     let loopback = Agent::start();
     assert!(!loopback.log().contains("http-open-to-network"));
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
@@ -54,7 +54,7 @@ fn an_address_on_the_network_is_told_as_a_warning() {
         .stdout(log)
         .spawn()
         .expect("the binary can be started");
-    let told = wait::until(SOON, || {
+    let reported = wait::until(TIMEOUT, || {
         let log = fs::read_to_string(folder.path().join("log")).unwrap_or_default();
         let line = log
             .lines()
@@ -66,11 +66,11 @@ fn an_address_on_the_network_is_told_as_a_warning() {
     });
     let _ = agent.kill();
     let _ = agent.wait();
-    told.expect("the log warns of it");
+    reported.expect("the log warns of it");
 }
 
 #[test]
-fn an_address_that_is_taken_is_an_error_that_says_what_to_do() {
+fn an_address_in_use_is_an_error_that_names_the_flag() {
     let taken = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let addr = taken.local_addr().expect("it is bound").to_string();
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
@@ -86,8 +86,11 @@ fn an_address_that_is_taken_is_an_error_that_says_what_to_do() {
         .arg(folder.path().join("s"))
         .output()
         .expect("the binary can be started");
-    let told = String::from_utf8_lossy(&output.stderr).into_owned();
-    assert_eq!(output.status.code(), Some(1), "{told}");
-    assert!(told.contains(&addr) && told.contains("--http"), "{told}");
+    let reported = String::from_utf8_lossy(&output.stderr).into_owned();
+    assert_eq!(output.status.code(), Some(1), "{reported}");
+    assert!(
+        reported.contains(&addr) && reported.contains("--http"),
+        "{reported}"
+    );
     assert!(!folder.path().join("s").exists(), "the socket file stays");
 }

@@ -21,7 +21,7 @@ use std::process::{Command, Output};
 use std::time::Duration;
 
 /// The timeout for anything that takes seconds on an idle machine.
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The root of the project.
 fn root() -> PathBuf {

@@ -26,7 +26,7 @@ fn validate(version: &str) -> Command {
 }
 
 #[test]
-fn kubernetes_takes_the_manifests() {
+fn the_manifests_are_valid() {
     for version in VERSIONS {
         let verdicts = succeed(validate(version).args(manifests()));
         for resource in [
@@ -63,7 +63,7 @@ fn a_manifest_with_a_mistake_would_be_found() {
 }
 
 #[test]
-fn the_manifests_ask_for_no_rights() {
+fn the_manifests_request_no_privileges() {
     for path in manifests() {
         let text = fs::read_to_string(&path).expect("it can be read");
         for wanted in [
@@ -100,7 +100,7 @@ fn variables(text: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn manifests_and_compose_name_settings_that_there_are() {
+fn manifests_and_compose_use_only_existing_settings() {
     let help = succeed(Command::new(muster_binary()).args(["agent", "--help"]));
     let known = variables(&help);
     // Variables of the Compose file and the commands that are not agent settings.

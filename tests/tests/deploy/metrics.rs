@@ -8,7 +8,7 @@ use muster_tests::wait;
 
 use crate::agent::Agent;
 use crate::prometheus::Prometheus;
-use crate::{SOON, root, succeed};
+use crate::{TIMEOUT, root, succeed};
 
 #[test]
 fn promtool_finds_nothing_to_complain_about() {
@@ -59,7 +59,7 @@ fn prometheus_scrapes_every_metric_of_the_page() {
         })
         .collect();
     assert!(expected.len() > 40, "{expected:?}");
-    let scraped = wait::until(SOON, || {
+    let scraped = wait::until(TIMEOUT, || {
         let text = prometheus.get("label/__name__/values", &[])?.to_string();
         let is_there = |name: &&String| text.contains(&format!("\"{name}\""));
         let missing: Vec<_> = expected.iter().filter(|name| !is_there(name)).collect();

@@ -10,10 +10,10 @@ use std::time::Duration;
 use rustix::process::Signal;
 
 use crate::agent::Agent;
-use crate::{SOON, root, succeed};
+use crate::{TIMEOUT, root, succeed};
 
 /// Receives the agent's next notification.
-fn told(socket: &UnixDatagram) -> String {
+fn next_notification(socket: &UnixDatagram) -> String {
     let mut buffer = [0; 256];
     let length = socket
         .recv(&mut buffer)
@@ -22,21 +22,21 @@ fn told(socket: &UnixDatagram) -> String {
 }
 
 #[test]
-fn a_supervisor_hears_of_the_start_of_life_and_of_the_end() {
+fn the_agent_sends_ready_watchdog_and_stopping_notifications() {
     let folder = tempfile::tempdir().expect("the temporary folder can be written");
     let path = folder.path().join("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket can be bound");
     socket
-        .set_read_timeout(Some(SOON))
+        .set_read_timeout(Some(TIMEOUT))
         .expect("a timeout can be set");
     let mut agent = Agent::start_with(|command| {
         let interval = Duration::from_millis(400);
         command.env("NOTIFY_SOCKET", &path);
         command.env("WATCHDOG_USEC", interval.as_micros().to_string());
     });
-    let mut words = vec![told(&socket)];
+    let mut words = vec![next_notification(&socket)];
     while words.iter().filter(|word| *word == "WATCHDOG=1").count() < 3 {
-        words.push(told(&socket));
+        words.push(next_notification(&socket));
     }
     assert_eq!(words[0], "READY=1", "{words:?}");
     // A paused agent stops sending watchdog notifications, so systemd would kill it.
@@ -52,11 +52,11 @@ fn a_supervisor_hears_of_the_start_of_life_and_of_the_end() {
     );
     agent.signal(Signal::CONT);
     socket
-        .set_read_timeout(Some(SOON))
+        .set_read_timeout(Some(TIMEOUT))
         .expect("a timeout can be set");
-    assert_eq!(told(&socket), "WATCHDOG=1");
+    assert_eq!(next_notification(&socket), "WATCHDOG=1");
     agent.signal(Signal::TERM);
-    while told(&socket) != "STOPPING=1" {}
+    while next_notification(&socket) != "STOPPING=1" {}
     assert_eq!(agent.wait().code(), Some(0));
 }
 
@@ -95,7 +95,7 @@ fn systemd_finds_nothing_wrong_with_the_units() {
 }
 
 #[test]
-fn systemd_finds_little_exposed_by_the_unit() {
+fn the_unit_has_a_low_exposure_score() {
     let (_folder, unit) = unit(UNIT);
     let mut security = Command::new("systemd-analyze");
     security.args(["security", "--offline=true", "--threshold=20", "--no-pager"]);
@@ -108,7 +108,7 @@ fn systemd_finds_little_exposed_by_the_unit() {
 
 /// A setting that the agent does not know would keep the unit from starting.
 #[test]
-fn the_unit_starts_the_agent_with_flags_that_it_has() {
+fn the_unit_uses_only_existing_flags() {
     let unit = fs::read_to_string(root().join("sidecar/deploy/systemd/muster.service"));
     let unit = unit.expect("there is a unit");
     let start = unit
@@ -169,7 +169,7 @@ fn the_unit_lets_the_agent_give_its_socket_to_a_group() {
 /// With `--require`, the agent exits with status 0 after its app does. It must then be restarted,
 /// to wait for the app again.
 #[test]
-fn an_agent_that_ended_in_order_is_started_again() {
+fn an_agent_that_exits_gracefully_is_restarted() {
     let shipped = |path| fs::read_to_string(root().join("sidecar/deploy").join(path));
     assert_eq!(unit_setting("Restart"), "always");
     assert_eq!(unit_setting("RestartSec"), "100ms");

@@ -64,21 +64,21 @@ fn broken(page: &File, target: &str) -> Option<String> {
 }
 
 #[test]
-fn links_between_pages_lead_somewhere() {
-    let mut complaints = Vec::new();
+fn links_between_pages_are_valid() {
+    let mut problems = Vec::new();
     for page in files::all().iter().filter(|file| file.is(".md")) {
-        complaints.extend(
+        problems.extend(
             links(&page.text)
                 .iter()
                 .filter_map(|target| broken(page, target)),
         );
     }
-    files::none("broken links", &complaints);
+    files::none("broken links", &problems);
 }
 
 /// Each alert links to a page of the manual, by its path from the repository root.
 #[test]
-fn pages_that_alerts_name_are_there() {
+fn alerts_link_to_existing_pages() {
     let rules = "sidecar/deploy/prometheus/muster.rules.yaml";
     let text = std::fs::read_to_string(files::root().join(rules)).expect("there are alerts");
     let from_root = File {
@@ -90,21 +90,21 @@ fn pages_that_alerts_name_are_there() {
         .filter_map(|line| line.trim().strip_prefix("manual: "))
         .collect();
     assert_eq!(pages.len(), from_root.text.matches("- alert: ").count());
-    let complaints = pages.iter().filter_map(|page| broken(&from_root, page));
-    files::none("broken links", &complaints.collect::<Vec<_>>());
+    let problems = pages.iter().filter_map(|page| broken(&from_root, page));
+    files::none("broken links", &problems.collect::<Vec<_>>());
 }
 
 /// The reference pages are generated from the binary and from `openapi.json`.
 #[test]
-fn pages_that_are_made_are_up_to_date() {
+fn generated_pages_are_up_to_date() {
     let script = files::root().join("tests/pages");
     let output = Command::new(script)
         .arg("--check")
         .arg(muster_binary())
         .output()
         .expect("tests/pages can be run: it needs python3");
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{said}");
+    let message = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{message}");
 }
 
 /// The code spans in a line.
@@ -114,11 +114,11 @@ fn quoted(line: &str) -> impl Iterator<Item = &str> {
 
 /// A recipe in CONTRIBUTING.md lists identifiers, followed by the file that contains them.
 #[test]
-fn the_recipes_name_what_there_is() {
+fn the_recipes_refer_to_existing_items() {
     let files = files::all();
     let page = files.iter().find(|file| file.path == "CONTRIBUTING.md");
     let page = page.expect("there is a CONTRIBUTING.md");
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     let mut checked = 0;
     for sentence in page.text.lines().flat_map(|line| line.split(". ")) {
         let mut names = Vec::new();
@@ -129,28 +129,28 @@ fn the_recipes_name_what_there_is() {
                 continue;
             }
             let Some(file) = files.iter().find(|file| file.path == word) else {
-                complaints.push(format!("{word}: no such file"));
+                problems.push(format!("{word}: no such file"));
                 continue;
             };
             let named = names.drain(..).filter(|name| !name.contains(' '));
             for name in named {
                 checked += 1;
                 if !file.text.contains(name) {
-                    complaints.push(format!("{word} has no {name}"));
+                    problems.push(format!("{word} has no {name}"));
                 }
             }
         }
     }
     files::none(
         "CONTRIBUTING.md refers to items that do not exist",
-        &complaints,
+        &problems,
     );
     assert!(checked > 10, "only {checked} names were looked for");
 }
 
 /// Code cites the design by heading or by the name of a guarantee: `(design: Healing)`.
 #[test]
-fn what_the_code_cites_is_in_the_design() {
+fn design_citations_are_valid() {
     let files = files::all();
     let page = files.iter().find(|file| file.path == "docs/design.md");
     let page = page.expect("there is a design");
@@ -159,7 +159,7 @@ fn what_the_code_cites_is_in_the_design() {
     let lines = page.text.lines();
     let known = lines.filter_map(|line| heading(line).or_else(|| guarantee(line)));
     let known: BTreeSet<String> = known.collect();
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     let mut cited = 0;
     for file in files.iter().filter(|file| file.is(".rs")) {
         // A citation may span lines.
@@ -170,14 +170,11 @@ fn what_the_code_cites_is_in_the_design() {
         for rest in text.split(&["(design", ": "].concat()).skip(1) {
             cited += 1;
             if !known.iter().any(|name| rest.starts_with(name.as_str())) {
-                let said: String = rest.chars().take(30).collect();
-                complaints.push(format!("{}: {said}", file.path));
+                let message: String = rest.chars().take(30).collect();
+                problems.push(format!("{}: {message}", file.path));
             }
         }
     }
-    files::none(
-        "docs/design.md has no such heading or guarantee",
-        &complaints,
-    );
+    files::none("docs/design.md has no such heading or guarantee", &problems);
     assert!(cited > 20, "only {cited} citations were found");
 }

@@ -56,9 +56,9 @@ pub(crate) fn root_names() -> Vec<String> {
 }
 
 /// Fails with the whole list, unless it is empty.
-pub(crate) fn none(what: &str, complaints: &[String]) {
-    let list = complaints.join("\n  ");
-    assert!(complaints.is_empty(), "{what}:\n  {list}");
+pub(crate) fn none(what: &str, problems: &[String]) {
+    let list = problems.join("\n  ");
+    assert!(problems.is_empty(), "{what}:\n  {list}");
 }
 
 fn collect(folder: &Path, prefix: &str, files: &mut Vec<File>) {

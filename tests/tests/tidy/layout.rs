@@ -31,15 +31,15 @@ fn the_root_holds_only_what_belongs_there() {
         let lints = name == "rustfmt.toml";
         lints || name.starts_with('.') || ROOT.contains(&name) || BUILT.contains(&name)
     };
-    let complaints: Vec<String> = files::root_names()
+    let problems: Vec<String> = files::root_names()
         .into_iter()
         .filter(|name| !allowed(name))
         .collect();
-    files::none("these do not belong in the root", &complaints);
+    files::none("these do not belong in the root", &problems);
 }
 
 #[test]
-fn the_root_tells_what_a_reader_looks_for() {
+fn the_root_has_the_standard_files() {
     let names = files::root_names();
     let wanted = [
         "README.md",
@@ -49,12 +49,12 @@ fn the_root_tells_what_a_reader_looks_for() {
         "LICENSE-MIT",
     ];
     let missing = |name: &&str| !names.iter().any(|present| present == name);
-    let complaints: Vec<String> = wanted
+    let problems: Vec<String> = wanted
         .into_iter()
         .filter(missing)
         .map(str::to_owned)
         .collect();
-    files::none("missing from the root", &complaints);
+    files::none("missing from the root", &problems);
 }
 
 /// The registry host depends on each machine's configuration, so files name only packages.
@@ -70,17 +70,17 @@ fn no_file_names_the_host_of_a_registry() {
         ["proxy.golang", "org"],
     ]
     .map(|parts| parts.join("."));
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for file in files::all() {
         let named = hosts.iter().find(|host| file.text.contains(host.as_str()));
-        complaints.extend(named.map(|host| format!("{}: {host}", file.path)));
+        problems.extend(named.map(|host| format!("{}: {host}", file.path)));
     }
-    files::none("hosts of registries", &complaints);
+    files::none("hosts of registries", &problems);
 }
 
 /// The core must be deterministic, so it cannot depend on I/O, clocks or OS randomness.
 #[test]
-fn the_core_depends_on_nothing_that_touches_the_world() {
+fn the_core_has_no_io_dependencies() {
     let files = files::all();
     let manifest = files.iter().find(|file| file.path == "swim/Cargo.toml");
     let manifest = &manifest.expect("the core has a manifest").text;
@@ -101,7 +101,7 @@ fn the_core_depends_on_nothing_that_touches_the_world() {
         "getrandom",
         "chrono",
     ];
-    let complaints: Vec<String> = section
+    let problems: Vec<String> = section
         .lines()
         .filter(|line| {
             banned
@@ -110,11 +110,11 @@ fn the_core_depends_on_nothing_that_touches_the_world() {
         })
         .map(str::to_owned)
         .collect();
-    files::none("dependencies that the core must not have", &complaints);
+    files::none("dependencies that the core must not have", &problems);
 }
 
 /// The sidecar's top-level modules, from the lowest layer up. None may import a higher layer.
-const ROOMS: [&[&str]; 7] = [
+const LAYERS: [&[&str]; 7] = [
     &["access", "clock", "shapes"],
     &["settings"],
     &["log"],
@@ -126,25 +126,25 @@ const ROOMS: [&[&str]; 7] = [
 
 #[test]
 fn imports_go_one_way_in_the_sidecar() {
-    let height = |room: &str| ROOMS.iter().position(|row| row.contains(&room));
-    let mut complaints = Vec::new();
+    let height = |module: &str| LAYERS.iter().position(|row| row.contains(&module));
+    let mut problems = Vec::new();
     let mut seen = 0;
     for file in files::all().iter().filter(|file| file.is(".rs")) {
         let Some(path) = file.path.strip_prefix("sidecar/src/") else {
             continue;
         };
-        let room = path.split(['/', '.']).next().unwrap_or_default();
-        let Some(own) = height(room).filter(|_| !path.contains("test")) else {
+        let module = path.split(['/', '.']).next().unwrap_or_default();
+        let Some(own) = height(module).filter(|_| !path.contains("test")) else {
             continue;
         };
         for used in file.text.split("crate::").skip(1) {
             let name: String = used.chars().take_while(char::is_ascii_lowercase).collect();
             seen += 1;
             if height(&name).is_some_and(|other| other > own) {
-                complaints.push(format!("{}: crate::{name}", file.path));
+                problems.push(format!("{}: crate::{name}", file.path));
             }
         }
     }
-    files::none("imports from a higher layer", &complaints);
+    files::none("imports from a higher layer", &problems);
     assert!(seen > 100, "only {seen} imports were found");
 }

@@ -41,7 +41,7 @@ fn is_wide(line: &str) -> bool {
 
 #[test]
 fn lines_fit_the_width() {
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for file in files::all().iter().filter(|file| file.is(".rs")) {
         for (index, _) in file
             .text
@@ -49,24 +49,24 @@ fn lines_fit_the_width() {
             .enumerate()
             .filter(|(_, line)| is_wide(line))
         {
-            complaints.push(format!("{}:{}", file.path, index + 1));
+            problems.push(format!("{}:{}", file.path, index + 1));
         }
     }
     files::none(
         &format!("lines of more than {LINE_COLUMNS} columns"),
-        &complaints,
+        &problems,
     );
 }
 
 #[test]
-fn no_test_is_switched_off() {
+fn no_test_is_ignored() {
     let needles = needles(&[("#[ign", "ore"), ("#![ign", "ore")]);
-    let complaints: Vec<String> = files::all()
+    let problems: Vec<String> = files::all()
         .iter()
         .filter(|file| file.is(".rs"))
         .flat_map(|file| lines_with(file, &file.text, &needles))
         .collect();
-    files::none("ignored tests: fix or remove them", &complaints);
+    files::none("ignored tests: fix or remove them", &problems);
 }
 
 fn is_fence(line: &str) -> bool {
@@ -89,31 +89,31 @@ const WITH_EXAMPLES: [&str; 2] = ["swim/src/", "bindings/rust/src/"];
 #[test]
 fn examples_in_comments_are_run() {
     let is_run = |path: &str| WITH_EXAMPLES.iter().any(|folder| path.starts_with(folder));
-    let complaints: Vec<String> = files::all()
+    let problems: Vec<String> = files::all()
         .iter()
         .filter(|file| file.is(".rs") && !is_run(&file.path))
         .filter(|file| has_example(&file.text))
         .map(|file| file.path.clone())
         .collect();
-    files::none("doc examples that are never run", &complaints);
+    files::none("doc examples that are never run", &problems);
 }
 
 #[test]
-fn shipped_code_neither_unwraps_nor_waits_to_be_written() {
+fn shipped_code_has_no_unwrap_or_placeholder() {
     let needles = needles(&[
         (".unw", "rap()"),
         ("to", "do!("),
         ("unimpl", "emented!("),
         ("db", "g!("),
     ]);
-    let complaints: Vec<String> = files::all()
+    let problems: Vec<String> = files::all()
         .iter()
         .filter(|file| file.is(".rs") && !file.is_rust_test())
         .flat_map(|file| lines_with(file, shipped(file), &needles))
         .collect();
     files::none(
         "return an error here, or use an `expect` that states its invariant",
-        &complaints,
+        &problems,
     );
 }
 
@@ -148,7 +148,7 @@ fn tests_wait_for_conditions_not_for_time() {
         ("Timer::inter", "val"),
         ("time.sl", "eep("),
     ]);
-    let mut complaints = Vec::new();
+    let mut problems = Vec::new();
     for file in files::all()
         .iter()
         .filter(|file| file.is(".rs") || file.is(".py"))
@@ -161,18 +161,18 @@ fn tests_wait_for_conditions_not_for_time() {
         let sleeps = |line: &str| needles.iter().any(|needle| line.contains(needle.as_str()));
         for (index, line) in lines.iter().enumerate().filter(|(_, line)| sleeps(line)) {
             if !waits_for_something(&lines, index) {
-                complaints.push(format!("{}: {}", file.path, line.trim()));
+                problems.push(format!("{}: {}", file.path, line.trim()));
             }
         }
     }
     files::none(
         "sleeps: wait for a condition with a deadline instead",
-        &complaints,
+        &problems,
     );
 }
 
 #[test]
-fn a_sleep_is_told_from_a_wait() {
+fn a_sleep_is_distinguished_from_a_wait() {
     let verdict = |text: &str| {
         let lines: Vec<&str> = text.lines().collect();
         let index = lines.iter().position(|line| line.contains("nap()"));
@@ -199,7 +199,7 @@ fn a_sleep_is_told_from_a_wait() {
 }
 
 #[test]
-fn every_limit_is_kept_somewhere() {
+fn every_limit_is_used() {
     let files = files::all();
     let limits = files.iter().find(|file| file.path == "swim/src/limits.rs");
     let limits = limits.expect("all limits are in swim/src/limits.rs");
@@ -219,12 +219,12 @@ fn every_limit_is_kept_somewhere() {
     }
     // The definition counts as one occurrence.
     let used = |name: &str| counts[name] > 1;
-    let complaints: Vec<String> = names
+    let problems: Vec<String> = names
         .iter()
         .filter(|name| !used(name))
         .map(|name| (*name).to_owned())
         .collect();
-    files::none("limits that are never enforced", &complaints);
+    files::none("limits that are never enforced", &problems);
 }
 
 fn words(text: &str) -> impl Iterator<Item = &str> {

@@ -14,22 +14,22 @@ fn earlier() -> Release {
 }
 
 #[test]
-fn members_are_upgraded_one_by_one_and_one_goes_back() {
-    mixed::one_by_one(&earlier(), &Release::today());
+fn members_are_upgraded_one_by_one_and_one_is_downgraded() {
+    mixed::one_by_one(&earlier(), &Release::current());
 }
 
 #[test]
 fn an_app_keeps_its_health_over_restarts_of_both_releases() {
-    let (old, new) = (earlier(), Release::today());
+    let (old, new) = (earlier(), Release::current());
     mixed::app_is_attached_again(&[&old, &old, &new, &old]);
 }
 
 #[test]
 fn a_newer_coordinator_has_a_successor_among_two_releases() {
-    mixed::coordinator_dies(&Release::today(), &earlier());
+    mixed::coordinator_dies(&Release::current(), &earlier());
 }
 
 #[test]
 fn an_older_coordinator_has_a_successor_among_two_releases() {
-    mixed::coordinator_dies(&earlier(), &Release::today());
+    mixed::coordinator_dies(&earlier(), &Release::current());
 }

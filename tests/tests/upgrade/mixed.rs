@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Exit, Listener, Mark, Options, Release};
 
-const SOON: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Five voters of one release.
 fn five(release: &Release) -> Cluster {
@@ -20,7 +20,7 @@ fn five(release: &Release) -> Cluster {
 /// Stops a member gracefully, and restarts it with this release and the same data directory.
 fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.host(number).terminate();
-    let ended = cluster.host_mut(number).wait_exit(SOON);
+    let ended = cluster.host_mut(number).wait_exit(TIMEOUT);
     assert_eq!(ended, Ok(Exit::Code(0)), "n{number} leaves");
     cluster.host_mut(number).run_release(release);
     cluster.start(number);
@@ -39,7 +39,7 @@ fn held_back_by(cluster: &Cluster, at: usize) -> Result<Vec<String>, String> {
 
 fn wait_held_back_by(cluster: &Cluster, at: usize, wanted: &[&str]) {
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "the members that block newer features are reported",
         |cluster| {
             let found = held_back_by(cluster, at)?;
@@ -56,10 +56,10 @@ fn wait_held_back_by(cluster: &Cluster, at: usize, wanted: &[&str]) {
 /// dead, and that all logs are consistent.
 fn nobody_died(cluster: &Cluster, marks: &[Mark], killed: &[usize]) {
     for number in 1..=5 {
-        let told = cluster.host(number).events(marks[number - 1]);
-        let lost = told.iter().find(|line| line.kind == "quorum-lost");
+        let reported = cluster.host(number).events(marks[number - 1]);
+        let lost = reported.iter().find(|line| line.kind == "quorum-lost");
         assert_eq!(lost.map(|line| &*line.text), None, "n{number}");
-        let dead = told.iter().filter(|line| line.kind == "member-dead");
+        let dead = reported.iter().filter(|line| line.kind == "member-dead");
         let wrong = dead.filter(|line| {
             let is_killed = killed.iter().any(|of| line.member == format!("n{of}"));
             !is_killed && !line.text.contains("cause=replaced")
@@ -67,7 +67,7 @@ fn nobody_died(cluster: &Cluster, marks: &[Mark], killed: &[usize]) {
         let wrong: Vec<&str> = wrong.map(|line| &*line.text).collect();
         assert_eq!(wrong, [""; 0], "n{number}");
     }
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 /// Upgrades the members one by one, while a client watches and another member crashes. Then
@@ -83,16 +83,16 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
             // With three members upgraded, an old one crashes.
             wait_held_back_by(&cluster, 1, &["n4", "n5"]);
             cluster.host_mut(5).kill();
-            cluster.wait(SOON, "the others have removed it", |cluster| {
+            cluster.wait(TIMEOUT, "the others have removed it", |cluster| {
                 cluster.others_agree(&[5], "dead")
             });
-            cluster.wait(SOON, "the client is notified", |_| {
-                let told = listener.told("member-dead");
-                let times = told.iter().filter(|name| *name == "n5").count();
+            cluster.wait(TIMEOUT, "the client is notified", |_| {
+                let reported = listener.members_of_kind("member-dead");
+                let times = reported.iter().filter(|name| *name == "n5").count();
                 if times == 1 {
                     Ok(())
                 } else {
-                    Err(format!("{told:?}"))
+                    Err(format!("{reported:?}"))
                 }
             });
             cluster.start(5);
@@ -115,7 +115,7 @@ pub(crate) fn coordinator_dies(first: &Release, second: &Release) {
         replace(&mut cluster, number, second);
     }
     cluster.host_mut(coordinator).kill();
-    cluster.wait(SOON, "a new coordinator takes over", |cluster| {
+    cluster.wait(TIMEOUT, "a new coordinator takes over", |cluster| {
         cluster.others_agree(&[coordinator], "dead")
     });
     cluster.start(coordinator);
@@ -142,8 +142,8 @@ pub(crate) fn app_is_attached_again(releases: &[&Release]) {
                 false => Err(format!("{app:?}")),
             }
         };
-        cluster.wait(SOON, "the health is known", is_known);
+        cluster.wait(TIMEOUT, "the health is known", is_known);
         replace(&mut cluster, 2, release);
-        cluster.wait(SOON, "the health is restored", is_known);
+        cluster.wait(TIMEOUT, "the health is restored", is_known);
     }
 }

@@ -14,7 +14,7 @@ use muster_tests::{Network, muster_binary, wait};
 use rustix::process::{Pid, Signal, kill_process_group};
 use tempfile::{NamedTempFile, TempDir};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// The host names, in order.
 pub(super) const NAMES: [&str; 3] = ["db1", "db2", "db3"];
@@ -50,7 +50,7 @@ impl Hosts {
     pub(super) fn in_clone(&self, commands: &str) {
         let mut shell = self.command("sh");
         let shell = shell.args(["-ec", commands]).current_dir(self.clone.path());
-        finish(shell).unwrap_or_else(|said| panic!("{commands}\n{said}"));
+        finish(shell).unwrap_or_else(|message| panic!("{commands}\n{message}"));
     }
 
     /// Runs commands on a host, and returns their standard output.
@@ -120,11 +120,11 @@ fn hold(network: &Network, number: usize) -> Child {
         .stdin(Stdio::null())
         .stdout(Stdio::piped());
     let mut holder = command.spawn().expect("`ip` has worked before");
-    let mut said = String::new();
+    let mut message = String::new();
     let output = holder.stdout.take().expect("standard output is a pipe");
-    let read = BufReader::new(output).read_line(&mut said);
+    let read = BufReader::new(output).read_line(&mut message);
     read.expect("a pipe can be read");
-    assert_eq!(said, "up\n", "{own} was not set up");
+    assert_eq!(message, "up\n", "{own} was not set up");
     holder
 }
 
@@ -155,7 +155,7 @@ impl Terminal {
     pub(super) fn interrupt(mut self) {
         let group = Pid::from_child(&self.process);
         kill_process_group(group, Signal::INT).expect("they run");
-        let ended = wait::until(SOON, || match self.process.try_wait() {
+        let ended = wait::until(TIMEOUT, || match self.process.try_wait() {
             Ok(Some(_)) => Ok(()),
             _ => Err(self.shown()),
         });

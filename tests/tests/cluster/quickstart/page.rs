@@ -16,8 +16,8 @@ impl Page {
     /// The next block, which must be in this language.
     pub(super) fn next(&mut self, language: &str) -> String {
         let block = self.0.next().expect("the page has one more block");
-        let (said, text) = block.split_once('\n').expect("a fence ends its line");
-        assert_eq!(said, language, "{text}");
+        let (tag, text) = block.split_once('\n').expect("a fence ends its line");
+        assert_eq!(tag, language, "{text}");
         text.to_owned()
     }
 

@@ -2,10 +2,10 @@
 
 use muster_tests::{Cluster, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
+fn removing_a_live_member_needs_force_and_it_rejoins() {
     let cluster = Cluster::formed(Options::of(4));
     let before = cluster.wait_all_agree();
     let marks = cluster.marks();
@@ -15,13 +15,13 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
     let done = n1.muster(&["remove", "n4", "--force"]);
     let done = done.unwrap_or_else(|error| cluster.fail(&error));
     assert!(done.starts_with("Removed n4 in view "), "{done}");
-    cluster.wait(SOON, "its status says what it waits for", |cluster| {
+    cluster.wait(TIMEOUT, "its status says what it waits for", |cluster| {
         let status = cluster.host(4).muster(&["status"])?;
         let waits = status.contains("for admission to the agreed view");
         waits.then_some(()).ok_or(status)
     });
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "it is notified and rejoins as a new instance",
         |cluster| {
             cluster.others_logged(&marks, "member-dead", &[4])?;
@@ -29,8 +29,8 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
             cluster.all_agree().map(|_| ())
         },
     );
-    let told = cluster.host(4).kinds_about_itself(marks[3]);
-    assert_eq!(told, ["self-removed", "self-readmitted"]);
+    let reported = cluster.host(4).self_event_kinds(marks[3]);
+    assert_eq!(reported, ["self-removed", "self-readmitted"]);
     let after = cluster.wait_all_agree();
     assert!(after.up["n4"].0 > before.up["n4"].0);
     for host in cluster.others(&[4]) {
@@ -54,9 +54,9 @@ fn an_operator_removes_a_member_that_lives_only_by_force_and_it_comes_back() {
 fn a_removal_is_explained_by_every_member() {
     let mut cluster = Cluster::formed(Options::of(4));
     // The links must be up, because their closing shows that the process is gone.
-    cluster.wait(SOON, "all links are up", Cluster::all_linked);
+    cluster.wait(TIMEOUT, "all links are up", Cluster::all_linked);
     cluster.host_mut(4).kill();
-    cluster.wait(SOON, "all agree that it is dead", |cluster| {
+    cluster.wait(TIMEOUT, "all agree that it is dead", |cluster| {
         cluster.others_agree(&[4], "dead")
     });
     let stories: Vec<String> = cluster

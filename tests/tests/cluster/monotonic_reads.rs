@@ -5,7 +5,7 @@ use std::thread;
 
 use muster_tests::{Cluster, Cut, Options, View};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 const ROUNDS: usize = 4;
 
@@ -42,7 +42,7 @@ fn a_client_that_names_its_view_never_sees_an_older_one_elsewhere() {
         });
         for _ in 0..ROUNDS {
             cluster.host_mut(5).kill();
-            cluster.wait(SOON, "it is removed", |cluster| {
+            cluster.wait(TIMEOUT, "it is removed", |cluster| {
                 cluster.others_agree(&[5], "dead")
             });
             cluster.start(5);
@@ -60,7 +60,7 @@ fn a_client_that_names_its_view_never_sees_an_older_one_elsewhere() {
 
 /// The previous test rarely meets a lagging agent, so this one creates it.
 #[test]
-fn a_sidecar_that_is_behind_waits_until_it_has_the_view_that_is_asked_for() {
+fn a_lagging_agent_waits_for_the_requested_view() {
     let mut cluster = Cluster::formed(Options {
         non_voting: vec![4, 5],
         ..Options::of(5)
@@ -72,7 +72,7 @@ fn a_sidecar_that_is_behind_waits_until_it_has_the_view_that_is_asked_for() {
     cluster.network().impose(&[Cut::Incoming(vec![behind])]);
     cluster.host_mut(5).kill();
     let mut after = 0;
-    cluster.wait(SOON, "the others have a later view", |cluster| {
+    cluster.wait(TIMEOUT, "the others have a later view", |cluster| {
         for host in cluster.others(&[behind]) {
             after = host.view()?.view;
             if after <= before {
@@ -90,7 +90,7 @@ fn a_sidecar_that_is_behind_waits_until_it_has_the_view_that_is_asked_for() {
         .expect_err("it is behind");
     assert!(late.starts_with("504"), "{late}");
     cluster.network().heal();
-    cluster.wait(SOON, "it has caught up", |cluster| {
+    cluster.wait(TIMEOUT, "it has caught up", |cluster| {
         let seen: View = cluster.host(behind).get(&path("3s"))?;
         assert!(seen.view >= after, "{after} was asked for: {seen}");
         Ok(())

@@ -17,7 +17,7 @@ use crate::peer::{Kind, Peer};
 
 /// A reported event. It is timestamped when read, because some logs have only whole seconds.
 #[derive(Clone, Copy, Debug)]
-struct Said {
+struct Observation {
     at: Instant,
     kind: Kind,
     about: usize,
@@ -29,7 +29,7 @@ struct Member {
     process: Child,
     /// The process that prints the member's events, if they do not come from its log.
     listener: Option<Child>,
-    said: Arc<Mutex<Vec<Said>>>,
+    observed: Arc<Mutex<Vec<Observation>>>,
 }
 
 /// Counters of the interface and the processes at one time.
@@ -48,16 +48,16 @@ pub(crate) struct Cost {
 }
 
 /// A cluster of one peer. Members are numbered from 1.
-pub(crate) struct Crowd {
+pub(crate) struct Cluster {
     members: Vec<Member>,
     pub(crate) network: Loopback,
     folder: TempDir,
     started: Instant,
 }
 
-impl Crowd {
+impl Cluster {
     /// Starts all members at once.
-    pub(crate) fn start(peer: Peer, size: usize) -> Crowd {
+    pub(crate) fn start(peer: Peer, size: usize) -> Cluster {
         let network = Loopback::new(size);
         let folder = network.folder();
         let started = Instant::now();
@@ -69,9 +69,9 @@ impl Crowd {
                 .as_ref()
                 .map_or_else(Stdio::piped, |_| Stdio::null());
             let logs = command.stdin(Stdio::null()).stdout(log);
-            let complaints = File::create(complaints(folder.path(), number));
+            let problems = File::create(problems(folder.path(), number));
             let mut process = logs
-                .stderr(complaints.expect("the run's folder can be written"))
+                .stderr(problems.expect("the run's folder can be written"))
                 .spawn()
                 .expect("`ip` of iproute2 is installed");
             let mut listener = listener.as_mut().map(|command| {
@@ -80,14 +80,14 @@ impl Crowd {
                 started.expect("the program that is compared is there")
             });
             let speaker = listener.as_mut().unwrap_or(&mut process);
-            let said = Arc::new(Mutex::new(Vec::new()));
-            let (output, heard) = (speaker.stdout.take(), Arc::clone(&said));
+            let observed = Arc::new(Mutex::new(Vec::new()));
+            let (output, heard) = (speaker.stdout.take(), Arc::clone(&observed));
             let output = BufReader::new(output.expect("standard output is a pipe"));
             thread::spawn(move || {
                 // Accept invalid UTF-8, because closing the pipe would kill the member.
                 for line in output.split(b'\n').map_while(Result::ok) {
                     let (at, line) = (Instant::now(), String::from_utf8_lossy(&line));
-                    let all = peer.read(&line).into_iter().map(|news| Said {
+                    let all = peer.read(&line).into_iter().map(|news| Observation {
                         at,
                         kind: news.kind,
                         about: news.about,
@@ -100,10 +100,10 @@ impl Crowd {
                 number,
                 process,
                 listener,
-                said,
+                observed,
             }
         });
-        Crowd {
+        Cluster {
             members: members.collect(),
             network,
             folder,
@@ -121,36 +121,44 @@ impl Crowd {
 
     /// Seconds from the start until every member has reported `kind` for every other. Infinite on
     /// timeout.
-    pub(crate) fn all_said(&self, kind: Kind, patience: Duration) -> f64 {
+    pub(crate) fn until_all_report(&self, kind: Kind, timeout: Duration) -> f64 {
         let everybody: Vec<usize> = (1..=self.members.len()).collect();
-        self.last_said(self.started, kind, &everybody, patience)
+        self.until_last_report(self.started, kind, &everybody, timeout)
     }
 
     /// Seconds from `start` until all other members have reported `kind` for each of `about`.
-    pub(crate) fn others_said(
+    pub(crate) fn until_others_report(
         &self,
         start: Instant,
         kind: Kind,
         about: &[usize],
-        patience: Duration,
+        timeout: Duration,
     ) -> f64 {
-        self.last_said(start, kind, about, patience)
+        self.until_last_report(start, kind, about, timeout)
     }
 
-    fn last_said(&self, start: Instant, kind: Kind, about: &[usize], patience: Duration) -> f64 {
+    fn until_last_report(
+        &self,
+        start: Instant,
+        kind: Kind,
+        about: &[usize],
+        timeout: Duration,
+    ) -> f64 {
         let all = about.len() == self.members.len();
         let mut last = f64::INFINITY;
-        let left = patience.saturating_sub(start.elapsed());
+        let left = timeout.saturating_sub(start.elapsed());
         let waited = wait::until(left, || {
             let mut latest = start;
             for member in &self.members {
                 if !all && about.contains(&member.number) {
                     continue;
                 }
-                let said = lock(&member.said);
+                let observed = lock(&member.observed);
                 for &other in about.iter().filter(|&&other| other != member.number) {
-                    let first = said.iter().find(|said| {
-                        said.at >= start && said.about == other && tells(said.kind, kind)
+                    let first = observed.iter().find(|observed| {
+                        observed.at >= start
+                            && observed.about == other
+                            && counts_as(observed.kind, kind)
                     });
                     let first = first.ok_or_else(|| {
                         format!("n{} has not reported {kind:?} for n{other}", member.number)
@@ -182,9 +190,12 @@ impl Crowd {
             .filter(|member| !excluded.contains(&member.number));
         speakers
             .map(|member| {
-                let said = lock(&member.said);
-                said.iter()
-                    .filter(|said| said.at >= start && said.kind == kind && about(said.about))
+                let observed = lock(&member.observed);
+                observed
+                    .iter()
+                    .filter(|observed| {
+                        observed.at >= start && observed.kind == kind && about(observed.about)
+                    })
                     .count()
             })
             .sum()
@@ -196,22 +207,27 @@ impl Crowd {
         // Ignore the last second, whose verdicts may still be in flight.
         let end = Instant::now() - Duration::from_secs(1);
         let verdicts = |member: &Member| -> BTreeSet<(u64, usize, bool)> {
-            let said = lock(&member.said);
-            let told = said.iter().filter(|said| start <= said.at && said.at < end);
-            let verdict = |said: &Said| match said.kind {
-                Kind::Agreed => Some((said.view?, said.about, true)),
-                Kind::Dead => Some((said.view?, said.about, false)),
+            let observed = lock(&member.observed);
+            let reported = observed
+                .iter()
+                .filter(|observed| start <= observed.at && observed.at < end);
+            let verdict = |observed: &Observation| match observed.kind {
+                Kind::Agreed => Some((observed.view?, observed.about, true)),
+                Kind::Dead => Some((observed.view?, observed.about, false)),
                 Kind::Known | Kind::Hint => None,
             };
-            told.filter_map(verdict).collect()
+            reported.filter_map(verdict).collect()
         };
         let members = self.members.iter();
-        let told: Vec<_> = members
+        let reported: Vec<_> = members
             .filter(|member| !excluded.contains(&member.number))
             .map(verdicts)
             .collect();
-        let all: BTreeSet<_> = told.iter().flatten().collect();
-        told.iter().filter(|told| told.len() < all.len()).count()
+        let all: BTreeSet<_> = reported.iter().flatten().collect();
+        reported
+            .iter()
+            .filter(|reported| reported.len() < all.len())
+            .count()
     }
 
     /// Sends a signal to these members.
@@ -235,7 +251,7 @@ impl Crowd {
         let gone = self.members.iter_mut().filter_map(|member| {
             let number = member.number;
             ended(member).then(|| {
-                let text = fs::read_to_string(complaints(folder, number)).unwrap_or_default();
+                let text = fs::read_to_string(problems(folder, number)).unwrap_or_default();
                 format!(
                     "n{number} exited: {}",
                     text.lines().last().unwrap_or("no error output")
@@ -309,7 +325,7 @@ impl Crowd {
     }
 }
 
-impl Drop for Crowd {
+impl Drop for Cluster {
     fn drop(&mut self) {
         for process in self.processes() {
             // It may have exited already.
@@ -322,15 +338,15 @@ impl Drop for Crowd {
 }
 
 /// Where a member's standard error goes.
-fn complaints(folder: &Path, number: usize) -> PathBuf {
+fn problems(folder: &Path, number: usize) -> PathBuf {
     folder.join(format!("n{number}.err"))
 }
 
 /// Whether a reported event counts as `asked`. A verdict also counts as a hint.
-fn tells(said: Kind, asked: Kind) -> bool {
-    said == asked || (asked == Kind::Hint && said == Kind::Dead)
+fn counts_as(observed: Kind, asked: Kind) -> bool {
+    observed == asked || (asked == Kind::Hint && observed == Kind::Dead)
 }
 
-fn lock(said: &Mutex<Vec<Said>>) -> std::sync::MutexGuard<'_, Vec<Said>> {
-    said.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock(observed: &Mutex<Vec<Observation>>) -> std::sync::MutexGuard<'_, Vec<Observation>> {
+    observed.lock().unwrap_or_else(PoisonError::into_inner)
 }

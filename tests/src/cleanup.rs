@@ -18,7 +18,7 @@ pub(crate) fn owned(what: &str) -> String {
 }
 
 /// Removes the namespaces, processes and directories left by killed runs.
-pub(crate) fn sweep() {
+pub(crate) fn remove_orphans() {
     for name in orphans(Path::new("/run/netns")) {
         remove(&name);
     }

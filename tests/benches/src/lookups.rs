@@ -41,7 +41,7 @@ impl Lookup {
 }
 
 /// One kind of look-up in one member's table.
-pub struct Looking {
+pub struct LookupCase {
     node: Node,
     lookup: Lookup,
     names: Vec<String>,
@@ -50,12 +50,12 @@ pub struct Looking {
 /// Look-ups in one run.
 const BATCH: usize = 256;
 
-impl Looking {
+impl LookupCase {
     /// A case in a cluster of `members`.
-    pub fn new(lookup: Lookup, members: usize) -> Looking {
-        let node = Crowd::new(members).insider(0, members, crowd::laconic());
+    pub fn new(lookup: Lookup, members: usize) -> LookupCase {
+        let node = Crowd::new(members).informed_member(0, members, crowd::minimal_gossip());
         let names = (0..BATCH).map(|turn| crowd::name(turn * 7919 % members).to_string());
-        Looking {
+        LookupCase {
             node,
             lookup,
             names: names.collect(),
@@ -63,7 +63,7 @@ impl Looking {
     }
 }
 
-impl Case for Looking {
+impl Case for LookupCase {
     fn prepare(&mut self) {}
 
     fn run(&mut self) {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use muster_tests::{Cluster, Footprint, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 /// Enough rounds to fill every buffer.
 const WARM_UP: usize = 4;
@@ -55,13 +55,13 @@ fn churn(cluster: &mut Cluster, round: usize) {
     for &victim in &victims {
         cluster.host_mut(victim).kill();
     }
-    cluster.wait(SOON, "the dead are removed", |cluster| {
+    cluster.wait(TIMEOUT, "the dead are removed", |cluster| {
         cluster.others_see(&victims, "dead")
     });
     for &victim in &victims {
         cluster.start(victim);
     }
-    cluster.wait(SOON, "all see all again", Cluster::all_see_all);
+    cluster.wait(TIMEOUT, "all see all again", Cluster::all_see_all);
     cluster.wait_all_agree();
 }
 

@@ -131,7 +131,7 @@ impl Cluster {
     /// The lineages of the running agents. A healthy cluster has exactly one.
     pub fn lineages(&self) -> BTreeSet<String> {
         let lineage = |host: &Host| {
-            let status = host.status().expect("a running sidecar answers");
+            let status = host.status().expect("a running agent answers");
             assert!(
                 status["conflict"].is_null(),
                 "{} reports a history conflict",
@@ -144,7 +144,7 @@ impl Cluster {
 
     /// Panics unless all logs are consistent: one coordinator per epoch, and one verdict per
     /// instance and view.
-    pub fn one_history(&self) {
+    pub fn assert_one_history(&self) {
         let mut deciders: BTreeMap<u64, (String, u64)> = BTreeMap::new();
         let mut verdicts: BTreeMap<(u64, String, u64), String> = BTreeMap::new();
         for line in self

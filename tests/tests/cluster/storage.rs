@@ -4,10 +4,10 @@ use std::fs;
 
 use muster_tests::{Cluster, Exit, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn all_killed_at_once_go_on_at_new_addresses_with_the_same_history() {
+fn the_history_survives_restarting_all_members_at_new_addresses() {
     let mut cluster = Cluster::new(Options::of(5));
     let seed = "seed.muster.test:7946".to_owned();
     for second in [false, true] {
@@ -48,7 +48,7 @@ fn all_killed_at_once_go_on_at_new_addresses_with_the_same_history() {
             assert_eq!(member.addr, cluster.address(number, true).to_string());
         }
     }
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 /// Five members on disks that can be filled. Four may vote, and tests kill and restart the fifth.
@@ -58,7 +58,7 @@ fn on_disks() -> Cluster {
         ..Options::of(5)
     });
     for number in 1..=5 {
-        cluster.host_mut(number).give_disk();
+        cluster.host_mut(number).enable_fillable_disk();
         cluster.start(number);
     }
     cluster
@@ -66,22 +66,22 @@ fn on_disks() -> Cluster {
 
 /// Waits until the member reports its storage failure, in its status and in its log.
 fn wait_failed(cluster: &mut Cluster, victim: usize) {
-    cluster.wait(SOON, "it reports the storage failure", |cluster| {
+    cluster.wait(TIMEOUT, "it reports the storage failure", |cluster| {
         let status = cluster.host(victim).status()?;
         let log = cluster.host(victim).log_text();
-        let told = log
+        let logged = log
             .lines()
             .any(|line| line.contains(" ERROR memory-failed "));
-        if status["memory_failed"] == true && told {
+        if status["memory_failed"] == true && logged {
             Ok(())
         } else {
-            Err(format!("logged: {told}; {status}"))
+            Err(format!("logged: {logged}; {status}"))
         }
     });
 }
 
 /// Frees the disk and restarts the member, which must then recover.
-fn wait_well(cluster: &mut Cluster, victim: usize) {
+fn wait_recovered(cluster: &mut Cluster, victim: usize) {
     cluster.host(victim).fill_disk(false);
     cluster.host_mut(victim).kill();
     cluster.start(victim);
@@ -92,11 +92,11 @@ fn wait_well(cluster: &mut Cluster, victim: usize) {
         status["memory_failed"], false,
         "it recovers with free space"
     );
-    cluster.one_history();
+    cluster.assert_one_history();
 }
 
 #[test]
-fn a_voter_whose_disk_is_full_votes_no_more_and_the_others_go_on() {
+fn a_voter_with_a_full_disk_stops_voting_and_the_others_continue() {
     let mut cluster = on_disks();
     let voters = cluster.wait_voters(3);
     let before = cluster.wait_all_agree();
@@ -109,22 +109,26 @@ fn a_voter_whose_disk_is_full_votes_no_more_and_the_others_go_on() {
     cluster.host(victim).fill_disk(true);
     cluster.host_mut(5).kill();
     wait_failed(&mut cluster, victim);
-    cluster.wait(SOON, "the others decide, and it hears of that", |cluster| {
-        cluster.others_agree(&[5], "dead")?;
-        cluster.others_logged(&marks, "member-dead", &[5])?;
-        cluster.all_agree().map(|_| ())
-    });
+    cluster.wait(
+        TIMEOUT,
+        "the others decide, and it hears of that",
+        |cluster| {
+            cluster.others_agree(&[5], "dead")?;
+            cluster.others_logged(&marks, "member-dead", &[5])?;
+            cluster.all_agree().map(|_| ())
+        },
+    );
     cluster.start(5);
     cluster.wait_all_see_all();
     let after = cluster.wait_all_agree();
     assert_eq!(after.epoch, before.epoch, "the coordinator is unchanged");
     let name = cluster.host(victim).name();
     assert_eq!(after.up[name], before.up[name], "it is a member as before");
-    wait_well(&mut cluster, victim);
+    wait_recovered(&mut cluster, victim);
 }
 
 #[test]
-fn a_coordinator_whose_disk_is_full_makes_way_for_another() {
+fn a_coordinator_with_a_full_disk_steps_down() {
     let mut cluster = on_disks();
     cluster.wait_voters(3);
     let before = cluster.wait_all_agree();
@@ -132,7 +136,7 @@ fn a_coordinator_whose_disk_is_full_makes_way_for_another() {
     cluster.host(victim).fill_disk(true);
     cluster.host_mut(5).kill();
     wait_failed(&mut cluster, victim);
-    cluster.wait(SOON, "a new coordinator takes over", |cluster| {
+    cluster.wait(TIMEOUT, "a new coordinator takes over", |cluster| {
         cluster.others_agree(&[5], "dead")?;
         cluster.all_agree().map(|_| ())
     });
@@ -142,11 +146,11 @@ fn a_coordinator_whose_disk_is_full_makes_way_for_another() {
     let name = cluster.host(victim).name();
     assert_eq!(after.up[name], before.up[name], "it is a member as before");
     cluster.start(5);
-    wait_well(&mut cluster, victim);
+    wait_recovered(&mut cluster, victim);
 }
 
 #[test]
-fn the_memory_of_another_or_a_damaged_one_is_refused_with_a_clear_text() {
+fn a_foreign_or_damaged_data_directory_is_refused_with_a_clear_error() {
     let mut cluster = Cluster::formed(Options::of(3));
     let data = cluster.host(1).data().to_owned();
     cluster.host_mut(3).kill();
@@ -197,7 +201,7 @@ fn the_memory_of_another_or_a_damaged_one_is_refused_with_a_clear_text() {
 fn refused(cluster: &mut Cluster, arguments: &[String], expected: &[&str]) {
     let host = cluster.host_mut(3);
     host.start(arguments);
-    let ended = host.wait_exit(SOON);
+    let ended = host.wait_exit(TIMEOUT);
     let text = host.log_tail(3);
     assert_eq!(ended, Ok(Exit::Code(1)), "{text}");
     for words in expected {

@@ -2,15 +2,15 @@
 
 use muster_tests::{Cluster, Cut, Options};
 
-use crate::{PATIENT, SOON};
+use crate::{LONG_TIMEOUT, TIMEOUT};
 
 #[test]
-fn a_member_that_hears_nothing_is_lost_alone_and_found_again() {
+fn a_member_that_cannot_receive_is_removed_and_readmitted() {
     cut_off_and_healed(Cut::Incoming(vec![7]));
 }
 
 #[test]
-fn a_member_that_nobody_hears_is_lost_alone_and_found_again() {
+fn a_member_that_cannot_send_is_removed_and_readmitted() {
     cut_off_and_healed(Cut::Outgoing(vec![7]));
 }
 
@@ -20,44 +20,45 @@ fn cut_off_and_healed(cut: Cut) {
     let marks = cluster.marks();
     cluster.network().impose(&[cut]);
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "the others have lost n7, and agree on that",
         |cluster| {
-            cluster.none_but(&marks, "member-unreachable", &[7])?;
+            cluster.logged_only_for(&marks, "member-unreachable", &[7])?;
             cluster.others_see(&[7], "dead")?;
             cluster.others_agree(&[7], "dead")
         },
     );
     cluster.wait(
-        SOON,
+        TIMEOUT,
         "the hint and the verdict are logged by all",
-        |cluster| cluster.others_were_warned(&marks, &[7]),
+        |cluster| cluster.others_logged_hint_then_death(&marks, &[7]),
     );
-    let told = cluster.host(1).muster(&["explain", "n7"]);
-    let told = told.expect("it explains");
+    let reported = cluster.host(1).muster(&["explain", "n7"]);
+    let reported = reported.expect("it explains");
     assert!(
-        told.contains("cut off: no response from the host"),
-        "{told}"
+        reported.contains("cut off: no response from the host"),
+        "{reported}"
     );
     cluster.network().heal();
-    cluster.wait(PATIENT, "all see all again", |cluster| {
-        cluster.none_but(&marks, "member-unreachable", &[7])?;
+    cluster.wait(LONG_TIMEOUT, "all see all again", |cluster| {
+        cluster.logged_only_for(&marks, "member-unreachable", &[7])?;
         cluster.all_see_all()
     });
     cluster.wait_all_agree();
-    if let Err(convicted) = cluster.none_but(&marks, "member-dead", &[7]) {
+    if let Err(convicted) = cluster.logged_only_for(&marks, "member-dead", &[7]) {
         cluster.fail(&convicted);
     }
-    let told = cluster.host(7).kinds_about_itself(marks[6]);
+    let reported = cluster.host(7).self_event_kinds(marks[6]);
     assert!(
-        told.windows(2)
+        reported
+            .windows(2)
             .any(|pair| pair == ["self-removed", "self-readmitted"]),
-        "it must log its removal and readmission: {told:?}"
+        "it must log its removal and readmission: {reported:?}"
     );
 }
 
 #[test]
-fn two_halves_lose_each_other_and_find_each_other_again() {
+fn two_halves_reunite_after_a_partition() {
     let cluster = Cluster::formed(Options::default());
     let marks = cluster.marks();
     let voters = cluster.wait_voters(5);
@@ -72,7 +73,7 @@ fn two_halves_lose_each_other_and_find_each_other_again() {
         .network()
         .impose(&[Cut::Between(most.clone(), rest.clone())]);
     cluster.wait(
-        PATIENT,
+        LONG_TIMEOUT,
         "the half with most voters has removed the other, which sees it as unreachable",
         |cluster| {
             half_sees(cluster, &most, &rest, "dead")?;
@@ -80,7 +81,7 @@ fn two_halves_lose_each_other_and_find_each_other_again() {
         },
     );
     cluster.network().heal();
-    cluster.wait(PATIENT, "all see all again", Cluster::all_see_all);
+    cluster.wait(LONG_TIMEOUT, "all see all again", Cluster::all_see_all);
     cluster.wait_all_agree();
     let lost = |number: &usize| {
         let events = cluster.host(*number).events(marks[number - 1]);

@@ -4,16 +4,16 @@ use std::collections::BTreeSet;
 
 use muster_tests::{Cluster, Family, Options};
 
-use crate::SOON;
+use crate::TIMEOUT;
 
 #[test]
-fn thirty_members_over_ipv4_all_see_all() {
+fn thirty_members_form_a_cluster_over_ipv4() {
     let cluster = Cluster::formed(Options::default());
     every_address_is_its_own(&cluster);
 }
 
 #[test]
-fn thirty_members_over_ipv6_all_see_all() {
+fn thirty_members_form_a_cluster_over_ipv6() {
     let cluster = Cluster::formed(Options {
         family: Family::V6,
         ..Options::default()
@@ -50,16 +50,20 @@ fn a_seed_may_be_a_name_that_resolves_only_later() {
         cluster.start_with(number, &format!("n{number}"), false, &[seed]);
     }
     let early: Vec<usize> = (2..=15).collect();
-    cluster.wait(SOON, "those whose name resolves have joined", |cluster| {
-        let view = cluster.host(1).view()?;
-        let missing = early
-            .iter()
-            .find(|&number| view.state(cluster.host(*number).name()) != "alive");
-        missing.map_or(Ok(()), |number| {
-            Err(format!("n{number} is missing; n1 sees {view}"))
-        })
-    });
-    cluster.wait(SOON, "the others know why they are alone", |cluster| {
+    cluster.wait(
+        TIMEOUT,
+        "those whose name resolves have joined",
+        |cluster| {
+            let view = cluster.host(1).view()?;
+            let missing = early
+                .iter()
+                .find(|&number| view.state(cluster.host(*number).name()) != "alive");
+            missing.map_or(Ok(()), |number| {
+                Err(format!("n{number} is missing; n1 sees {view}"))
+            })
+        },
+    );
+    cluster.wait(TIMEOUT, "the others know why they are alone", |cluster| {
         for number in 16..=30 {
             let status = cluster.host(number).status()?;
             if status["seeds"][0]["last_error"].is_null() || status["members"]["alive"] != 1 {
