@@ -119,7 +119,7 @@ class Programs:
         reader = threading.Thread(target=lambda: lines.extend(output), daemon=True)
         reader.start()
         self.readers.append(reader)
-        return process, Said(process, lines)
+        return process, Output(process, lines)
 
     def end(self) -> None:
         for process in self.started:
@@ -134,7 +134,7 @@ class Programs:
             process.stdout.close()
 
 
-class Said:
+class Output:
     """The lines that a program has printed so far."""
 
     def __init__(self, process: "subprocess.Popen[str]", lines: List[str]) -> None:

@@ -106,8 +106,8 @@ def test_app_down_reports_the_cause(sidecar: Any) -> None:
             (by_a_successor, ["exited", "detached"]),
         ]:
             end()
-            told = [events.wait(10) for _ in causes]
-            assert [event and event.cause for event in told] == causes
+            reported = [events.wait(10) for _ in causes]
+            assert [event and event.cause for event in reported] == causes
 
 
 def test_the_agent_waits_for_the_callers_timeout(sidecar: Any, monkeypatch: Any) -> None:

@@ -32,8 +32,8 @@ def sample_of(language: str, name: str) -> List[Any]:
 @pytest.mark.parametrize("language", ["python", "shell", "rust"])
 def test_call(sidecar: Any, language: str) -> None:
     command = [*map(str, sample_of(language, "call")), "@all", "kill", "4711", sidecar.socket]
-    told = subprocess.run(command, check=True, capture_output=True, text=True)
-    assert told.stdout == "n1 not-done no-consumer\n"
+    reported = subprocess.run(command, check=True, capture_output=True, text=True)
+    assert reported.stdout == "n1 not-done no-consumer\n"
 
 
 @pytest.mark.parametrize("language", ["python", "shell", "rust"])
@@ -47,12 +47,12 @@ def test_join_watch_and_leave(
     first.client().coordinator(wait=20)
     second = type(first)(tmp_path, "n2", "--expect=2")
     try:
-        _, said = programs.start(*sample("watch"), first.socket)
-        said.wait_for("n1 is alive")
+        _, output = programs.start(*sample("watch"), first.socket)
+        output.wait_for("n1 is alive")
         subprocess.run([*map(str, sample("join")), first.addr, second.socket], check=True)
-        said.wait_for("member-up n2")
+        output.wait_for("member-up n2")
         subprocess.run([*map(str, sample("leave")), second.socket], check=True)
-        said.wait_for("member-left n2")
+        output.wait_for("member-left n2")
         refused = subprocess.run([*map(str, sample("leave")), "/nowhere"], capture_output=True)
         assert refused.returncode != 0 and b"/nowhere" in refused.stderr or language == "shell"
     finally:
@@ -62,11 +62,11 @@ def test_join_watch_and_leave(
 @pytest.mark.parametrize("language", ["python", "shell", "rust"])
 def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
     client = sidecar.client()
-    holder, said = programs.start(*sample_of(language, "lock"), "a", sidecar.socket)
-    line, token = said.wait_for("held"), client.held_lock("a").token
+    holder, output = programs.start(*sample_of(language, "lock"), "a", sidecar.socket)
+    line, token = output.wait_for("held"), client.held_lock("a").token
     assert str(token) in line
     client.take_lock("a")
-    said.wait_for("taken-away")
+    output.wait_for("taken-away")
     holder.terminate()
     with client.lock("a", timeout=20) as lock:
         assert lock.token > token
@@ -80,20 +80,20 @@ def test_the_first_example_of_the_readme(
     first = cluster("n1")
     first.client().coordinator(wait=20)
     here = {**os.environ, "MUSTER_SOCKET": first.socket, "PYTHONUNBUFFERED": "1"}
-    started, said = programs.start(sys.executable, "-c", example, env=here)
+    started, output = programs.start(sys.executable, "-c", example, env=here)
     # The example misses members that join before it has connected, so keep adding new ones.
     names = iter(f"n{number}" for number in range(2, 100))
 
-    def told() -> bool:
-        assert started.poll() is None, said.lines
+    def reported() -> bool:
+        assert started.poll() is None, output.lines
         cluster(next(names), "--tag=role=worker")
-        return any("is a new worker" in line for line in said.lines)
+        return any("is a new worker" in line for line in output.lines)
 
-    eventually(told)
+    eventually(reported)
     second = cluster("last", "--tag=role=worker")
-    said.wait_for("last is a new worker")
+    output.wait_for("last is a new worker")
     second.kill()
-    said.wait_for("last is dead, agreed as view")
+    output.wait_for("last is dead, agreed as view")
     assert started.poll() is None
 
 

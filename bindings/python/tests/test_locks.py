@@ -250,8 +250,8 @@ def test_a_revoked_lock_is_not_free_until_its_holder_releases_it(sidecar: Any) -
             assert lock.lost.wait(20) and lock.reason == "taken-away"
             assert refusal(lambda: client.lock("a", timeout=0)) == "lock-held"
         assert refusal(lambda: client.publish_lock("a", lock.token, "")) == "stale-token"
-        told = [events.wait(20) for _ in range(2)]
-        assert [(event.type, event.lock, event.token) for event in told if event] == [
+        reported = [events.wait(20) for _ in range(2)]
+        assert [(event.type, event.lock, event.token) for event in reported if event] == [
             (EventType.LOCK_HELD, "a", lock.token),
             (EventType.LOCK_FREE, "a", lock.token),
         ]

@@ -17,7 +17,7 @@ from typing import Callable, Iterator, List, Tuple
 
 import pytest
 
-from support import Programs, Said, Sidecar, eventually
+from support import Output, Programs, Sidecar, eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
 ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
@@ -48,10 +48,10 @@ class Host:
         }
         self.options = {"cwd": folder, "env": {**os.environ, **given}}
 
-    def start(self, text: str) -> Said:
+    def start(self, text: str) -> Output:
         return self.programs.start("bash", "-c", text, **self.options)[1]
 
-    def python(self, text: str) -> Said:
+    def python(self, text: str) -> Output:
         return self.programs.start(sys.executable, "-c", text, **self.options)[1]
 
     def run(self, text: str) -> str:
@@ -59,14 +59,14 @@ class Host:
         command = ["bash", "-c", text]
         return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True, timeout=30, **self.options).stdout
 
-    def restart_until(self, *told: Tuple[Said, str]) -> None:
+    def restart_until(self, *expected: Tuple[Output, str]) -> None:
         """Kills and restarts the agent until each watcher has printed its text. A watcher that has
         only just started may miss the first kill."""
 
         def all_printed() -> bool:
             self.sidecar.kill()
             self.sidecar.start()
-            return all(said.has(words) for said, words in told)
+            return all(output.has(words) for output, words in expected)
 
         eventually(all_printed)
 
@@ -111,7 +111,7 @@ def test_calls(hosts: Tuple[Host, Host]) -> None:
     assert "load average" in here.run(call)
     take, begin, done, ask = commands(by_hand)
     inbox = there.start(take)
-    calls: List[Said] = []
+    calls: List[Output] = []
 
     def is_called() -> bool:
         calls.append(here.start(ask))
@@ -146,14 +146,14 @@ def test_events(hosts: Tuple[Host, Host]) -> None:
     here, there = hosts
     (watch, take_over, by_hand), (sample,) = commands(*samples("events")), samples("events", "python")
     (gone,) = samples("programs", "python")
-    told = [
+    expected = [
         (here.start(watch), "member-dead         m3"),
         (here.start(take_over), "take-over runs:  member-dead"),
         (here.start(by_hand), "event: member-dead"),
         (here.python(sample.replace("...", "print(event.type.value)")), "member-dead"),
         (here.python(gone), "m3 is gone"),
     ]
-    there.restart_until(*told)
+    there.restart_until(*expected)
 
 
 def test_ledgers(hosts: Tuple[Host, Host]) -> None:
