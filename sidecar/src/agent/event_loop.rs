@@ -15,8 +15,7 @@ use muster_swim::{Action, Lifecycle, SaveTicket, Stop, StreamId, Ticket, Time, W
 use smol::channel::{Receiver, Sender, bounded};
 use smol::{LocalExecutor, Task};
 
-use super::apps::Lost;
-use super::handle::{Answer, Command, CommandError, Handle, Outcome, Request, outcome, reply};
+use super::handle::Handle;
 use super::input::{self, INPUTS, Input, Resolver, poll_channel};
 use super::keys::{KeyFileManager, KeyFileOp};
 use super::process::Signal;
@@ -24,8 +23,11 @@ use super::publisher::Publisher;
 use super::report::{self, RejectionLog, SeedLog, SendErrorLog, WaitLog};
 use super::sockets::{self, BATCH, Batch, Datagrams, Sockets};
 use super::storage::{Store, Writer};
-use super::streams::{StreamInput, Streams};
+use super::streams::Streams;
+use super::trigger::JobId;
 use super::{AgentError, End, required_app};
+use crate::agent::command::{Answer, Command, CommandError, Outcome, Request, outcome, reply};
+use crate::agent::input::StreamInput;
 use crate::log::Log;
 use crate::settings::Settings;
 use reload::Reload;
@@ -50,7 +52,7 @@ pub(crate) struct EventLoop {
     sending: SendErrorLog,
     rejections: RejectionLog,
     requests: Pin<Box<Receiver<Request>>>,
-    lost: Pin<Box<Receiver<Lost>>>,
+    jobs: Pin<Box<Receiver<JobId>>>,
     signals: Pin<Box<Receiver<Signal>>>,
     inputs: Pin<Box<Receiver<Input>>>,
     /// The source to poll first. It rotates, so that no source starves.
@@ -102,7 +104,7 @@ impl EventLoop {
         if let Some(memory) = &memory {
             handle.set_store_metrics(memory.metrics());
         }
-        let lost = handle.lost();
+        let jobs = handle.due_jobs();
         let reloads = handle.accept_reloads();
         let reload = Reload::new(&key_manager, &executor, reloads, sender.clone());
         let key_manager = key_manager.start(&executor, sender.clone(), handle.clock());
@@ -123,7 +125,7 @@ impl EventLoop {
             key_manager,
             reload,
             requests: Box::pin(requests),
-            lost: Box::pin(lost),
+            jobs: Box::pin(jobs),
             signals: Box::pin(signals),
             inputs: Box::pin(inputs),
             first_source: 0,
@@ -234,7 +236,7 @@ impl EventLoop {
                 .map(|()| Input::Datagrams),
             1 => poll_channel(&mut self.inputs, context),
             2 => poll_channel(&mut self.requests, context).map(Input::Request),
-            3 => poll_channel(&mut self.lost, context).map(Input::Lost),
+            3 => poll_channel(&mut self.jobs, context).map(Input::Job),
             _ => poll_channel(&mut self.signals, context).map(Input::Signal),
         }
     }
@@ -257,10 +259,7 @@ impl EventLoop {
             }
             Input::Datagrams => self.receive(),
             Input::Request(request) => self.on_request(request, now),
-            Input::Lost(lost) => {
-                self.handle.clients().forget(&lost, &self.handle, now);
-                lost.apply(&self.handle, now);
-            }
+            Input::Job(job) => self.handle.run_job(job, now),
             Input::Signal(signal) => self.on_signal(signal, now),
             Input::Accepted(stream, from) => {
                 let own = stream.get_ref().local_addr();
@@ -453,7 +452,7 @@ impl EventLoop {
         while let Some(action) = self.handle.change(|node| node.poll_action()) {
             self.execute(action);
         }
-        self.handle.clients().deliver_all(&self.handle);
+        self.handle.deliver();
         self.publisher.publish(&self.handle);
     }
 

@@ -1,27 +1,22 @@
 //! The API's access to the running node: it reads directly, and sends changes to the loop.
 
-use std::cell::{OnceCell, RefCell, RefMut};
-use std::collections::{BTreeMap, VecDeque};
+use std::any::Any;
+use std::cell::{Cell, OnceCell, RefCell, RefMut};
+use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use muster_swim::{
-    AppError, AskError, CallError, Epoch, KeyRefusal, KeyReport, LedgerAnswer, LedgerError,
-    Lifecycle, LockAnswer, LockError, Name, Node, OfferError, Quorum, RecoverError, SeedError,
-    TagError, Time, View,
-};
+use muster_swim::{Epoch, Lifecycle, Name, Node, Quorum, Time, View};
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 use smol::future::or;
 
-use super::apps::{AppCommand, Attached, Lost};
-use super::calls::{Attending, CallCommand, Calling, Clients};
-use super::keys::KeyCommand;
-use super::ledgers::LedgerCommand;
-use super::locks::{LockCommand, Locking, Watching};
+use super::command::{Command, CommandError, Outcome, Request};
 use super::storage::StoreMetrics;
+use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
 use crate::clock::Clock;
 
@@ -35,6 +30,12 @@ const STUCK_AFTER: Duration = Duration::from_secs(10);
 #[derive(Clone)]
 pub struct Handle(Rc<Shared>);
 
+/// The local clients of one feature of the node.
+pub(super) trait Feature: Any {
+    /// Passes the node's pending output to the clients that wait for it.
+    fn deliver(&mut self, handle: &Handle);
+}
+
 type Job = Box<dyn FnOnce(&Handle, Time)>;
 
 struct Shared {
@@ -43,9 +44,11 @@ struct Shared {
     clock: Clock,
     requests: Sender<Request>,
     /// Unbounded, so that a destructor can always send.
-    lost: (Sender<Lost>, Receiver<Lost>),
-    clients: RefCell<Clients>,
-    jobs: RefCell<VecDeque<Job>>,
+    due: (Sender<JobId>, Receiver<JobId>),
+    jobs: RefCell<BTreeMap<JobId, Job>>,
+    last_job: Cell<u64>,
+    /// The features that have been used.
+    features: RefCell<Vec<Box<dyn Feature>>>,
     waiting: RefCell<Waiting>,
     /// The app that must attach before this member joins.
     waits_for: RefCell<Option<String>>,
@@ -89,146 +92,6 @@ struct Waiting {
 /// is the digest of the member table.
 type WatchedState = (View, Epoch, Option<Name>, Quorum, Lifecycle, u64);
 
-/// A request for the agent's event loop.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Command {
-    /// Set a tag on this member.
-    SetTag {
-        /// The tag's key.
-        key: String,
-        /// Its new value.
-        value: String,
-    },
-    /// Remove a tag from this member.
-    RemoveTag {
-        /// The tag's key.
-        key: String,
-    },
-    /// Add seeds and contact them immediately.
-    Join {
-        /// The seeds, as `host:port`.
-        seeds: Vec<String>,
-    },
-    /// Leave the cluster and stop.
-    Leave,
-    /// Ask the coordinator for the latest view, and wait until this member has it.
-    ConfirmView,
-    /// Ask the coordinator to remove a member.
-    Remove {
-        /// The member's name.
-        name: String,
-        /// Remove it even if it is reachable.
-        force: bool,
-    },
-    /// Attach or end an app, or report its health.
-    App(AppCommand),
-    /// Make or serve calls.
-    Calls(CallCommand),
-    /// Write, list, read or delete ledgers.
-    Ledgers(LedgerCommand),
-    /// Acquire, list, update, revoke or watch locks.
-    Locks(LockCommand),
-    /// Ask which protocol versions the voters support. The node stores the answer.
-    Protocols,
-    /// Change the cluster's keys, or list each member's keys.
-    Keys(KeyCommand),
-    /// Recover from a permanent loss of quorum.
-    Recover {
-        /// All surviving members.
-        survivors: Vec<Name>,
-    },
-}
-
-/// The result of a successful command.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Outcome {
-    /// The command succeeded and has no result.
-    Done,
-    /// The confirmed view, or the view that contains the removal. This member has received it.
-    View(View),
-    /// The app stays attached until this is dropped.
-    Attached(Attached),
-    /// Dropping this abandons the call.
-    Calling(Calling),
-    /// The consumer receives calls until this is dropped.
-    Attending(Attending),
-    /// The keys that each member now has.
-    Keys(KeyReport),
-    /// The result of a ledger command.
-    Ledger(LedgerAnswer),
-    /// The lock is requested or held until this is dropped.
-    Locking(Locking),
-    /// The result of listing, updating or revoking locks.
-    Locks(LockAnswer),
-    /// Lock events are published until this is dropped.
-    Watching(Watching),
-}
-
-/// Why a command failed.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CommandError {
-    /// The tag is invalid.
-    #[error(transparent)]
-    Tag(#[from] TagError),
-    /// The call was not sent.
-    #[error(transparent)]
-    Call(#[from] CallError),
-    /// The offered call could not be begun or answered.
-    #[error(transparent)]
-    Offer(#[from] OfferError),
-    /// The ledger command failed.
-    #[error(transparent)]
-    Ledger(#[from] LedgerError),
-    /// The lock command failed.
-    #[error(transparent)]
-    Lock(#[from] LockError),
-    /// The app command was rejected.
-    #[error(transparent)]
-    App(#[from] AppError),
-    /// The seed is invalid.
-    #[error(transparent)]
-    Seed(#[from] SeedError),
-    /// There is no tag with this key.
-    #[error("this member has no tag {0:?}")]
-    NoSuchTag(String),
-    /// The coordinator is unavailable, or rejected the request.
-    #[error(transparent)]
-    Ask(#[from] AskError),
-    /// The keys were not changed.
-    #[error(transparent)]
-    Keys(#[from] KeyRefusal),
-    /// The recovery was rejected.
-    #[error(transparent)]
-    Recover(#[from] RecoverError),
-    /// Too many requests to the coordinator are pending.
-    #[error("too many requests are waiting for the coordinator; try again in a moment")]
-    Busy,
-    /// The member has not joined yet, because its required app is not attached.
-    #[error(
-        "this member is waiting for its app {0:?} before it joins: attach the app first, with \
-         `muster attach --name {0}`"
-    )]
-    WaitsForApp(String),
-    /// The agent is stopping.
-    #[error("this agent is stopping and no longer accepts commands")]
-    Stopping,
-    /// Another member has taken this member's name. This member waits for it to become free.
-    #[error(
-        "another member is using this member's name: stop it (`muster status` shows its address), \
-         or restart this agent with a different --name"
-    )]
-    NameLost,
-}
-
-/// A command and the channel for its reply.
-#[derive(Debug)]
-pub struct Request {
-    /// The command.
-    pub command: Command,
-    /// Has room for exactly one reply, so sending never blocks.
-    pub answer: Sender<Result<Outcome, CommandError>>,
-}
-
 impl Handle {
     /// Wraps a node. The owner of the returned receiver must execute the commands.
     pub fn new(
@@ -242,8 +105,9 @@ impl Handle {
             log,
             clock,
             requests,
-            lost: unbounded(),
-            clients: RefCell::default(),
+            due: unbounded(),
+            last_job: Cell::new(0),
+            features: RefCell::default(),
             jobs: RefCell::default(),
             waiting: RefCell::default(),
             waits_for: RefCell::default(),
@@ -334,14 +198,49 @@ impl Handle {
         let _ = self.0.store.set(metrics);
     }
 
-    /// The notifications of drops. The code that drains the node must apply them.
-    pub(crate) fn lost(&self) -> Receiver<Lost> {
-        self.0.lost.1.clone()
+    /// The state of a feature, which is created on first use.
+    pub(super) fn feature<F: Feature + Default>(&self) -> RefMut<'_, F> {
+        RefMut::map(self.0.features.borrow_mut(), |features| {
+            let known = features
+                .iter()
+                .position(|known| (&**known as &dyn Any).is::<F>());
+            let at = known.unwrap_or_else(|| {
+                features.push(Box::new(F::default()));
+                features.len() - 1
+            });
+            let feature: &mut dyn Any = &mut *features[at];
+            feature.downcast_mut().expect("it was found by its type")
+        })
     }
 
-    /// The clients that are waiting for calls, ledgers and locks.
-    pub(crate) fn clients(&self) -> RefMut<'_, Clients> {
-        self.0.clients.borrow_mut()
+    /// Lets all features deliver the node's output. Call it after each change of the node.
+    pub(crate) fn deliver(&self) {
+        for feature in self.0.features.borrow_mut().iter_mut() {
+            feature.deliver(self);
+        }
+    }
+
+    /// Has the loop run `job` once the last clone of the trigger is dropped.
+    pub(super) fn on_drop(&self, job: impl FnOnce(&Handle, Time) + 'static) -> Arc<Trigger> {
+        let id = JobId(self.0.last_job.get() + 1);
+        self.0.last_job.set(id.0);
+        self.0.jobs.borrow_mut().insert(id, Box::new(job));
+        Arc::new(Trigger {
+            job: id,
+            due: self.0.due.0.clone(),
+        })
+    }
+
+    /// The jobs that are due. The code that drains the node must [run](Handle::run_job) them.
+    pub(crate) fn due_jobs(&self) -> Receiver<JobId> {
+        self.0.due.1.clone()
+    }
+
+    pub(crate) fn run_job(&self, id: JobId, now: Time) {
+        let job = self.0.jobs.borrow_mut().remove(&id);
+        if let Some(job) = job {
+            job(self, now);
+        }
     }
 
     /// Fails as a command would, unless the loop is accepting commands.
@@ -362,32 +261,18 @@ impl Handle {
         job: impl FnOnce(&Handle, Time) -> Result<T, CommandError> + 'static,
     ) -> Result<T, CommandError> {
         let (answer, answered) = bounded(1);
-        self.0
-            .jobs
-            .borrow_mut()
-            .push_back(Box::new(move |handle, now| {
-                if !answer.is_closed() {
-                    let _ = answer.try_send(job(handle, now));
-                }
-            }));
-        let _ = self.lost_sender().try_send(Lost::Job);
+        // It runs after the jobs of earlier drops, which may free a name that it needs.
+        drop(self.on_drop(move |handle, now| {
+            if !answer.is_closed() {
+                let _ = answer.try_send(job(handle, now));
+            }
+        }));
         let stopped = async {
             self.0.requests.closed().await;
             None
         };
         let result = or(async { answered.recv().await.ok() }, stopped).await;
         result.unwrap_or(Err(CommandError::Stopping))
-    }
-
-    pub(super) fn run_next_job(&self, now: Time) {
-        let job = self.0.jobs.borrow_mut().pop_front();
-        if let Some(job) = job {
-            job(self, now);
-        }
-    }
-
-    pub(super) fn lost_sender(&self) -> Sender<Lost> {
-        self.0.lost.0.clone()
     }
 
     /// Waits until `check` returns a value. Calls it immediately, and again after each change to
@@ -461,21 +346,6 @@ fn is_far_behind(deadline: Option<Time>, now: Time) -> bool {
     deadline.is_some_and(|deadline| deadline + STUCK_AFTER <= now)
 }
 
-/// Converts the coordinator's answer to the result of a command.
-pub(crate) fn outcome(answer: muster_swim::Answer) -> Result<Outcome, CommandError> {
-    match answer {
-        muster_swim::Answer::Current(view) | muster_swim::Answer::Removed(view) => {
-            Ok(Outcome::View(view))
-        }
-        muster_swim::Answer::Keys(report) => match report.refused {
-            Some(refusal) => Err(refusal.into()),
-            None => Ok(Outcome::Keys(report)),
-        },
-        muster_swim::Answer::Protocols(_) => Ok(Outcome::Done),
-        muster_swim::Answer::Failed(error) => Err(error.into()),
-    }
-}
-
 /// A slot in the table of waiting tasks, freed on drop.
 struct Waiter<'a> {
     handle: &'a Handle,
@@ -495,14 +365,6 @@ impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         self.handle.0.waiting.borrow_mut().wakers.remove(&self.id);
     }
-}
-
-/// The channel for the reply to a request.
-pub(super) type Answer = Sender<Result<Outcome, CommandError>>;
-
-/// Sends the reply. The channel always has room, but the client may have disconnected.
-pub(super) fn reply(answer: &Answer, result: Result<Outcome, CommandError>) {
-    let _ = answer.try_send(result);
 }
 
 #[cfg(test)]

@@ -7,18 +7,20 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
+use muster_swim::StreamEnd;
 use muster_swim::{KeyTicket, SaveTicket, StreamId};
 use smol::channel::{Receiver, Sender};
+use smol::lock::SemaphoreGuardArc;
 use smol::stream::Stream;
 use smol::{LocalExecutor, Timer};
 
-use super::apps::Lost;
-use super::handle::{ReloadAnswer, Request};
+use super::handle::ReloadAnswer;
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
 use super::report::AcceptErrorLog;
 use super::sockets::{self, Connection, Listener, canonical};
-use super::streams::StreamInput;
+use super::trigger::JobId;
+use crate::agent::command::Request;
 use crate::clock::Clock;
 use crate::settings::Settings;
 
@@ -37,8 +39,8 @@ pub(super) enum Input {
     Datagrams,
     /// An API client sent a command.
     Request(Request),
-    /// A client dropped an app, a call or a lock.
-    Lost(Lost),
+    /// A job is due, for example because a client dropped a lock.
+    Job(JobId),
     /// The process received a signal.
     Signal(Signal),
     /// A peer opened a stream.
@@ -132,4 +134,22 @@ pub(super) fn poll_channel<T>(
         Poll::Ready(Some(message)) => Poll::Ready(message),
         Poll::Ready(None) | Poll::Pending => Poll::Pending,
     }
+}
+
+/// A message from a stream's task to the loop.
+#[derive(Debug)]
+pub(super) enum StreamInput {
+    /// The connection is established. Carries the local and the remote address.
+    Connected(SocketAddr, SocketAddr),
+    /// Data arrived.
+    Data(Chunk),
+    /// The stream ended.
+    Closed(StreamEnd),
+}
+
+/// Received bytes, with their read permit.
+#[derive(Debug)]
+pub(super) struct Chunk {
+    pub(super) bytes: Vec<u8>,
+    pub(super) _permit: SemaphoreGuardArc,
 }

@@ -5,15 +5,13 @@
 //! `streams`, `input` and `process` feed the other inputs to the loop, and the API uses `handle`.
 
 mod advertise;
-mod apps;
-mod calls;
+mod command;
 mod event_loop;
 pub(crate) mod events;
+mod features;
 mod handle;
 mod input;
 mod keys;
-mod ledgers;
-mod locks;
 mod log_limit;
 pub(crate) mod notify;
 pub(crate) mod process;
@@ -24,6 +22,7 @@ pub(crate) mod required_app;
 mod sockets;
 mod storage;
 mod streams;
+mod trigger;
 
 use std::io;
 use std::net::SocketAddr;
@@ -38,21 +37,20 @@ use smol::Timer;
 use zeroize::Zeroizing;
 
 pub use advertise::AdvertiseError;
-pub(crate) use apps::AppSnapshot;
-pub use apps::{AppCommand, Attached};
-pub use calls::{Attending, CallCommand, Calling};
-pub use events::EventLog;
 #[cfg(test)]
-pub(crate) use handle::outcome;
-pub use handle::{Command, CommandError, Handle, Outcome, Request};
+pub(crate) use command::outcome;
+pub use command::{
+    AppCommand, Attached, Attending, CallCommand, Calling, Command, CommandError, KeyCommand,
+    LedgerCommand, LockCommand, Locking, Outcome, Request, Watching,
+};
+pub use events::EventLog;
+pub(crate) use features::{AppSnapshot, Resumption};
+pub use handle::Handle;
 pub(crate) use handle::{Paths, ReloadError};
+pub use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
-pub use keys::{KeyCommand, KeyFileError};
 pub(crate) use keys::{generate as generate_key, parse as parse_keys, read as read_keys};
-pub use ledgers::LedgerCommand;
-pub(crate) use locks::Resumption;
-pub use locks::{LockCommand, Locking, Watching};
 pub(crate) use report::AcceptErrorLog;
 pub use sockets::SocketsError;
 pub(crate) use sockets::own_addresses;

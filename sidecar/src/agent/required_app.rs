@@ -7,10 +7,11 @@ use muster_swim::{Action, App, Node};
 use smol::channel::{Receiver, Sender};
 use smol::future::or;
 
-use super::apps::Lost;
-use super::handle::{Command, CommandError, Handle, Outcome, Request};
+use super::handle::Handle;
 use super::process::Signal;
 use super::report;
+use super::trigger::JobId;
+use crate::agent::command::{Command, CommandError, Outcome, Request};
 use crate::shapes;
 
 /// How the wait ended.
@@ -23,7 +24,7 @@ pub(crate) enum AppWait {
 
 enum Input {
     Request(Request),
-    Lost(Lost),
+    Job(JobId),
     Signal(Signal),
 }
 
@@ -41,7 +42,7 @@ pub(crate) async fn until_attached(
 ) -> AppWait {
     tracing::info!(app, "waiting-for-app");
     handle.wait_for(Some(app.to_owned()));
-    let lost = handle.lost();
+    let jobs = handle.due_jobs();
     let (mut actions, mut reload) = (Vec::new(), None);
     loop {
         drain(handle, &mut actions);
@@ -50,7 +51,7 @@ pub(crate) async fn until_attached(
             handle.wait_for(None);
             return AppWait::Attached(actions, reload);
         }
-        match next(requests, &lost, signals).await {
+        match next(requests, &jobs, signals).await {
             Input::Request(Request { command, answer }) => {
                 let result = apply(command, app, handle);
                 let ends = matches!(result, Ok(Ended::Yes));
@@ -65,7 +66,7 @@ pub(crate) async fn until_attached(
                     return end(requests);
                 }
             }
-            Input::Lost(lost) => lost.apply(handle, handle.clock().now()),
+            Input::Job(job) => handle.run_job(job, handle.clock().now()),
             Input::Signal(Signal::Reload) => reload = Some(Signal::Reload),
             Input::Signal(signal @ (Signal::Terminate | Signal::Interrupt | Signal::Leave)) => {
                 tracing::info!(reason = signal.as_str(), "ended-before-app");
@@ -77,13 +78,13 @@ pub(crate) async fn until_attached(
 
 async fn next(
     requests: &Receiver<Request>,
-    lost: &Receiver<Lost>,
+    jobs: &Receiver<JobId>,
     signals: &Receiver<Signal>,
 ) -> Input {
     let request = async { received(requests).await.map(Input::Request) };
-    let lost = async { received(lost).await.map(Input::Lost) };
+    let jobs = async { received(jobs).await.map(Input::Job) };
     let signal = async { received(signals).await.map(Input::Signal) };
-    match or(signal, or(lost, request)).await {
+    match or(signal, or(jobs, request)).await {
         Some(input) => input,
         None => std::future::pending().await,
     }

@@ -15,11 +15,11 @@ use std::time::Duration;
 use muster_swim::{StreamEnd, StreamId};
 use smol::channel::{Receiver, Sender, unbounded};
 use smol::future::FutureExt;
-use smol::lock::{Semaphore, SemaphoreGuardArc};
+use smol::lock::Semaphore;
 use smol::{LocalExecutor, Task, Timer};
 use socket2::{SockRef, TcpKeepalive};
 
-use super::input::Input;
+use super::input::{Chunk, Input, StreamInput};
 use super::sockets::{self, Connection};
 
 #[cfg(test)]
@@ -54,24 +54,6 @@ const KEEPALIVE_TRIES: u32 = 28;
 
 /// The most closed streams that may be flushing at a time. Further ones are dropped immediately.
 const LINGERING: usize = 256;
-
-/// A message from a stream's task to the loop.
-#[derive(Debug)]
-pub(super) enum StreamInput {
-    /// The connection is established. Carries the local and the remote address.
-    Connected(SocketAddr, SocketAddr),
-    /// Data arrived.
-    Data(Chunk),
-    /// The stream ended.
-    Closed(StreamEnd),
-}
-
-/// Received bytes, with their read permit.
-#[derive(Debug)]
-pub(super) struct Chunk {
-    pub(super) bytes: Vec<u8>,
-    _permit: SemaphoreGuardArc,
-}
 
 /// The open streams.
 pub(super) struct Streams {

@@ -161,7 +161,7 @@ impl Member {
             let event = shapes::event(&event, self.handle.clock());
             self.handle.log().borrow_mut().publish(event);
         }
-        self.handle.clients().deliver_all(&self.handle);
+        self.handle.deliver();
         self.handle.wake_if_changed();
     }
 
@@ -193,27 +193,16 @@ impl Member {
             any = true;
             let reads = [Command::ConfirmView, Command::Keys(KeyCommand::Look)];
             requested.changed |= !reads.contains(&command);
-            if let Command::Calls(command) = command {
-                let now = self.handle.clock().now();
-                let mut clients = self.handle.clients();
-                clients.apply(command, &answer, &self.handle, now);
-            } else if let Command::Ledgers(command) = command {
-                let now = self.handle.clock().now();
-                let mut clients = self.handle.clients();
-                clients.apply_ledger(command, answer, &self.handle, now);
-            } else if let Command::Locks(command) = command {
-                let now = self.handle.clock().now();
-                let mut clients = self.handle.clients();
-                clients.lock(command, answer, &self.handle, now);
-            } else {
+            let request = Request { command, answer };
+            if let Some(Request { command, answer }) =
+                request.offer_to_features(&self.handle, self.handle.clock().now())
+            {
                 let _ = answer.try_send(self.apply(command));
             }
             self.drain();
         }
-        while let Ok(lost) = self.handle.lost().try_recv() {
-            let now = self.handle.clock().now();
-            self.handle.clients().forget(&lost, &self.handle, now);
-            lost.apply(&self.handle, now);
+        while let Ok(job) = self.handle.due_jobs().try_recv() {
+            self.handle.run_job(job, self.handle.clock().now());
             self.drain();
         }
         any

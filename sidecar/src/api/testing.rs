@@ -262,24 +262,16 @@ impl World {
                 self.settle();
                 continue;
             }
-            if let Command::Calls(command) = request.command {
-                let now = self.handle.clock().now();
-                let mut clients = self.handle.clients();
-                clients.apply(command, &request.answer, &self.handle, now);
-                drop(clients);
+            if self.net.borrow().stopped {
+                let _ = request.answer.try_send(Err(CommandError::Stopping));
+                continue;
+            }
+            let Some(request) = request.offer_to_features(&self.handle, self.handle.clock().now())
+            else {
                 self.drain(0);
                 self.settle();
                 continue;
-            }
-            if let Command::Locks(command) = request.command {
-                let now = self.handle.clock().now();
-                let mut clients = self.handle.clients();
-                clients.lock(command, request.answer, &self.handle, now);
-                drop(clients);
-                self.drain(0);
-                self.settle();
-                continue;
-            }
+            };
             let result = self.apply(request.command);
             self.settle();
             // The send fails if the client has disconnected.
@@ -290,11 +282,9 @@ impl World {
 
     /// Cleans up after dropped requests as the agent's loop does.
     async fn clean_up_dropped<T>(&self) -> T {
-        let lost = self.handle.lost();
-        while let Ok(lost) = lost.recv().await {
-            let now = self.handle.clock().now();
-            self.handle.clients().forget(&lost, &self.handle, now);
-            lost.apply(&self.handle, self.handle.clock().now());
+        let jobs = self.handle.due_jobs();
+        while let Ok(job) = jobs.recv().await {
+            self.handle.run_job(job, self.handle.clock().now());
             self.drain(0);
             self.settle();
         }
@@ -302,9 +292,6 @@ impl World {
     }
 
     fn apply(&self, command: Command) -> Result<Outcome, CommandError> {
-        if self.net.borrow().stopped {
-            return Err(CommandError::Stopping);
-        }
         match command {
             Command::SetTag { key, value } => {
                 self.call(0, |node, now| node.set_tag(&key, &value, now))?;
@@ -313,11 +300,6 @@ impl World {
                 if !self.call(0, |node, now| node.remove_tag(&key, now)) {
                     return Err(CommandError::NoSuchTag(key));
                 }
-            }
-            Command::App(command) => {
-                let outcome = command.apply(&self.handle, self.handle.clock().now());
-                self.drain(0);
-                return outcome;
             }
             Command::Join { seeds } => self.call(0, |node, now| node.join(&seeds, now))?,
             Command::Leave => {
@@ -338,6 +320,7 @@ impl World {
             Command::ConfirmView
             | Command::Remove { .. }
             | Command::Recover { .. }
+            | Command::App(_)
             | Command::Calls(_)
             | Command::Ledgers(_)
             | Command::Locks(_)
@@ -417,7 +400,7 @@ impl World {
         match number.checked_sub(1) {
             None => {
                 self.handle.change(drain);
-                self.handle.clients().deliver_all(&self.handle);
+                self.handle.deliver();
                 self.handle.wake_if_changed();
             }
             Some(peer) => drain(&mut peers[peer]),

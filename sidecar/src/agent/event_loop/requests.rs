@@ -3,7 +3,7 @@
 use muster_swim::{Lifecycle, Name, Node, Ticket, Time};
 
 use super::{Command, CommandError, EventLoop, Outcome, Request};
-use crate::agent::handle::{Answer, reply};
+use crate::agent::command::{Answer, reply};
 use crate::agent::report;
 
 /// The limit on pending requests to the coordinator. The core answers each within seconds.
@@ -25,31 +25,14 @@ impl EventLoop {
                     let change = command.with_grace(self.current.key_grace);
                     return self.ask(answer, |node| node.change_keys(change, now));
                 }
-                Command::App(command) => {
-                    // The client may have just dropped an app of the same name.
-                    while let Ok(lost) = self.lost.try_recv() {
-                        lost.apply(&self.handle, now);
+                Command::App(_) | Command::Calls(_) | Command::Ledgers(_) | Command::Locks(_) => {
+                    // The client may have just dropped an app or a lock of the same name.
+                    while let Ok(job) = self.jobs.try_recv() {
+                        self.handle.run_job(job, now);
                         self.drain_once();
                     }
-                    return reply(&answer, command.apply(&self.handle, now));
-                }
-                Command::Calls(command) => {
-                    return self
-                        .handle
-                        .clients()
-                        .apply(command, &answer, &self.handle, now);
-                }
-                Command::Ledgers(command) => {
-                    return self
-                        .handle
-                        .clients()
-                        .apply_ledger(command, answer, &self.handle, now);
-                }
-                Command::Locks(command) => {
-                    return self
-                        .handle
-                        .clients()
-                        .lock(command, answer, &self.handle, now);
+                    Request { command, answer }.offer_to_features(&self.handle, now);
+                    return;
                 }
                 Command::SetTag { key, value } => self
                     .handle

@@ -1,46 +1,15 @@
-//! App commands, and the cleanup after a client drops an app, a call or a lock.
+//! Attaches and ends this member's apps, and reports their health.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::fmt;
-use std::sync::Arc;
 use std::task::Waker;
 
 use muster_swim::{
-    AppError, AppHealth, AppState, Attachment, CallId, ConsumerId, Ending, LedgerHistory, LockId,
-    Node, Time, limits,
+    AppError, AppHealth, AppState, Attachment, Ending, LedgerHistory, Node, Time, limits,
 };
-use smol::channel::Sender;
 
-use super::handle::{CommandError, Handle, Outcome};
-
-/// A change to one of this member's apps.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum AppCommand {
-    /// Attach an app to this member.
-    Attach {
-        /// The app's name.
-        app: String,
-    },
-    /// Report that an app has ended.
-    End {
-        /// The app's name.
-        app: String,
-        /// The attachment that ended; `None` for the current one.
-        attachment: Option<Attachment>,
-        /// How it ended.
-        ending: Ending,
-    },
-    /// Report an app's health.
-    Report {
-        /// The app's name.
-        app: String,
-        /// Its new health.
-        health: AppHealth,
-        /// A short explanation. It is reduced to one line and truncated to fit.
-        note: String,
-    },
-}
+use crate::agent::command::{AppCommand, Attached, CommandError, Outcome};
+use crate::agent::handle::{Feature, Handle};
 
 /// The state of an attached app that its client carries over a restart of the agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -52,7 +21,7 @@ pub(crate) struct AppSnapshot {
 
 /// The clients that attach their apps again after a restart.
 #[derive(Default)]
-pub(crate) struct Resumers {
+struct Resumers {
     /// For each app, the ledger history that its client knows, and the task that sends the next.
     watching: BTreeMap<String, (LedgerHistory, Waker)>,
 }
@@ -73,11 +42,11 @@ impl AppSnapshot {
     }
 }
 
-impl Resumers {
+impl Feature for Resumers {
     /// Wakes the tasks whose ledger history has changed. No event reports that.
-    pub(super) fn wake_changed(&mut self, node: &Node) {
+    fn deliver(&mut self, handle: &Handle) {
         self.watching.retain(|app, (known, waker)| {
-            let is_same = node.ledger_history(app).as_ref() == Some(known);
+            let is_same = handle.read(|node| node.ledger_history(app)).as_ref() == Some(known);
             if !is_same {
                 waker.wake_by_ref();
             }
@@ -98,7 +67,7 @@ impl Handle {
                 let ledger = snapshot.ledger.clone();
                 handle.change(|node| node.resume_app(&app, snapshot.health, note, ledger, now))
             })?;
-            Ok(Attached::outcome(app, attachment, handle))
+            Ok(attached(app, attachment, handle))
         };
         self.run_in_loop(resume).await
     }
@@ -107,82 +76,10 @@ impl Handle {
     pub(crate) fn watch_ledger(&self, app: &str, known: &LedgerHistory, waker: &Waker) {
         if known.member.is_some() {
             let watcher = (known.clone(), waker.clone());
-            self.clients().apps.watching.insert(app.to_owned(), watcher);
+            self.feature::<Resumers>()
+                .watching
+                .insert(app.to_owned(), watcher);
         }
-    }
-}
-
-/// An attached app. If the last clone is dropped before the app's end is reported, the app is
-/// reported as lost.
-#[derive(Clone)]
-pub struct Attached(Arc<DropGuard>);
-
-struct DropGuard {
-    app: String,
-    attachment: Attachment,
-    lost: Sender<Lost>,
-}
-
-/// Notifies the loop that a client has dropped something.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Lost {
-    App {
-        app: String,
-        attachment: Attachment,
-    },
-    /// The caller no longer waits for the outcome.
-    Call(CallId),
-    /// The consumer no longer accepts calls.
-    Consumer(ConsumerId),
-    /// The client releases the lock, or stops waiting for it.
-    Lock(LockId),
-    /// A client stopped watching locks.
-    Watcher,
-    /// A job of [`Handle::run_in_loop`] is due. It shares this queue so that it runs after earlier
-    /// drops, which may free a name that it needs.
-    Job,
-}
-
-impl Attached {
-    fn outcome(app: String, attachment: Attachment, handle: &Handle) -> Outcome {
-        let lost = handle.lost_sender();
-        Outcome::Attached(Attached(Arc::new(DropGuard {
-            app,
-            attachment,
-            lost,
-        })))
-    }
-
-    /// The app's name.
-    pub fn app(&self) -> &str {
-        &self.0.app
-    }
-
-    /// The number of this attachment.
-    pub fn attachment(&self) -> Attachment {
-        self.0.attachment
-    }
-}
-
-impl PartialEq for Attached {
-    fn eq(&self, other: &Attached) -> bool {
-        (self.app(), self.attachment()) == (other.app(), other.attachment())
-    }
-}
-
-impl Eq for Attached {}
-
-impl fmt::Debug for Attached {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(formatter, "{:?} as {:?}", self.app(), self.attachment())
-    }
-}
-
-impl Drop for DropGuard {
-    fn drop(&mut self) {
-        let (app, attachment) = (std::mem::take(&mut self.app), self.attachment);
-        // This fails only when the agent is stopping, and its leave message then covers the app.
-        let _ = self.lost.try_send(Lost::App { app, attachment });
     }
 }
 
@@ -192,7 +89,7 @@ impl AppCommand {
         match self {
             AppCommand::Attach { app } => {
                 let attachment = handle.change(|node| node.attach(&app, now))?;
-                Ok(Attached::outcome(app, attachment, handle))
+                Ok(attached(app, attachment, handle))
             }
             AppCommand::End {
                 app,
@@ -210,6 +107,15 @@ impl AppCommand {
             }
         }
     }
+}
+
+fn attached(app: String, attachment: Attachment, handle: &Handle) -> Outcome {
+    let name = app.clone();
+    let trigger = handle.on_drop(move |handle, now| {
+        // This fails if the app has already ended, which was reported then.
+        let _ = handle.change(|node| node.end_app(&name, Some(attachment), Ending::Lost, now));
+    });
+    Outcome::Attached(Attached::new(&app, attachment, trigger))
 }
 
 /// Publishes a health with its note, or without if the notes of other apps leave no room.
@@ -239,25 +145,6 @@ fn fit_note(note: &str) -> Cow<'_, str> {
         line.push(ELLIPSIS);
     }
     Cow::Owned(line)
-}
-
-impl Lost {
-    /// Applies the drop to the node.
-    pub(crate) fn apply(&self, handle: &Handle, now: Time) {
-        match self {
-            Lost::App { app, attachment } => {
-                let ended = Some(*attachment);
-                // This fails if the app has already ended, which was reported then.
-                let _ = handle.change(|node| node.end_app(app, ended, Ending::Lost, now));
-            }
-            Lost::Job => handle.run_next_job(now),
-            Lost::Call(id) => handle.change(|node| node.give_up_call(*id, now)),
-            Lost::Consumer(id) => handle.change(|node| node.dismiss(*id, now)),
-            Lost::Lock(id) => handle.change(|node| node.unlock(*id, now)),
-            // Handled with the waiting clients, where the watchers are counted.
-            Lost::Watcher => {}
-        }
-    }
 }
 
 #[cfg(test)]

@@ -1,0 +1,47 @@
+//! Writes, reads and deletes ledgers for local clients.
+
+use std::collections::BTreeMap;
+
+use muster_swim::{LedgerTicket, Node, Time};
+
+use crate::agent::command::{Answer, CommandError, LedgerCommand, Outcome, reply};
+use crate::agent::handle::{Feature, Handle};
+
+/// The clients that wait for the result of an operation.
+#[derive(Default)]
+pub(super) struct Ledgers(BTreeMap<LedgerTicket, Answer>);
+
+impl Ledgers {
+    /// Starts the operation. The reply follows later, unless it is rejected immediately.
+    pub(super) fn execute(
+        &mut self,
+        command: LedgerCommand,
+        answer: Answer,
+        handle: &Handle,
+        now: Time,
+    ) {
+        let started = handle.change(|node| match command {
+            LedgerCommand::Write(ledger) => node.write_ledger(ledger, now),
+            LedgerCommand::List => Ok(node.list_ledgers(now)),
+            LedgerCommand::Read(pick) => Ok(node.read_ledger(pick, now)),
+            LedgerCommand::Drop(pick) => Ok(node.drop_ledger(pick, now)),
+        });
+        match started {
+            Ok(ticket) => drop(self.0.insert(ticket, answer)),
+            Err(error) => reply(&answer, Err(error.into())),
+        }
+    }
+}
+
+impl Feature for Ledgers {
+    fn deliver(&mut self, handle: &Handle) {
+        while let Some((ticket, result)) = handle.change(Node::poll_ledger) {
+            if let Some(answer) = self.0.remove(&ticket) {
+                reply(
+                    &answer,
+                    result.map(Outcome::Ledger).map_err(CommandError::Ledger),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,154 @@
+//! Acquires, lists and watches locks for local clients.
+
+use std::collections::BTreeMap;
+
+use muster_swim::{LockChange, LockId, LockNews, LockSecret, LockTicket, NewLock, Node, Time};
+use smol::channel::{Sender, unbounded};
+
+use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
+use crate::agent::handle::{Feature, Handle};
+use crate::agent::report;
+use crate::shapes;
+
+/// How a lock request relates to a restart of the agent.
+pub(crate) enum Resumption {
+    /// The client will resume the lock after a restart.
+    Later,
+    /// The client held the lock before the restart, with a lease `until` then.
+    Now { secret: LockSecret, until: Time },
+}
+
+/// The clients that request, query or watch locks.
+#[derive(Default)]
+pub(super) struct Locks {
+    requests: BTreeMap<LockId, Sender<LockNews>>,
+    operations: BTreeMap<LockTicket, Answer>,
+    watchers: usize,
+}
+
+impl Locks {
+    /// `Want` and `Watch` are answered immediately, the rest later.
+    pub(super) fn execute(
+        &mut self,
+        command: LockCommand,
+        answer: Answer,
+        handle: &Handle,
+        now: Time,
+    ) {
+        let started = match command {
+            LockCommand::Want(lock) => {
+                let id = handle.change(|node| node.lock(lock, now));
+                let requested = id.map(|id| Outcome::Locking(self.follow(id, handle)));
+                return reply(&answer, requested.map_err(CommandError::Lock));
+            }
+            LockCommand::Watch => {
+                self.set_watchers(self.watchers + 1, handle, now);
+                let trigger = handle.on_drop(|handle, now| {
+                    let locks = &mut *handle.feature::<Locks>();
+                    locks.set_watchers(locks.watchers - 1, handle, now);
+                });
+                return reply(&answer, Ok(Outcome::Watching(Watching(trigger))));
+            }
+            LockCommand::List(name) => Ok(handle.change(|node| node.list_locks(name, now))),
+            LockCommand::Publish { name, token, value } => {
+                handle.change(|node| node.publish_lock(name, token, value, now))
+            }
+            LockCommand::Take { name, token } => {
+                Ok(handle.change(|node| node.take_lock(name, token, now)))
+            }
+        };
+        match started {
+            Ok(ticket) => drop(self.operations.insert(ticket, answer)),
+            Err(error) => reply(&answer, Err(error.into())),
+        }
+    }
+
+    fn follow(&mut self, id: LockId, handle: &Handle) -> Locking {
+        let (sender, news) = unbounded();
+        self.requests.insert(id, sender);
+        let trigger = handle.on_drop(move |handle, now| {
+            handle.feature::<Locks>().requests.remove(&id);
+            handle.change(|node| node.unlock(id, now));
+        });
+        Locking { trigger, id, news }
+    }
+
+    /// The node watches locks only while a client does.
+    fn set_watchers(&mut self, watchers: usize, handle: &Handle, now: Time) {
+        if (self.watchers == 0) != (watchers == 0) {
+            handle.change(|node| node.watch_locks(watchers > 0, now));
+        }
+        self.watchers = watchers;
+    }
+}
+
+impl Feature for Locks {
+    fn deliver(&mut self, handle: &Handle) {
+        while let Some(news) = handle.change(Node::poll_lock) {
+            match &news {
+                LockNews::Waits { lock, .. }
+                | LockNews::Held { lock, .. }
+                | LockNews::Lost { lock, .. }
+                | LockNews::Refused { lock, .. } => {
+                    if let Some(client) = self.requests.get(lock) {
+                        let _ = client.try_send(news);
+                    }
+                }
+                LockNews::Changed(change) => publish(change, handle),
+            }
+        }
+        while let Some((ticket, result)) = handle.change(Node::poll_lock_answer) {
+            if let Some(answer) = self.operations.remove(&ticket) {
+                reply(
+                    &answer,
+                    result.map(Outcome::Locks).map_err(CommandError::Lock),
+                );
+            }
+        }
+    }
+}
+
+impl Handle {
+    /// Requests a lock that stays held while the agent restarts.
+    pub(crate) async fn lock_resumably(
+        &self,
+        lock: NewLock,
+        resumption: Resumption,
+    ) -> Result<Locking, CommandError> {
+        let request = |handle: &Handle, now| handle.request_lock(lock, resumption, now);
+        self.run_in_loop(request).await
+    }
+
+    fn request_lock(
+        &self,
+        lock: NewLock,
+        resumption: Resumption,
+        now: Time,
+    ) -> Result<Locking, CommandError> {
+        self.check_running()?;
+        let id = match resumption {
+            Resumption::Later => {
+                let mut nonce = [0; 8];
+                match crate::agent::fill_random(&mut nonce) {
+                    Ok(()) => {
+                        let nonce = u64::from_le_bytes(nonce);
+                        self.change(|node| node.lock_resumably(lock, nonce, now))
+                    }
+                    // Without a secret the client knows that it cannot resume.
+                    Err(_) => self.change(|node| node.lock(lock, now)),
+                }
+            }
+            Resumption::Now { secret, until } => {
+                self.change(|node| node.resume_lock(lock, secret, until, now))
+            }
+        };
+        let id = id.map_err(CommandError::Lock)?;
+        Ok(self.feature::<Locks>().follow(id, self))
+    }
+}
+
+/// Publishes and logs a change of a lock's holder.
+fn publish(change: &LockChange, handle: &Handle) {
+    let event = handle.read(|node| shapes::lock_event(change, node, handle.clock()));
+    report::event(handle.log().borrow_mut().publish(event));
+}

@@ -1,0 +1,38 @@
+//! The agent's side of apps, calls, ledgers and locks. Each is a [`Feature`](super::handle::Feature)
+//! that keeps its own table of clients.
+//!
+//! A new feature needs only a module here. Its routes change the node through `Handle::run_in_loop`,
+//! and clean up after a client through `Handle::on_drop`.
+
+mod apps;
+mod calls;
+mod ledgers;
+mod locks;
+
+use muster_swim::Time;
+
+use super::command::{Command, Request, reply};
+use super::handle::Handle;
+pub(crate) use apps::AppSnapshot;
+pub(crate) use locks::Resumption;
+
+impl Request {
+    /// Executes the command of a feature, and returns any other request.
+    pub(crate) fn offer_to_features(self, handle: &Handle, now: Time) -> Option<Request> {
+        let Request { command, answer } = self;
+        match command {
+            Command::App(command) => reply(&answer, command.apply(handle, now)),
+            Command::Calls(command) => handle
+                .feature::<calls::Calls>()
+                .execute(command, answer, handle, now),
+            Command::Ledgers(command) => handle
+                .feature::<ledgers::Ledgers>()
+                .execute(command, answer, handle, now),
+            Command::Locks(command) => handle
+                .feature::<locks::Locks>()
+                .execute(command, answer, handle, now),
+            command => return Some(Request { command, answer }),
+        }
+        None
+    }
+}
