@@ -1,58 +1,13 @@
 //! The events that a node reports, and the member information that they carry.
 
-use std::fmt;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::agreement::{Epoch, Evidence, Verdict, View};
+use crate::history::{Epoch, Evidence, Verdict, View};
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
+pub use crate::state::{Silence, State};
 use crate::time::Time;
-
-/// The state of a member, as this node currently sees it.
-///
-/// ```
-/// use muster_swim::State;
-///
-/// assert_eq!(State::Suspect.as_str(), "suspect");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum State {
-    /// The member answers this node or others.
-    Alive,
-    /// Another member could not reach it. It can still refute the suspicion.
-    Suspect,
-    /// The coordinator found that some members reach it and others do not.
-    Degraded,
-    /// It did not refute a suspicion in time. This is a hint: it may come back.
-    Unreachable,
-    /// It left the cluster gracefully.
-    Left,
-    /// A verdict declared it dead.
-    Dead,
-}
-
-impl State {
-    /// The value used in listings and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            State::Alive => "alive",
-            State::Suspect => "suspect",
-            State::Degraded => "degraded",
-            State::Unreachable => "unreachable",
-            State::Left => "left",
-            State::Dead => "dead",
-        }
-    }
-}
-
-impl fmt::Display for State {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
-    }
-}
 
 /// A snapshot of one entry of the member table.
 ///
@@ -113,44 +68,6 @@ pub struct MemberInfo {
     pub view: View,
     /// Whether it is a voter.
     pub voter: bool,
-}
-
-/// How a probe failed, ordered from the weakest to the strongest evidence.
-///
-/// ```
-/// use muster_swim::Silence;
-///
-/// assert!(Silence::Stalled < Silence::Refused);
-/// assert_eq!(Silence::CutOff.as_str(), "cut-off");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Silence {
-    /// The host accepts connections, but the process does not answer.
-    Stalled,
-    /// The host itself does not answer.
-    CutOff,
-    /// The host refuses traffic, so the process is gone.
-    Refused,
-    /// A different process answers at the member's address.
-    Replaced,
-}
-
-impl Silence {
-    /// The value used in events and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Silence::Stalled => "stalled",
-            Silence::CutOff => "cut-off",
-            Silence::Refused => "refused",
-            Silence::Replaced => "replaced",
-        }
-    }
-}
-
-impl fmt::Display for Silence {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.pad(self.as_str())
-    }
 }
 
 /// An event about a member or the cluster.

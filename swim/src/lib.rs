@@ -47,15 +47,27 @@
     )
 )]
 
+mod action;
 mod agreement;
 mod bounded;
+mod call_outcome;
 mod calls;
 pub mod config;
+mod context;
+mod detection;
 mod detector;
+mod effect;
 pub mod event;
+mod feature;
+mod features;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod gossip;
+mod history;
+mod ids;
+mod inbound;
+mod key_change;
+mod keys;
 mod ledgers;
 #[cfg(any(feature = "sim", feature = "fuzz"))]
 #[cfg_attr(
@@ -65,24 +77,32 @@ mod ledgers;
 mod lies;
 mod lifecycle;
 pub mod limits;
+mod links;
 mod locks;
 pub mod members;
+mod membership;
 pub mod node;
+mod outputs;
+mod participation;
+mod queue;
 mod rates;
+mod replication;
 mod ring;
 mod rng;
 #[cfg(feature = "sim")]
 pub mod sim;
+mod state;
 pub mod stats;
 mod stream;
+mod sync;
 pub mod time;
 mod timers;
+mod token;
+mod transport;
+mod updates;
+mod versions;
 mod wire;
 
-pub use agreement::{
-    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, Standing, Testimony, Verdict, View,
-    VoterId, VoterKey,
-};
 pub use calls::{
     CallError, CallId, CallNews, CallOutcome, ConsumerId, NewCall, NotDone, Offer, OfferError,
     OfferId, Target, Unknown,
@@ -91,6 +111,10 @@ pub use config::{Config, ConfigError, Parts, Tell};
 pub use event::{
     AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, Silence, State,
     UnreachableCause,
+};
+pub use history::{
+    Epoch, Evidence, Finding, Lineage, OpenCase, Reason, Standing, Testimony, Verdict, View,
+    VoterId, VoterKey,
 };
 pub use ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,

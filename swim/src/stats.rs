@@ -240,6 +240,9 @@ impl Dropped {
             DropReason::Key => self.key += 1,
             DropReason::Forged => self.forged += 1,
             DropReason::Replayed => self.replayed += 1,
+            DropReason::Implausible => self.absurd += 1,
+            DropReason::Unexpected => self.unexpected += 1,
+            DropReason::Stale => self.stale += 1,
         }
     }
 }

@@ -49,3 +49,38 @@ pub enum StreamEnd {
     /// It could not be opened: no route, a timeout, or no file descriptor left.
     Failed,
 }
+
+/// What a stream is for. That decides which part of the node receives its events.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// A peer opened it, and no part has taken it over.
+    Inbound,
+    /// The stream probe of the round with this number.
+    Probe(u32),
+    /// To a seed, until the pull begins.
+    Seed,
+    /// Checks whether the member that has this node's name answers.
+    NameCheck,
+    /// This node pulls a peer's table.
+    Pull,
+    /// A peer pulls this node's table.
+    Pulled,
+    /// Fetches missing views.
+    CatchUp,
+    /// Sends one long consensus message.
+    ConsensusOut,
+    /// A long consensus message is arriving.
+    ConsensusIn,
+    /// An idle link that this node opened.
+    LinkOut,
+    /// An idle link that a peer opened.
+    LinkIn,
+    /// Offers the keyring, encrypted with the key at this position in it.
+    KeyOffer(usize),
+    /// Asks a voter for its protocol version.
+    Version,
+    /// Carries this member's calls.
+    CallsOut,
+    /// Carries a peer's calls.
+    CallsIn,
+}

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::config::ConfigError;
+use crate::history::{Epoch, Evidence, Lineage, View, VoterId, VoterKey};
 use crate::members::{Instance, Name};
 use crate::time::Time;
 

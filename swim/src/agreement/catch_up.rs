@@ -9,9 +9,10 @@ use std::time::Duration;
 use super::api::Quorum;
 use super::storage::encode_roster;
 use super::surroundings::{Context, Surroundings};
-use super::{
-    CatchUp, Cut, Lineage, Meeting, Output, Removal, Replica, Roster, RosterHead, Signature,
-    Signed, SignedHash, Standing, Timer, View, Voter, VoterId, is_alone, meet,
+use super::{Output, Replica, Timer};
+use crate::history::{
+    CatchUp, Cut, Lineage, Meeting, Removal, Roster, RosterHead, Signature, Signed, SignedHash,
+    Standing, View, Voter, VoterId, is_alone, meet,
 };
 use crate::limits;
 use crate::members::{Name, Status};
@@ -235,7 +236,7 @@ impl Replica {
     /// Records the history that a member advertises. A coordinator that is alone in its history
     /// admits only members that have shown that they are in no other.
     fn note_tag(&mut self, tag: LineageTag, from: &str, cx: &mut Context<'_>) {
-        let roster = self.history.as_ref().map(super::History::roster);
+        let roster = self.history.as_ref().map(crate::history::History::roster);
         let tags = &mut self.catch_up_state.tags;
         if let Some(roster) = roster.filter(|roster| !is_alone(roster)) {
             let voters = &roster.head.voters.voters;

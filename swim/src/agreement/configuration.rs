@@ -6,9 +6,9 @@ use super::api::Write;
 use super::consensus::Output as ConsensusOutput;
 use super::storage::CONSENSUS;
 use super::surroundings::{Context, Surroundings};
-use super::{
-    Consensus, ConsensusSettings, Cut, History, Lineage, MessageId, Output, Replica, Signature,
-    SignedHash, Timer, View, Voter, VoterId, VoterNumber, Voters,
+use super::{Consensus, ConsensusSettings, Output, Replica, Timer, VoterNumber};
+use crate::history::{
+    Cut, History, Lineage, MessageId, Signature, SignedHash, View, Voter, VoterId, Voters,
 };
 use crate::lifecycle::Lifecycle;
 use crate::limits;

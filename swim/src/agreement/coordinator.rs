@@ -8,12 +8,10 @@ use std::time::Duration;
 use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
-use super::{
-    Arbitration, Change, Cut, Epoch, Evidence, Finding, Order, Output, ProbePlan, Reason, Replica,
-    Report, Ruling, Timer, Transition, Verdict,
-};
-use crate::event::Silence;
+use super::{Arbitration, Order, Output, ProbePlan, Replica, Report, Ruling, Timer};
+use crate::history::{Change, Cut, Epoch, Evidence, Finding, Reason, Transition, Verdict};
 use crate::members::{Instance, Name, Status};
+use crate::state::Silence;
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Reply};
 

@@ -6,10 +6,11 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::surroundings::{Context, Surroundings};
-use super::{FIRST_REPORTERS, Finding, Output, Replica, Timer};
-use crate::event::Silence;
+use super::{FIRST_REPORTERS, Output, Replica, Timer};
+use crate::history::Finding;
 use crate::limits;
 use crate::members::{Instance, Name, NameHash};
+use crate::state::Silence;
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag};
 

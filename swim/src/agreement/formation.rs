@@ -18,8 +18,9 @@ use std::time::Duration;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::surroundings::{Context, Listing, Surroundings};
-use super::{Epoch, Leader, Lineage, Output, Replica, Roster, Timer, Voter, VoterId};
+use super::surroundings::{Context, Listing, SeedHosts, Surroundings};
+use super::{Output, Replica, Timer};
+use crate::history::{Epoch, Leader, Lineage, Roster, Voter, VoterId};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Instance, Name, NameHash, Status};
 use crate::time::Time;
@@ -57,14 +58,14 @@ struct SeedList {
 }
 
 impl SeedList {
-    fn new(hosts: &BTreeSet<String>, cx: &Surroundings<'_>) -> SeedList {
+    fn new(hosts: &BTreeSet<String>, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> SeedList {
         let hash = |list: &BTreeSet<String>| {
             let lines: Vec<&str> = list.iter().map(String::as_str).collect();
             xxh3_64(lines.join("\n").as_bytes())
         };
         SeedList {
             hosts: hash(hosts),
-            text: cx.seeds.own_list(cx.me.addr).as_ref().map(hash),
+            text: seeds.own_list(cx.me.addr).as_ref().map(hash),
         }
     }
 
@@ -106,22 +107,22 @@ const SWEEP: Duration = Duration::from_secs(2);
 
 impl Replica {
     /// Whether this node knows of no cluster that a new one would compete with.
-    fn is_free(&self, cx: &Surroundings<'_>) -> bool {
+    fn is_free(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
         if self.history.is_some() {
-            return self.is_orphan(cx);
+            return self.is_orphan(cx, seeds);
         }
         let is_sweeping = |listing: &&Listing| {
             let is_new = cx.now.since(listing.grew) < SWEEP;
             is_new && listing.addresses.len() > 1 && !listing.is_complete(cx)
         };
-        let listings = cx.seeds.listings().unwrap_or_default();
+        let listings = seeds.listings().unwrap_or_default();
         cx.config.expect == 1 || !(listings.iter().any(is_sweeping) || self.knows_a_history(cx))
     }
 
     /// Whether this node is able to start a history.
-    fn may_found(&self, cx: &Surroundings<'_>) -> bool {
+    fn may_found(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
         cx.config.parts.verdicts
-            && self.is_free(cx)
+            && self.is_free(cx, seeds)
             && self.voter != VoterId::NEVER
             && !self.saves.failed
             && cx.lifecycle == Lifecycle::Member
@@ -139,13 +140,13 @@ impl Replica {
             self.emit(Output::ResolveSeeds);
         }
         let round = self.founding.asking.take();
-        if !self.may_found(cx) {
+        if !self.may_found(cx, cx.seeds) {
             return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         }
         if let Some(round) = round.filter(|round| round.granted.len() >= round.enough) {
             return self.found(round.granted, cx);
         }
-        let Some(founders) = self.founders(cx) else {
+        let Some(founders) = self.founders(cx, cx.seeds) else {
             return self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         };
         if founders.quota == 1 {
@@ -155,14 +156,14 @@ impl Replica {
         }
         self.set_timer(Timer::Found, cx.now + CHECK_INTERVAL, cx);
         let enough = founders.present.len() + 1 >= founders.quota;
-        if enough && self.is_turn(&founders, since, cx) && self.may_grant(None, cx) {
+        if enough && self.is_turn(&founders, since, cx, cx.seeds) && self.may_grant(None, cx) {
             self.ask_founders(founders, cx);
         }
     }
 
     /// The members that this node would form a cluster with, or `None` if its seeds do not
     /// determine them.
-    fn founders(&self, cx: &Surroundings<'_>) -> Option<Founders> {
+    fn founders(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> Option<Founders> {
         if cx.config.expect > 1 {
             return Some(Founders {
                 list: None,
@@ -170,12 +171,12 @@ impl Replica {
                 quota: cx.config.expect,
             });
         }
-        let hosts = cx.seeds.hosts(cx.me.addr)?;
+        let hosts = seeds.hosts(cx.me.addr)?;
         if hosts.len() > 1 && cx.config.protocol < FORMS_BY_LIST {
             return None;
         }
         Some(Founders {
-            list: Some(SeedList::new(&hosts, cx)),
+            list: Some(SeedList::new(&hosts, cx, seeds)),
             present: self.candidates(|addr| hosts.contains(&addr.to_string()), cx),
             quota: hosts.len() / 2 + 1,
         })
@@ -195,14 +196,20 @@ impl Replica {
     /// Whether this node should ask now. The member with the first name asks. With a seed list,
     /// everyone first looks for a running cluster, and the others also ask after a delay, because
     /// the first member may have a different list.
-    fn is_turn(&self, founders: &Founders, since: Time, cx: &Surroundings<'_>) -> bool {
+    fn is_turn(
+        &self,
+        founders: &Founders,
+        since: Time,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> bool {
         let first = founders.present.first();
         let first = first.is_none_or(|first| cx.me.name < *first);
         if founders.list.is_none() {
             return first;
         }
         let looked = cx.now.since(since);
-        let searched = looked >= SEARCH || !cx.seeds.is_any_silent();
+        let searched = looked >= SEARCH || !seeds.is_any_silent();
         searched && !self.knows_a_history(cx) && (first || looked >= 2 * SEARCH)
     }
 
@@ -257,8 +264,8 @@ impl Replica {
         cx: &mut Context<'_>,
     ) {
         let own = cx.seeds.hosts(cx.me.addr);
-        let own = own.map(|hosts| SeedList::new(&hosts, cx));
-        let are_here = cx.config.expect == 1 || self.founders_missing(cx) == Some(0);
+        let own = own.map(|hosts| SeedList::new(&hosts, cx, cx.seeds));
+        let are_here = cx.config.expect == 1 || self.founders_missing(cx, cx.seeds) == Some(0);
         let same = are_here && own.is_some_and(|own| own.hashes().any(|own| own == list));
         // If two members ask each other, the one with the first name continues.
         let asks = self.founding.asking.is_some();
@@ -272,7 +279,7 @@ impl Replica {
             return;
         };
         let joins = matches!(cx.lifecycle, Lifecycle::Joining | Lifecycle::Member);
-        let free = self.is_free(cx) && joins;
+        let free = self.is_free(cx, cx.seeds) && joins;
         let votes = self.voter != VoterId::NEVER;
         if !free || !votes || !self.may_grant(Some(from), cx) {
             return;
@@ -283,7 +290,7 @@ impl Replica {
     }
 
     pub(crate) fn on_grant(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
-        let may_found = self.may_found(cx);
+        let may_found = self.may_found(cx, cx.seeds);
         let Some(round) = &mut self.founding.asking else {
             return;
         };
@@ -332,17 +339,21 @@ impl Replica {
     }
 
     /// Whether this node could form a cluster, but cannot determine how many members that takes.
-    pub(crate) fn lacks_quota(&self, cx: &Surroundings<'_>) -> bool {
-        self.may_found(cx) && self.founders(cx).is_none()
+    pub(crate) fn lacks_quota(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
+        self.may_found(cx, seeds) && self.founders(cx, seeds).is_none()
     }
 
     /// How many more members must appear before a cluster forms, or `None` if this node is not
     /// waiting for that.
-    pub(crate) fn founders_missing(&self, cx: &Surroundings<'_>) -> Option<usize> {
+    pub(crate) fn founders_missing(
+        &self,
+        cx: &Surroundings<'_>,
+        seeds: &dyn SeedHosts,
+    ) -> Option<usize> {
         if self.voter == VoterId::NEVER || self.history.is_some() {
             return None;
         }
-        let founders = self.founders(cx)?;
+        let founders = self.founders(cx, seeds)?;
         Some(founders.quota.saturating_sub(founders.present.len() + 1))
     }
 }

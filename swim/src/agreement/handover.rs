@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 
 use super::surroundings::Surroundings;
-use super::{Output, Replica, Verdict, View, VoterId, VoterKey};
+use super::{Output, Replica};
+use crate::history::{Verdict, View, VoterId, VoterKey};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
 

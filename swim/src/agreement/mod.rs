@@ -18,14 +18,10 @@ mod catch_up;
 mod configuration;
 mod consensus;
 mod coordinator;
-mod cut;
-mod evidence;
 mod failure_reports;
 mod formation;
 mod handover;
-mod history;
-mod history_merge;
-mod index;
+mod input;
 mod newcomer;
 mod next_cut;
 mod outbox;
@@ -35,9 +31,6 @@ mod queries;
 mod recovery;
 mod replica;
 mod requests;
-mod roster;
-mod roster_cache;
-mod signatures;
 mod storage;
 mod surroundings;
 mod term;
@@ -65,12 +58,8 @@ pub(crate) use consensus::SHORTEST_LEASE;
 pub(crate) use consensus::{
     Consensus, ConsensusSettings, LOCK_RENEWAL, Outgoing, VoterNumber, longest_lock_lease,
 };
-pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
-pub use cut::{Epoch, Lineage, Verdict, View, VoterId};
-pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
 pub(crate) use formation::FORMS_BY_LIST;
-pub(crate) use history::{CatchUp, History, Signed};
-pub(crate) use history_merge::{Meeting, is_alone, meet};
+pub(crate) use input::Input;
 #[cfg(test)]
 pub(crate) use next_cut::encoded_size_bound;
 pub(crate) use output::{Adopted, Applied, Output};
@@ -78,13 +67,6 @@ pub(crate) use output::{Adopted, Applied, Output};
 pub(crate) use queries::VoterLog;
 pub(crate) use replica::Replica;
 pub(crate) use requests::Outcome;
-pub use roster::Standing;
-pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
-pub(crate) use roster_cache::RosterCache;
-pub use signatures::VoterKey;
-#[cfg(test)]
-pub(crate) use signatures::key_of;
-pub(crate) use signatures::{MessageId, Signature, SignedHash};
 #[cfg(test)]
 pub(crate) use storage::{ROSTER, encode_roster};
 pub(crate) use surroundings::{Context, Listing, SeedHosts, Surroundings};

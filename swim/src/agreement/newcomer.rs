@@ -7,8 +7,9 @@
 //! Silence does not show that a cluster is gone: it may be running behind a partition. So every
 //! address that the seeds resolve to must also belong to a live member that is not part of it.
 
-use super::surroundings::{Context, Surroundings};
-use super::{Quorum, Replica, Roster};
+use super::surroundings::{Context, SeedHosts, Surroundings};
+use super::{Quorum, Replica};
+use crate::history::Roster;
 use crate::members::{Record, Status};
 
 /// Whether this instance is a member of the view, or has the storage of one of its voters.
@@ -39,12 +40,12 @@ impl Replica {
     }
 
     /// Whether this node is a newcomer to a cluster that no longer exists.
-    pub(super) fn is_orphan(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn is_orphan(&self, cx: &Surroundings<'_>, seeds: &dyn SeedHosts) -> bool {
         // The wait also outlasts the leases that the old cluster granted before this node met it.
         self.seeks_cluster(cx)
             && self.has_looked(cx)
             && self.roster().is_some_and(|ours| is_deserted(ours, cx))
-            && cx.seeds.listings().is_some_and(|listings| {
+            && seeds.listings().is_some_and(|listings| {
                 !listings.is_empty() && listings.iter().all(|listing| listing.is_complete(cx))
             })
     }

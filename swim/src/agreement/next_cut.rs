@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::surroundings::{Context, Surroundings};
-use super::{Change, Cut, Reason, Replica, Ruling, removals_after};
+use super::{Replica, Ruling, removals_after};
+use crate::history::{Change, Cut, Reason};
 use crate::limits;
 use crate::members::{Instance, Name, Status};
 

@@ -7,7 +7,8 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use super::surroundings::Context;
-use super::{MessageId, Outgoing, Output, Replica, SignedHash, VoterId};
+use super::{Outgoing, Output, Replica};
+use crate::history::{MessageId, SignedHash, VoterId};
 use crate::limits;
 use crate::members::NameHash;
 use crate::stream::StreamId;

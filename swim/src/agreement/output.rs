@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::api::{SaveTicket, Ticket, Write};
 use super::requests::Outcome;
 use super::visible_state::VisibleState;
-use super::{Cut, Leader, Signature, Transition, VoterId};
+use crate::history::{Cut, Leader, Signature, Transition, VoterId};
 use crate::members::{Instance, MemberId, Name, NameHash};
 use crate::wire::CoordinatorMessage;
 use crate::wire::wiped::Wiped;

@@ -1,12 +1,14 @@
 //! Read-only queries of a replica's agreed state.
 
+use crate::members::Status;
 use std::sync::Arc;
 
+use super::Replica;
 use super::api::{Agreement, CaseFile, Mark, Quorum, Role};
 use super::surroundings::Surroundings;
-use super::{History, Lineage, OpenCase, Replica, Standing};
+use crate::history::{History, Lineage, OpenCase};
 #[cfg(feature = "sim")]
-use super::{Verdict, View, VoterId, Voters};
+use crate::history::{Verdict, View, VoterId, Voters};
 use crate::lifecycle::Lifecycle;
 use crate::limits;
 #[cfg(feature = "sim")]
@@ -75,12 +77,6 @@ impl Replica {
         self.roster()?.verdict(name, instance)
     }
 
-    /// The members of the view, sorted by name.
-    pub(crate) fn standings(&self) -> impl Iterator<Item = &Standing> {
-        let roster = self.roster();
-        roster.into_iter().flat_map(|roster| roster.standings())
-    }
-
     /// The agreed state as this node currently knows it.
     pub(crate) fn agreement(&self, cx: &Surroundings<'_>) -> Agreement {
         let agreed = self;
@@ -145,6 +141,40 @@ impl Replica {
     /// The history that this node belongs to.
     pub(crate) fn lineage(&self) -> Option<Lineage> {
         self.history.as_ref().map(History::lineage)
+    }
+
+    /// The names of the voters of the latest view.
+    pub(crate) fn voter_names(&self) -> impl Iterator<Item = &Name> {
+        let voters = self.roster().map(|roster| &roster.head.voters.voters);
+        voters.into_iter().flatten().map(|voter| &voter.name)
+    }
+
+    /// The other voters that are not known to be running.
+    pub(crate) fn missing_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+        let missing = self
+            .peer_voters(cx)
+            .filter(|voter| !self.is_present(voter, cx));
+        missing.map(|voter| voter.name.clone()).collect()
+    }
+
+    /// The instance of a member that is in the view.
+    pub(crate) fn admitted_instance(&self, name: &Name) -> Option<Instance> {
+        Some(self.roster()?.standing(name.as_str())?.instance)
+    }
+
+    /// Whether a healthy coordinator is there to decide about suspects.
+    pub(crate) fn expects_verdicts(&self, cx: &Surroundings<'_>) -> bool {
+        match self
+            .coordinator_name(cx)
+            .filter(|_| self.quorum(cx) == Quorum::Held)
+        {
+            Some(coordinator) if coordinator == cx.me.name => self.decides(cx),
+            Some(coordinator) => {
+                let held = cx.members.get(coordinator.as_str());
+                held.is_some_and(|member| member.statement.status == Status::Alive)
+            }
+            None => false,
+        }
     }
 
     /// Whether a save failed or timed out.

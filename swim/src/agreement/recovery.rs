@@ -1,9 +1,10 @@
 //! Recovers a quorum after a majority of the voters is permanently lost. This happens only on an
 //! operator's explicit request (design: Voters).
 
+use super::Replica;
 use super::api::{Quorum, RecoverError};
 use super::surroundings::{Context, Surroundings};
-use super::{Epoch, Leader, Replica, View, Voter, VoterId};
+use crate::history::{Epoch, Leader, View, Voter, VoterId};
 use crate::members::{Name, Status};
 
 /// How far views and epochs skip ahead, to pass anything that the lost voters may have committed.

@@ -19,8 +19,8 @@ use super::storage::Saves;
 use super::surroundings::{Context, Surroundings};
 use super::timers::Timer;
 #[cfg(test)]
-use super::{Cut, Signature};
-use super::{Epoch, History, Lineage, Roster, RosterCache, View, VoterId, VoterKey};
+use crate::history::{Cut, Signature};
+use crate::history::{Epoch, History, Lineage, Roster, RosterCache, View, VoterId, VoterKey};
 use crate::members::{Name, NameHash};
 use crate::time::Time;
 use crate::timers::Timers;
@@ -29,7 +29,7 @@ use crate::wire::{CoordinatorMessage, LineageTag};
 
 /// This member's copy of the agreed state, and its roles as learner, voter and coordinator.
 ///
-/// After any call, the caller performs the outputs from [`Replica::take_outputs`] and then calls
+/// After any call, the caller performs the outputs from [`Replica::next_output`] and then calls
 /// [`Replica::step`]. It repeats both until that returns false.
 #[derive(Debug)]
 pub(crate) struct Replica {
@@ -144,10 +144,10 @@ impl Replica {
         lineage.map_or(LineageTag::NONE, LineageTag::of)
     }
 
-    /// Returns the queued outputs, which the caller must perform in order.
+    /// The next output. The caller must perform them in order.
     #[must_use]
-    pub(crate) fn take_outputs(&mut self) -> VecDeque<Output> {
-        std::mem::take(&mut self.outputs)
+    pub(crate) fn next_output(&mut self) -> Option<Output> {
+        crate::queue::pop(&mut self.outputs)
     }
 
     pub(super) fn emit(&mut self, output: Output) {
@@ -220,6 +220,19 @@ impl Replica {
             history.share(&rosters);
         }
         self.rosters = rosters;
+    }
+
+    /// Starts in a history that all members of a simulation share.
+    #[cfg(feature = "sim")]
+    pub(crate) fn start_with(&mut self, roster: std::sync::Arc<Roster>, cx: &mut Context<'_>) {
+        self.begin_history(roster);
+        self.stop_founding();
+        self.on_quorum_heard(cx.now, cx);
+    }
+
+    /// Whether [`Replica::step`] may have something to do.
+    pub(crate) fn has_work(&self) -> bool {
+        self.round.is_some() || !self.catch_up_state.cuts.is_empty()
     }
 
     /// Whether this node has a coordinator's state, even if it has no lease right now.

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::api::{AskError, Quorum, Ticket};
 use super::surroundings::Context;
-use super::{Output, Replica, Timer, View};
+use super::{Output, Replica, Timer};
+use crate::history::View;
 use crate::limits;
 use crate::members::{Name, NameHash};
 use crate::rates::RateKey;
@@ -26,7 +27,6 @@ pub(crate) enum Outcome {
 /// Requests that have no result yet.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
-    last: u64,
     open: BTreeMap<Ticket, Open>,
 }
 
@@ -48,28 +48,20 @@ const RESEND_INTERVAL: Duration = Duration::from_millis(200);
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Replica {
-    pub(crate) fn next_ticket(&mut self) -> Ticket {
-        self.requests.last += 1;
-        Ticket(self.requests.last)
-    }
-
     fn answer(&mut self, ticket: Ticket, outcome: Outcome) {
         self.emit(Output::Answered { ticket, outcome });
     }
 
-    pub(crate) fn ask(&mut self, question: Question, cx: &mut Context<'_>) -> Ticket {
-        let ticket = self.next_ticket();
+    pub(crate) fn ask(&mut self, ticket: Ticket, question: Question, cx: &mut Context<'_>) {
         if !cx.lifecycle.stays() {
-            self.answer(ticket, Outcome::Failed(AskError::Stopped));
-            return ticket;
+            return self.answer(ticket, Outcome::Failed(AskError::Stopped));
         }
         let full = self.requests.open.len() >= limits::QUESTIONS;
         if full || self.quorum(cx) != Quorum::Held {
-            self.answer(ticket, Outcome::Failed(AskError::NoCoordinator));
-            return ticket;
+            return self.answer(ticket, Outcome::Failed(AskError::NoCoordinator));
         }
         // The id is unguessable, so that no other member can reply in the coordinator's place.
-        let seq = cx.seal.draw();
+        let seq = cx.crypto.draw();
         let open = Open {
             question,
             seq,
@@ -80,7 +72,6 @@ impl Replica {
         self.requests.open.insert(ticket, open);
         self.send_question(ticket, cx);
         self.set_timer(Timer::Ask, cx.now + RESEND_INTERVAL, cx);
-        ticket
     }
 
     /// Sends a request to the coordinator, or handles it locally if that is this node.
@@ -90,7 +81,7 @@ impl Replica {
             return;
         };
         if open.tag != tag {
-            (open.tag, open.seq, open.answer) = (tag, cx.seal.draw(), None);
+            (open.tag, open.seq, open.answer) = (tag, cx.crypto.draw(), None);
         }
         if open.answer.is_some() {
             return;

@@ -7,9 +7,8 @@ use std::time::Duration;
 use super::api::{Memory, NewError, SaveTicket, Write};
 use super::configuration::Voting;
 use super::surroundings::{Context, Surroundings};
-use super::{
-    Consensus, Output, Removal, Replica, Roster, RosterHead, Standing, Timer, Voter, VoterId,
-};
+use super::{Consensus, Output, Replica, Timer};
+use crate::history::{Removal, Roster, RosterHead, Standing, Voter, VoterId};
 use crate::limits;
 use crate::members::Name;
 use crate::time::Time;

@@ -23,7 +23,6 @@ pub(crate) struct Surroundings<'a> {
     pub(crate) me: &'a Record,
     pub(crate) lifecycle: Lifecycle,
     pub(crate) members: &'a Table,
-    pub(crate) seeds: &'a dyn SeedHosts,
     /// This member's local health score.
     pub(crate) health: u8,
     /// Whether this member hears from no other member.
@@ -96,10 +95,11 @@ impl Surroundings<'_> {
 /// [`Surroundings`], plus the mutable state that a replica shares with the rest of the node.
 pub(crate) struct Context<'a> {
     pub(crate) around: Surroundings<'a>,
+    pub(crate) seeds: &'a dyn SeedHosts,
     pub(crate) rng: &'a mut Rng,
     pub(crate) stats: &'a mut Stats,
     pub(crate) rates: &'a mut RateLimiter,
-    pub(crate) seal: &'a mut Crypto,
+    pub(crate) crypto: &'a mut Crypto,
     /// The sequence number of the last request or ping.
     pub(crate) last_seq: &'a mut u32,
 }

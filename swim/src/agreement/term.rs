@@ -8,7 +8,8 @@ use super::coordinator::{REVIEW_INTERVAL, Term};
 use super::prospects::Prospects;
 use super::surroundings::{Context, Surroundings};
 use super::voter_slots::VotersChecked;
-use super::{Arbitration, Change, Cut, Epoch, Leader, Output, Replica, Timer};
+use super::{Arbitration, Output, Replica, Timer};
+use crate::history::{Change, Cut, Epoch, Leader};
 use crate::members::{Instance, Name, Status};
 use crate::time::Time;
 

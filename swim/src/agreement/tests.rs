@@ -10,9 +10,9 @@ mod voters;
 
 use std::sync::Arc;
 
-use super::cut::{Change, Cut, Epoch, Leader, Lineage, Verdict, View, Voter, VoterId, Voters};
-use super::evidence::{Evidence, Reason};
-use super::roster::{Removal, Roster, RosterHead, Transition};
+use crate::history::{Change, Cut, Epoch, Leader, Lineage, Verdict, View, Voter, VoterId, Voters};
+use crate::history::{Evidence, Reason};
+use crate::history::{Removal, Roster, RosterHead, Transition};
 use crate::members::{Instance, Name};
 
 const LINEAGE: Lineage = Lineage {

@@ -7,9 +7,8 @@ use std::time::Duration;
 use super::api::Quorum;
 use super::surroundings::{Context, Surroundings};
 use super::visible_state::VisibleState;
-use super::{
-    Adopted, Applied, History, Output, Replica, Roster, Signed, Timer, Transition, Verdict,
-};
+use super::{Adopted, Applied, Output, Replica, Timer};
+use crate::history::{History, Roster, Signed, Transition, Verdict};
 use crate::members::{Instance, Rank, Status};
 use crate::time::Time;
 

@@ -1,8 +1,9 @@
 //! The state of a member as clients see it, with its verdict taken into account.
 
-use super::{Replica, Surroundings, Verdict};
-use crate::event::State;
+use super::{Replica, Surroundings};
+use crate::history::Verdict;
 use crate::members::MemberId;
+use crate::state::State;
 
 /// A member's state and verdict as local clients see them.
 #[derive(Clone, Copy, Debug)]

@@ -6,10 +6,8 @@ use std::time::Duration;
 use super::coordinator::Term;
 use super::prospects::{Check, PROBE_INTERVAL};
 use super::surroundings::{Context, Surroundings};
-use super::{
-    Candidate, Leader, Output, Presence, Quorum, Replica, Standing, Timer, Verdict, View, Voter,
-    VoterId, Voters, choose_voters, suitable_voters,
-};
+use super::{Candidate, Output, Presence, Quorum, Replica, Timer, choose_voters, suitable_voters};
+use crate::history::{Leader, Standing, Verdict, View, Voter, VoterId, Voters};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Name, Record, Status};
 use crate::time::Time;

@@ -1,6 +1,6 @@
 //! Pure rules for the number of voters and the choice among candidates (design: Voters).
 
-use super::cut::{View, Voter};
+use crate::history::{View, Voter};
 
 /// Whether a candidate is present.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,18 +3,20 @@
 mod connections;
 mod consumers;
 
+use crate::effect::ToFeatures;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::any::{self, LimitedCall};
-use super::internal::{self, is_internal};
-use super::{CallNews, CallOutcome, CallOutput, Calls, ConsumerId, NotDone, OfferId, Unknown};
+use super::internal;
+use super::{CallNews, CallOutcome, Calls, ConsumerId, NotDone, OfferId, Unknown};
+use crate::calls::Context;
 use crate::limits;
-use crate::locks::Token;
 use crate::members::{Instance, Name};
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::timers::Timers;
+use crate::token::Token;
 use crate::wire::CallMessage;
 
 /// Identifies a calling process: its member's name and its session.
@@ -145,10 +147,6 @@ struct CallRequest {
 }
 
 impl Callee {
-    pub(super) fn is_idle(&self) -> bool {
-        self.offers.is_empty() && self.consumers.is_empty() && self.connections.is_empty()
-    }
-
     pub(super) fn poll_timeout(&self) -> Option<Time> {
         self.timers.first().map(|(at, _)| at)
     }
@@ -166,7 +164,7 @@ impl Callee {
 impl Calls {
     /// Records the outcome of a call and sends it to the callers. The outcome is kept until they
     /// acknowledge it, or for longer if the call has an idempotency key.
-    pub(super) fn close(&mut self, id: OfferId, outcome: CallOutcome, now: Time) {
+    pub(super) fn close(&mut self, id: OfferId, outcome: CallOutcome, cx: &mut Context<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
@@ -199,10 +197,10 @@ impl Calls {
         };
         let callers = offer.callers.clone();
         self.callee.timers.cancel(&Timer::Expire(id));
-        let forgotten = offer.until.max(now) + kept;
+        let forgotten = offer.until.max(cx.now) + kept;
         self.callee.timers.set(Timer::Forget(id), forgotten);
         for (caller_id, number) in callers {
-            let (outcome, stamp) = (outcome.clone(), now.as_nanos());
+            let (outcome, stamp) = (outcome.clone(), cx.now.as_nanos());
             self.send_to_caller(
                 &caller_id,
                 CallMessage::Outcome {
@@ -210,6 +208,7 @@ impl Calls {
                     stamp,
                     outcome,
                 },
+                cx,
             );
         }
     }
@@ -240,11 +239,16 @@ impl Calls {
     }
 
     /// Handles a message on a caller's stream.
-    pub(crate) fn on_caller_stream(&mut self, stream: StreamId, message: CallMessage, now: Time) {
+    pub(super) fn on_caller_stream(
+        &mut self,
+        stream: StreamId,
+        message: CallMessage,
+        cx: &mut Context<'_>,
+    ) {
         let mut connections = self.callee.connections.iter();
         let caller_id = connections.find(|(_, known)| **known == stream);
         if let Some(caller_id) = caller_id.map(|(caller_id, _)| caller_id.clone()) {
-            self.on_caller_message(&caller_id, message, now);
+            self.on_caller_message(&caller_id, message, cx);
         }
     }
 
@@ -252,12 +256,12 @@ impl Calls {
         &mut self,
         caller_id: &CallerId,
         message: CallMessage,
-        now: Time,
+        cx: &mut Context<'_>,
     ) {
         let until = |echo: u64, left_ms: u32| {
             // The caller received the echoed timestamp before it sent this message, so it waits for
             // at least `left_ms` after that timestamp.
-            let heard = Time::from_nanos(echo.min(now.as_nanos()));
+            let heard = Time::from_nanos(echo.min(cx.now.as_nanos()));
             heard + Duration::from_millis(left_ms.into())
         };
         match message {
@@ -271,7 +275,7 @@ impl Calls {
                 answers,
                 body,
             } => {
-                let heard = Time::from_nanos(echo.min(now.as_nanos()));
+                let heard = Time::from_nanos(echo.min(cx.now.as_nanos()));
                 let limited = (topic.as_str() == any::TOPIC).then(|| LimitedCall::decode(&body));
                 let (topic, body, wait) = match limited.flatten() {
                     Some(LimitedCall {
@@ -282,7 +286,8 @@ impl Calls {
                     None => (topic, body, None),
                 };
                 // An internal call does no harm if it runs late.
-                let is_old = now.since(heard) > MAX_UNCONFIRMED_AGE && !is_internal(&topic);
+                let is_old =
+                    cx.now.since(heard) > MAX_UNCONFIRMED_AGE && cx.feature(&topic).is_none();
                 let wanted = CallRequest {
                     topic,
                     key,
@@ -293,17 +298,17 @@ impl Calls {
                     wait,
                     is_old,
                 };
-                self.on_call(caller_id, number, wanted, now);
+                self.on_call(caller_id, number, wanted, cx);
                 if is_old && let Some(id) = self.callee.numbers.get(&(caller_id.clone(), number)) {
-                    self.ask_callers(*id, now);
+                    self.ask_callers(*id, cx);
                 }
             }
             CallMessage::Waits {
                 number,
                 echo,
                 left_ms,
-            } => self.on_waits(caller_id, number, until(echo, left_ms), now),
-            CallMessage::Forget { number } => self.on_forget(caller_id, number, now),
+            } => self.on_waits(caller_id, number, until(echo, left_ms), cx),
+            CallMessage::Forget { number } => self.on_forget(caller_id, number, cx),
             CallMessage::ForHolder {
                 number,
                 lock,
@@ -322,18 +327,24 @@ impl Calls {
         }
     }
 
-    fn on_call(&mut self, caller_id: &CallerId, number: u64, wanted: CallRequest, now: Time) {
+    fn on_call(
+        &mut self,
+        caller_id: &CallerId,
+        number: u64,
+        wanted: CallRequest,
+        cx: &mut Context<'_>,
+    ) {
         let caller = (caller_id.clone(), number);
         let holder = self.callee.for_holders.remove(&caller);
         if let Some(id) = self.callee.numbers.get(&caller) {
             // The call was resent after a broken stream, so resend its state.
             let stage = self.callee.offers.get(id).map(|offer| offer.stage.clone());
-            let stamp = now.as_nanos();
+            let stamp = cx.now.as_nanos();
             match stage {
                 Some(Stage::Begun(_)) => {
-                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp });
+                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp }, cx);
                 }
-                Some(Stage::Done(outcome)) => self.send_outcome(caller_id, number, outcome, now),
+                Some(Stage::Done(outcome)) => self.send_outcome(caller_id, number, outcome, cx),
                 Some(
                     Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_),
                 )
@@ -361,7 +372,9 @@ impl Calls {
         if let Some(id) = same.copied()
             && let Some(offer) = self.callee.offers.get_mut(&id)
         {
-            self.callee.highest.insert(caller_id.clone(), (number, now));
+            self.callee
+                .highest
+                .insert(caller_id.clone(), (number, cx.now));
             offer.callers.push(caller.clone());
             offer.until = offer.until.max(wanted.until);
             let (stage, until) = (offer.stage.clone(), offer.until);
@@ -369,12 +382,12 @@ impl Calls {
                 self.callee.timers.set(Timer::Expire(id), expiry(until));
             }
             self.callee.numbers.insert(caller, id);
-            let stamp = now.as_nanos();
+            let stamp = cx.now.as_nanos();
             match stage {
                 Stage::Begun(_) => {
-                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp })
+                    self.send_to_caller(caller_id, CallMessage::Begun { number, stamp }, cx)
                 }
-                Stage::Done(outcome) => self.send_outcome(caller_id, number, outcome, now),
+                Stage::Done(outcome) => self.send_outcome(caller_id, number, outcome, cx),
                 Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_) => {}
             }
             return;
@@ -383,8 +396,8 @@ impl Calls {
         let queue = self.callee.topics.get(&wanted.topic);
         let refused = match queue {
             _ if self.callee.is_leaving => Some(NotDone::Leaving),
-            _ if is_internal(&wanted.topic) => None,
-            _ if !self.holds(holder.as_ref(), now) => Some(NotDone::NotHolder),
+            _ if cx.feature(&wanted.topic).is_some() => None,
+            _ if !cx.holds(holder.as_ref()) => Some(NotDone::NotHolder),
             None => Some(NotDone::NoConsumer),
             Some(topic) if topic.consumers.is_empty() => Some(NotDone::NoConsumer),
             Some(_) if self.callee.bytes + wanted.body.len() > limits::CALLS_HELD_BYTES => {
@@ -393,9 +406,9 @@ impl Calls {
             Some(_) => None,
         };
         if let Some(why) = refused {
-            return self.send_outcome(caller_id, number, CallOutcome::NotDone(why), now);
+            return self.send_outcome(caller_id, number, CallOutcome::NotDone(why), cx);
         }
-        self.note_number(caller_id, number, now);
+        self.note_number(caller_id, number, cx.now);
         self.callee.last += 1;
         let id = OfferId(self.callee.last);
         let topic = wanted.topic.clone();
@@ -404,7 +417,7 @@ impl Calls {
         if let Some(key) = key {
             self.callee.keys.insert(key, id);
         }
-        let (is_old, is_internal) = (wanted.is_old, is_internal(&wanted.topic));
+        let (is_old, is_internal) = (wanted.is_old, cx.feature(&wanted.topic).is_some());
         self.callee.offers.insert(
             id,
             Incoming {
@@ -423,23 +436,23 @@ impl Calls {
             },
         );
         if is_internal {
-            self.serve_internal(id);
+            self.serve_internal(id, cx);
         } else if is_old {
-            let answered = now + limits::CALL_ASK;
+            let answered = cx.now + limits::CALL_ASK;
             self.callee.timers.set(Timer::Expire(id), answered);
         } else {
-            self.enqueue(id, now);
+            self.enqueue(id, cx);
         }
     }
 
     /// Queues a call for the consumers. Its caller must be known to be waiting.
-    fn enqueue(&mut self, id: OfferId, now: Time) {
+    fn enqueue(&mut self, id: OfferId, cx: &mut Context<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
         let topic = offer.topic.clone();
         let Some(held) = self.callee.topics.get_mut(&topic) else {
-            return self.close(id, CallOutcome::NotDone(NotDone::NoConsumer), now);
+            return self.close(id, CallOutcome::NotDone(NotDone::NoConsumer), cx);
         };
         let consumers = &self.callee.consumers;
         let has_capacity = |id: &ConsumerId| consumers.get(id).is_some_and(|of| of.capacity > 0);
@@ -447,23 +460,23 @@ impl Calls {
         let may_wait =
             held.queue.len() < limits::CALLS_QUEUED && offer.wait != Some(Duration::ZERO);
         if must_wait && !may_wait {
-            return self.close(id, CallOutcome::NotDone(NotDone::Full), now);
+            return self.close(id, CallOutcome::NotDone(NotDone::Full), cx);
         }
         offer.stage = Stage::Queued;
         held.queue.push_back(id);
         let ends = expiry(offer.until);
         self.callee.timers.set(Timer::Expire(id), ends);
         if let Some(wait) = offer.wait.filter(|_| must_wait && offer.answers) {
-            self.callee.timers.set(Timer::Return(id), now + wait);
+            self.callee.timers.set(Timer::Return(id), cx.now + wait);
         }
         if !offer.answers {
-            // Callers that want no answer get their outcome now.
+            // Callers that want no answer get their outcome cx.now.
             for caller in std::mem::take(&mut offer.callers) {
                 self.callee.numbers.remove(&caller);
-                self.send_outcome(&caller.0, caller.1, CallOutcome::Told, now);
+                self.send_outcome(&caller.0, caller.1, CallOutcome::Told, cx);
             }
         }
-        self.assign_queued(&topic, now);
+        self.assign_queued(&topic, cx);
     }
 
     fn note_number(&mut self, caller_id: &CallerId, number: u64, now: Time) {
@@ -486,13 +499,14 @@ impl Calls {
         }
     }
 
-    /// Whether a local program holds `lock`. True if no lock is required.
-    pub(super) fn holds(&self, lock: Option<&(Name, Token)>, now: Time) -> bool {
-        lock.is_none_or(|lock| self.held.get(lock).is_some_and(|until| now < *until))
-    }
-
-    fn send_outcome(&mut self, caller_id: &CallerId, number: u64, outcome: CallOutcome, now: Time) {
-        let stamp = now.as_nanos();
+    fn send_outcome(
+        &mut self,
+        caller_id: &CallerId,
+        number: u64,
+        outcome: CallOutcome,
+        cx: &mut Context<'_>,
+    ) {
+        let stamp = cx.now.as_nanos();
         self.send_to_caller(
             caller_id,
             CallMessage::Outcome {
@@ -500,32 +514,33 @@ impl Calls {
                 stamp,
                 outcome,
             },
+            cx,
         );
     }
 
-    fn ask_callers(&mut self, id: OfferId, now: Time) {
+    fn ask_callers(&mut self, id: OfferId, cx: &mut Context<'_>) {
         let callers = self.callee.offers.get(&id).map(|offer| &offer.callers);
-        let stamp = now.as_nanos();
+        let stamp = cx.now.as_nanos();
         for (caller_id, number) in callers.cloned().unwrap_or_default() {
-            self.send_to_caller(&caller_id, CallMessage::Ask { number, stamp });
+            self.send_to_caller(&caller_id, CallMessage::Ask { number, stamp }, cx);
         }
     }
 
-    fn send_to_caller(&mut self, caller_id: &CallerId, message: CallMessage) {
+    fn send_to_caller(&self, caller_id: &CallerId, message: CallMessage, cx: &mut Context<'_>) {
         match self.callee.connections.get(caller_id) {
             Some(stream) => {
                 let stream = *stream;
-                self.outputs.push_back(CallOutput::Send { stream, message });
+                cx.send_frame(stream, message);
             }
             None if self.callee.own.as_ref() == Some(caller_id) => {
-                self.outputs.push_back(CallOutput::Local { message });
+                cx.emit(ToFeatures::Loopback(Box::new(message)));
             }
             None => {}
         }
     }
 
     /// A caller confirms that it is still waiting.
-    fn on_waits(&mut self, caller_id: &CallerId, number: u64, until: Time, now: Time) {
+    fn on_waits(&mut self, caller_id: &CallerId, number: u64, until: Time, cx: &mut Context<'_>) {
         let Some(id) = self
             .callee
             .numbers
@@ -539,21 +554,21 @@ impl Calls {
         };
         offer.until = offer.until.max(until);
         match offer.stage {
-            Stage::Unconfirmed if now + SLACK < offer.until => self.enqueue(id, now),
+            Stage::Unconfirmed if cx.now + SLACK < offer.until => self.enqueue(id, cx),
             Stage::Queued | Stage::Offered(_) => {
                 self.callee
                     .timers
                     .set(Timer::Expire(id), expiry(offer.until));
             }
-            Stage::Confirming(consumer) if now + SLACK < offer.until => {
-                self.start(id, consumer, now)
+            Stage::Confirming(consumer) if cx.now + SLACK < offer.until => {
+                self.start(id, consumer, cx)
             }
             Stage::Unconfirmed | Stage::Confirming(_) | Stage::Begun(_) | Stage::Done(_) => {}
         }
     }
 
     /// A caller has stopped waiting, or has received the outcome.
-    fn on_forget(&mut self, caller_id: &CallerId, number: u64, now: Time) {
+    fn on_forget(&mut self, caller_id: &CallerId, number: u64, cx: &mut Context<'_>) {
         let caller = (caller_id.clone(), number);
         let Some(id) = self.callee.numbers.remove(&caller) else {
             return;
@@ -569,13 +584,13 @@ impl Calls {
             Stage::Done(_) if offer.key.is_none() => self.forget(id),
             Stage::Done(_) | Stage::Begun(_) => {}
             Stage::Unconfirmed | Stage::Queued | Stage::Offered(_) | Stage::Confirming(_) => {
-                self.expire(id, now);
+                self.expire(id, cx);
             }
         }
     }
 
     /// Ends a call as expired, unless it has begun.
-    fn expire(&mut self, id: OfferId, now: Time) {
+    fn expire(&mut self, id: OfferId, cx: &mut Context<'_>) {
         let Some(offer) = self.callee.offers.get(&id) else {
             return;
         };
@@ -591,13 +606,13 @@ impl Calls {
         if let Some(held) = self.callee.topics.get_mut(&topic) {
             held.queue.retain(|known| *known != id);
         }
-        self.close(id, CallOutcome::NotDone(NotDone::Expired), now);
-        self.assign_queued(&topic, now);
-        self.refuse_queued(&topic, now);
+        self.close(id, CallOutcome::NotDone(NotDone::Expired), cx);
+        self.assign_queued(&topic, cx);
+        self.refuse_queued(&topic, cx);
     }
 
     /// Refuses all calls that have not begun, and all future ones.
-    pub(super) fn stop_answering(&mut self, now: Time) {
+    pub(super) fn stop_answering(&mut self, cx: &mut Context<'_>) {
         self.callee.is_leaving = true;
         let waits = |offer: &Incoming| !matches!(offer.stage, Stage::Begun(_) | Stage::Done(_));
         let offers = self.callee.offers.iter();
@@ -609,22 +624,22 @@ impl Calls {
             topic.queue.clear();
         }
         for id in offers {
-            self.close(id, CallOutcome::NotDone(NotDone::Leaving), now);
+            self.close(id, CallOutcome::NotDone(NotDone::Leaving), cx);
         }
     }
 
-    pub(super) fn expire_offers(&mut self, now: Time) {
-        while let Some(timer) = self.callee.timers.take_due(now) {
+    pub(super) fn expire_offers(&mut self, cx: &mut Context<'_>) {
+        while let Some(timer) = self.callee.timers.take_due(cx.now) {
             match timer {
-                Timer::Expire(id) => self.expire(id, now),
-                Timer::Return(id) => self.return_queued(id, now),
+                Timer::Expire(id) => self.expire(id, cx),
+                Timer::Return(id) => self.return_queued(id, cx),
                 Timer::Forget(id) => self.forget(id),
             }
         }
     }
 
     /// Expires the calls of an instance that has ended, and closes its streams.
-    pub(crate) fn on_caller_gone(&mut self, name: &Name, gone: Instance, now: Time) {
+    pub(super) fn on_caller_gone(&mut self, name: &Name, gone: Instance, cx: &mut Context<'_>) {
         let is_gone = |caller_id: &CallerId| caller_id.0 == *name && caller_id.1 <= gone;
         let numbers = self.callee.numbers.iter();
         let numbers = numbers.filter(|((caller_id, _), _)| is_gone(caller_id));
@@ -633,7 +648,7 @@ impl Calls {
             // If the caller is in fact still running, it learns that the call was not done.
             let held = self.callee.offers.get(&offer);
             if held.is_some_and(|held| held.callers.len() == 1) {
-                self.expire(offer, now);
+                self.expire(offer, cx);
             }
         }
         let connections = self
@@ -644,7 +659,7 @@ impl Calls {
         let connections: Vec<StreamId> = connections.map(|(_, stream)| *stream).collect();
         for stream in connections {
             self.on_caller_closed(stream);
-            self.outputs.push_back(CallOutput::Close { stream });
+            cx.streams().close(stream);
         }
     }
 }

@@ -1,14 +1,13 @@
 //! The calling side: call numbers, deadlines, and one connection to each called member.
 
+use crate::effect::{ToFeatures, ToParticipation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::any::{self, Attempt, Candidates, LimitedCall};
-use super::{
-    CallError, CallId, CallNews, CallOutcome, CallOutput, Calls, NewCall, NotDone, Target, Unknown,
-};
-use crate::agreement::Surroundings;
+use super::{CallError, CallId, CallNews, CallOutcome, Calls, NewCall, NotDone, Target, Unknown};
+use crate::calls::Context;
 use crate::limits;
 use crate::members::{Instance, Name, Status};
 use crate::stream::StreamId;
@@ -117,7 +116,7 @@ enum Stage {
     /// No stream is open.
     #[default]
     Down,
-    Opening(Option<StreamId>),
+    Opening(StreamId),
     /// Established. `echo` is the latest timestamp received from the member.
     Up {
         stream: StreamId,
@@ -131,8 +130,7 @@ enum Stage {
 impl Stage {
     fn stream(self) -> Option<StreamId> {
         match self {
-            Stage::Opening(stream) => stream,
-            Stage::Up { stream, .. } => Some(stream),
+            Stage::Opening(stream) | Stage::Up { stream, .. } => Some(stream),
             Stage::Down | Stage::Own => None,
         }
     }
@@ -156,10 +154,6 @@ impl Caller {
         self.last_call += 1;
         self.calls.insert(CallId(self.last_call), members);
         Ok(CallId(self.last_call))
-    }
-
-    pub(super) fn is_idle(&self) -> bool {
-        self.open.is_empty() && self.connections.is_empty()
     }
 
     pub(super) fn poll_timeout(&self) -> Option<Time> {
@@ -189,11 +183,7 @@ impl Caller {
 }
 
 /// Resolves a target to the members that currently match it.
-pub(super) fn choose(
-    target: &Target,
-    coordinator: Option<Name>,
-    cx: &Surroundings<'_>,
-) -> Result<Vec<Name>, CallError> {
+pub(super) fn choose(target: &Target, cx: &Context<'_>) -> Result<Vec<Name>, CallError> {
     let there = |tag: Option<&(String, String)>| {
         let members = cx.members.iter().map(|member| &member.statement);
         let there = members.filter(|held| matches!(held.status, Status::Alive | Status::Suspect));
@@ -216,7 +206,9 @@ pub(super) fn choose(
                 None => Err(CallError::NoSuchMember(name.clone())),
             }
         }
-        Target::Coordinator => coordinator
+        Target::Coordinator => cx
+            .agreed
+            .coordinator_name(&cx.around())
             .map(|name| vec![name])
             .ok_or(CallError::NoCoordinator),
         Target::Any(key, value) => some(&(key.clone(), value.clone())),
@@ -231,7 +223,7 @@ impl Calls {
         &mut self,
         call: NewCall,
         members: Vec<Name>,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<CallId, CallError> {
         let id = self.caller.register(members.len())?;
         let params = Arc::new(call);
@@ -246,7 +238,7 @@ impl Calls {
         &mut self,
         call: NewCall,
         mut candidates: Candidates,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<CallId, CallError> {
         let id = self.caller.register(1)?;
         let first = candidates.next(call.deadline);
@@ -260,7 +252,7 @@ impl Calls {
         Ok(id)
     }
 
-    fn send_call(&mut self, open: Open, cx: &Surroundings<'_>) {
+    fn send_call(&mut self, open: Open, cx: &mut Context<'_>) {
         self.caller.last_number += 1;
         let (number, to) = (self.caller.last_number, open.to.clone());
         let deadline = Timer::Deadline(number);
@@ -282,11 +274,11 @@ impl Calls {
     }
 
     /// Handles a message from a called member.
-    pub(crate) fn on_callee_stream(
+    pub(super) fn on_callee_stream(
         &mut self,
         stream: StreamId,
         message: CallMessage,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) {
         if let Some(name) = self.caller.member_of_stream(stream) {
             self.on_callee_message(&name, message, cx);
@@ -297,11 +289,11 @@ impl Calls {
         &mut self,
         name: &Name,
         message: CallMessage,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) {
         match message {
             CallMessage::Welcome { last, .. } if last >= self.caller.next_unsent(name) => {
-                self.outputs.push_back(CallOutput::CloneDetected);
+                cx.emit(ToParticipation::Cloned);
             }
             CallMessage::Welcome {
                 instance, stamp, ..
@@ -331,7 +323,7 @@ impl Calls {
                     },
                     None => CallMessage::Forget { number },
                 };
-                self.send_to(name, answer);
+                self.send_to(name, answer, cx);
             }
             CallMessage::Begun { number, stamp } => {
                 self.note_stamp(name, stamp);
@@ -349,7 +341,7 @@ impl Calls {
                 if is_open {
                     self.finish(number, outcome, cx);
                 } else {
-                    self.send_to(name, CallMessage::Forget { number });
+                    self.send_to(name, CallMessage::Forget { number }, cx);
                 }
             }
             CallMessage::Hello { .. }
@@ -367,7 +359,7 @@ impl Calls {
         }
     }
 
-    fn send_to(&mut self, name: &Name, message: CallMessage) {
+    fn send_to(&self, name: &Name, message: CallMessage, cx: &mut Context<'_>) {
         match self
             .caller
             .connections
@@ -375,15 +367,15 @@ impl Calls {
             .map(|connection| connection.stage)
         {
             Some(Stage::Up { stream, .. }) => {
-                self.outputs.push_back(CallOutput::Send { stream, message });
+                cx.send_frame(stream, message);
             }
-            Some(Stage::Own) => self.outputs.push_back(CallOutput::Local { message }),
+            Some(Stage::Own) => cx.emit(ToFeatures::Loopback(Box::new(message))),
             Some(Stage::Down | Stage::Opening(_)) | None => {}
         }
     }
 
     /// Sends, in order, all calls to a member that have not been sent on the current stream.
-    fn send_pending(&mut self, name: &Name, cx: &Surroundings<'_>) {
+    fn send_pending(&mut self, name: &Name, cx: &mut Context<'_>) {
         let Some(connection) = self.caller.connections.get(name) else {
             return;
         };
@@ -431,6 +423,7 @@ impl Calls {
                         lock,
                         token,
                     },
+                    cx,
                 );
             }
             let message = CallMessage::Call {
@@ -443,19 +436,19 @@ impl Calls {
                 answers: params.answers,
                 body,
             };
-            self.send_to(name, message);
+            self.send_to(name, message, cx);
         }
     }
 
     /// Reports the outcome of a call. After `not-done`, tries another candidate instead if there is
     /// one.
-    fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &Surroundings<'_>) {
+    fn finish(&mut self, number: u64, outcome: CallOutcome, cx: &mut Context<'_>) {
         let Some(mut open) = self.caller.open.remove(&number) else {
             return;
         };
         self.caller.timers.cancel(&Timer::Deadline(number));
         if open.sent_to.is_some() {
-            self.send_to(&open.to, CallMessage::Forget { number });
+            self.send_to(&open.to, CallMessage::Forget { number }, cx);
         }
         if let Some(connection) = self.caller.connections.get_mut(&open.to) {
             connection.numbers.remove(&number);
@@ -470,23 +463,26 @@ impl Calls {
             return self.send_call(open, cx);
         }
         let call = open.call;
-        self.report(CallNews::Told {
-            call,
-            member: open.to,
-            instance: open.sent_to.map(|(instance, _)| instance),
-            outcome,
-        });
+        self.report(
+            CallNews::Told {
+                call,
+                member: open.to,
+                instance: open.sent_to.map(|(instance, _)| instance),
+                outcome,
+            },
+            cx,
+        );
         if let Some(missing) = self.caller.calls.get_mut(&call) {
             *missing -= 1;
             if *missing == 0 {
                 self.caller.calls.remove(&call);
-                self.report(CallNews::Over { call });
+                self.report(CallNews::Over { call }, cx);
             }
         }
         self.open_connections(cx);
     }
 
-    pub(super) fn expire_calls(&mut self, cx: &Surroundings<'_>) {
+    pub(super) fn expire_calls(&mut self, cx: &mut Context<'_>) {
         while let Some(timer) = self.caller.timers.take_due(cx.now) {
             match timer {
                 Timer::Deadline(number) => {
@@ -509,7 +505,7 @@ impl Calls {
                             self.open_connections(cx);
                         }
                         (true, stage) => match stage.stream() {
-                            Some(stream) => self.close_connection(stream),
+                            Some(stream) => self.close_connection(stream, cx),
                             None => {
                                 self.caller.connections.remove(&name);
                             }
@@ -522,7 +518,7 @@ impl Calls {
     }
 
     /// Ends a call to a member that is not alive, because no reply will come.
-    fn fail_unreachable(&mut self, number: u64, cx: &Surroundings<'_>) {
+    fn fail_unreachable(&mut self, number: u64, cx: &mut Context<'_>) {
         let sent_to = self.caller.open.get(&number).and_then(|open| open.sent_to);
         let outcome = match sent_to {
             Some(_) => CallOutcome::Unknown(Unknown::Silent),
@@ -532,7 +528,7 @@ impl Calls {
     }
 
     /// Ends all pending calls because this member is leaving.
-    pub(super) fn stop_calling(&mut self, cx: &Surroundings<'_>) {
+    pub(super) fn stop_calling(&mut self, cx: &mut Context<'_>) {
         let numbers: Vec<u64> = self.caller.open.keys().copied().collect();
         for number in numbers {
             let Some(open) = self.caller.open.get_mut(&number) else {
@@ -548,7 +544,7 @@ impl Calls {
     }
 
     /// Cancels a call, and discards its unread notifications.
-    pub(crate) fn give_up(&mut self, call: CallId, cx: &Surroundings<'_>) {
+    pub(crate) fn give_up(&mut self, call: CallId, cx: &mut Context<'_>) {
         let open = self.caller.open.iter_mut();
         let mut numbers = Vec::new();
         for (number, open) in open.filter(|(_, open)| open.call == call) {
@@ -566,17 +562,16 @@ impl Calls {
 
     /// Ends the calls to an instance that has ended: as `unknown` if they were sent, and as
     /// `not-done` otherwise.
-    pub(crate) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &Surroundings<'_>) {
+    pub(super) fn on_callee_gone(&mut self, name: &Name, gone: Instance, cx: &mut Context<'_>) {
         let Some(connection) = self.caller.connections.get(name) else {
             return;
         };
-        let is_newer = |held: &Name| {
-            let member = cx.members.get(held.as_str());
-            member.is_some_and(|member| {
-                let held = &member.statement;
-                held.record.instance > gone && held.status == Status::Alive
-            })
-        };
+        let held = cx
+            .members
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        let has_restarted =
+            held.is_some_and(|held| held.record.instance > gone && held.status == Status::Alive);
         for number in connection.numbers.clone() {
             let sent_to = self.caller.open.get(&number).and_then(|open| open.sent_to);
             let outcome = match sent_to {
@@ -584,7 +579,7 @@ impl Calls {
                     CallOutcome::Unknown(Unknown::MemberGone)
                 }
                 Some(_) => continue,
-                None if is_newer(name) => continue,
+                None if has_restarted => continue,
                 None => CallOutcome::NotDone(NotDone::MemberGone),
             };
             self.finish(number, outcome, cx);

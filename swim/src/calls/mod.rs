@@ -3,41 +3,40 @@
 //! [`Calls`] has two sides. The caller numbers its calls, and resends each until it receives an
 //! outcome. The called member deduplicates them by number, and gives each to a consumer of its
 //! topic, once and never after the deadline. They use a stream that the caller opens on demand.
-//! This module does no I/O: it returns [`CallOutput`]s.
 
 mod any;
 mod callee;
 mod caller;
+mod context;
 mod internal;
 
+use crate::action::Deadline;
+use crate::agreement::Ticket;
+use crate::effect::Change;
+use crate::history::Verdict;
+use crate::transport::StreamEvent;
+use crate::wire::Frame;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::agreement::Surroundings;
-use crate::bounded;
+pub use crate::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
 use crate::limits;
-use crate::locks::Token;
 use crate::members::{Instance, Name};
+use crate::stream::Role;
 use crate::stream::StreamId;
-use crate::time::Time;
+use crate::token::Token;
 use crate::wire::CallMessage;
 use any::Candidates;
 #[cfg(test)]
 pub(crate) use any::LimitedCall;
 use callee::Callee;
 use caller::Caller;
-pub(crate) use internal::{Internal, Service};
+pub(crate) use context::{Context, Host};
 
 /// Identifies an outgoing call. A node never reuses an id. See the example of
 /// [`Node::call`](crate::Node::call).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CallId(pub u64);
-
-/// Identifies an incoming call; see the example of [`Node::attend`](crate::Node::attend).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct OfferId(pub u64);
 
 /// Identifies a consumer of a topic; see the example of [`Node::dismiss`](crate::Node::dismiss).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -131,115 +130,6 @@ pub enum CallError {
     Reserved,
 }
 
-/// The outcome of a call on one member.
-///
-/// ```
-/// use muster_swim::{CallOutcome, NotDone};
-///
-/// /// Whether the same call can be made again without doing anything twice.
-/// fn is_safe_to_repeat(outcome: &CallOutcome) -> bool {
-///     matches!(outcome, CallOutcome::NotDone(_))
-/// }
-/// assert!(is_safe_to_repeat(&CallOutcome::NotDone(NotDone::Full)));
-/// ```
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum CallOutcome {
-    /// The call was executed, and its consumer answered.
-    Answered {
-        /// 0 for success, like the exit status of a command.
-        status: u8,
-        /// The answer, at most [`limits::CALL_BYTES`].
-        #[serde(with = "bounded::bytes")]
-        body: Vec<u8>,
-    },
-    /// The call was queued for a consumer, and no answer was requested.
-    Told,
-    /// The call never began, and never will.
-    NotDone(NotDone),
-    /// The call may have been executed, in whole or in part.
-    Unknown(Unknown),
-}
-
-/// Why a call never began.
-///
-/// ```
-/// use muster_swim::NotDone;
-///
-/// assert_eq!(NotDone::NoConsumer.as_str(), "no-consumer");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum NotDone {
-    /// The member has no consumer for the topic.
-    NoConsumer,
-    /// Too many calls are queued on the member.
-    Full,
-    /// The deadline passed before the call began.
-    Expired,
-    /// The member is not the requested instance.
-    OtherLife,
-    /// The member died or left before the call was sent.
-    MemberGone,
-    /// The member could not be reached in time.
-    Unreached,
-    /// The member runs an earlier release that does not support calls.
-    Earlier,
-    /// The calling or the called member was leaving.
-    Leaving,
-    /// No program on the member holds the required lock.
-    NotHolder,
-}
-
-impl NotDone {
-    /// The value used in listings and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            NotDone::NoConsumer => "no-consumer",
-            NotDone::Full => "full",
-            NotDone::Expired => "expired",
-            NotDone::OtherLife => "other-life",
-            NotDone::MemberGone => "member-gone",
-            NotDone::Unreached => "unreached",
-            NotDone::Earlier => "earlier-release",
-            NotDone::Leaving => "leaving",
-            NotDone::NotHolder => "not-holder",
-        }
-    }
-}
-
-/// Why the outcome of a call is unknown.
-///
-/// ```
-/// use muster_swim::Unknown;
-///
-/// assert_eq!(Unknown::AtWork.as_str(), "at-work");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Unknown {
-    /// The consumer disappeared after it began the call.
-    ConsumerGone,
-    /// The member died, left or restarted after the call was sent.
-    MemberGone,
-    /// The call was still running at the deadline.
-    AtWork,
-    /// The call was sent, and the member has not responded since.
-    Silent,
-    /// The calling member was leaving.
-    Leaving,
-}
-
-impl Unknown {
-    /// The value used in listings and JSON.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Unknown::ConsumerGone => "consumer-gone",
-            Unknown::MemberGone => "member-gone",
-            Unknown::AtWork => "at-work",
-            Unknown::Silent => "silent",
-            Unknown::Leaving => "leaving",
-        }
-    }
-}
-
 /// A call as its consumer receives it; see the example of [`Node::attend`](crate::Node::attend).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Offer {
@@ -312,24 +202,6 @@ pub enum OfferError {
     TooLong,
 }
 
-/// An effect that the node must perform.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum CallOutput {
-    /// Open a stream to this member, and report its id.
-    Open { to: Name },
-    /// Send a message on a stream.
-    Send {
-        stream: StreamId,
-        message: CallMessage,
-    },
-    /// Close a stream.
-    Close { stream: StreamId },
-    /// This member is calling itself: pass the message to [`Calls::handle_local`].
-    Local { message: CallMessage },
-    /// Another process has made calls under this process's identity, so one of them is a clone.
-    CloneDetected,
-}
-
 /// The calling and the receiving side of a member's calls.
 #[derive(Debug, Default)]
 pub(crate) struct Calls {
@@ -338,13 +210,9 @@ pub(crate) struct Calls {
     session: Option<Instance>,
     caller: Caller,
     callee: Callee,
-    outputs: VecDeque<CallOutput>,
     news: VecDeque<CallNews>,
-    /// The pending internal calls, with their service and request id.
-    internal_calls: BTreeMap<CallId, (Service, u64)>,
-    internal: VecDeque<Internal>,
-    /// The locks that local programs hold, and when their leases expire.
-    held: BTreeMap<(Name, Token), Time>,
+    /// The pending internal calls, with the tickets of their requests.
+    internal_calls: BTreeMap<CallId, Ticket>,
 }
 
 impl Calls {
@@ -356,54 +224,87 @@ impl Calls {
         calls
     }
 
-    /// Sets the locks that local programs hold, and when their leases expire.
-    pub(crate) fn set_held(&mut self, held: BTreeMap<(Name, Token), Time>) {
-        self.held = held;
+    pub(crate) fn poll_news(&mut self, cx: &mut crate::context::Context<'_>) -> Option<CallNews> {
+        let mut news = self.news.pop_front()?;
+        match &mut news {
+            CallNews::Told {
+                member, outcome, ..
+            } => {
+                if *outcome == CallOutcome::NotDone(NotDone::Unreached) && is_removed(member, cx) {
+                    *outcome = CallOutcome::NotDone(NotDone::MemberGone);
+                }
+                match outcome {
+                    CallOutcome::Answered { .. } | CallOutcome::Told => {
+                        cx.stats.calls_answered += 1
+                    }
+                    CallOutcome::NotDone(_) => cx.stats.calls_not_done += 1,
+                    CallOutcome::Unknown(_) => cx.stats.calls_unknown += 1,
+                }
+            }
+            CallNews::Begun { may, .. } => cx.stats.calls_begun += u64::from(*may),
+            CallNews::Offered { .. } | CallNews::Over { .. } => {}
+        }
+        Some(news)
     }
 
-    /// Takes the pending effects, which must be performed in order.
-    pub(crate) fn take_outputs(&mut self) -> VecDeque<CallOutput> {
-        std::mem::take(&mut self.outputs)
+    pub(crate) fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+        match change {
+            Change::MemberGone(name, instance) => {
+                self.on_callee_gone(name, *instance, cx);
+                self.on_caller_gone(name, *instance, cx);
+            }
+            Change::NewInstance => self.handle_new_instance(cx),
+            Change::Leaving { .. } => {
+                self.stop_calling(cx);
+                self.stop_answering(cx);
+            }
+            _ => {}
+        }
     }
 
-    pub(crate) fn poll_news(&mut self) -> Option<CallNews> {
-        self.news.pop_front()
+    pub(crate) fn handle_stream(
+        &mut self,
+        role: Role,
+        stream: StreamId,
+        event: StreamEvent<'_>,
+        cx: &mut Context<'_>,
+    ) {
+        match (role, event) {
+            (Role::CallsOut, StreamEvent::Ready) => self.on_callee_connected(stream, cx),
+            (Role::CallsOut, StreamEvent::Frame(Frame::Call(message))) => {
+                cx.streams().keep_open(stream);
+                self.on_callee_stream(stream, message, cx);
+            }
+            (Role::CallsOut, StreamEvent::Closed(end)) => self.on_callee_closed(stream, end, cx),
+            (_, StreamEvent::Frame(Frame::Call(message))) => {
+                self.on_caller_stream(stream, message, cx)
+            }
+            (_, StreamEvent::Closed(_)) => self.on_caller_closed(stream),
+            (_, StreamEvent::Frame(_)) => cx.streams().reject(stream),
+            (_, StreamEvent::Connected | StreamEvent::Ready | StreamEvent::KeyRejected) => {}
+        }
     }
 
-    /// When [`Calls::handle_timeout`] must be called next.
-    pub(crate) fn poll_timeout(&self) -> Option<Time> {
+    pub(crate) fn next_timer(&self) -> Option<Deadline> {
         let times = [self.caller.poll_timeout(), self.callee.poll_timeout()];
-        times.into_iter().flatten().min()
+        let at = times.into_iter().flatten().min()?;
+        Some(Deadline {
+            at,
+            reason: "calls",
+        })
     }
 
-    pub(crate) fn handle_timeout(&mut self, cx: &Surroundings<'_>) {
+    pub(crate) fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         self.expire_calls(cx);
-        self.expire_offers(cx.now);
+        self.expire_offers(cx);
     }
 
-    /// Whether there are no calls, consumers or streams.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.caller.is_idle() && self.callee.is_idle()
-    }
-
-    fn session(&mut self, cx: &Surroundings<'_>) -> Instance {
+    fn session(&mut self, cx: &Context<'_>) -> Instance {
         *self.session.get_or_insert(cx.me.instance)
     }
 
-    /// An instance has ended, through a verdict or because a newer one replaced it.
-    pub(crate) fn handle_gone(&mut self, name: &Name, gone: Instance, cx: &Surroundings<'_>) {
-        self.on_callee_gone(name, gone, cx);
-        self.on_caller_gone(name, gone, cx.now);
-    }
-
-    /// This member is leaving: it makes no more calls, and begins none.
-    pub(crate) fn handle_leaving(&mut self, cx: &Surroundings<'_>) {
-        self.stop_calling(cx);
-        self.stop_answering(cx.now);
-    }
-
     /// Handles a message that this member sent to itself.
-    pub(crate) fn handle_local(&mut self, message: CallMessage, cx: &Surroundings<'_>) {
+    pub(crate) fn handle_loopback(&mut self, message: CallMessage, cx: &mut Context<'_>) {
         let me = (cx.me.name.clone(), self.session(cx));
         self.callee.own = Some(me.clone());
         match message {
@@ -411,7 +312,7 @@ impl Calls {
             | CallMessage::Call { .. }
             | CallMessage::Waits { .. }
             | CallMessage::ForHolder { .. }
-            | CallMessage::Forget { .. } => self.on_caller_message(&me, message, cx.now),
+            | CallMessage::Forget { .. } => self.on_caller_message(&me, message, cx),
             CallMessage::Welcome { .. }
             | CallMessage::Ask { .. }
             | CallMessage::Begun { .. }
@@ -419,27 +320,26 @@ impl Calls {
         }
     }
 
-    /// Starts a call. Its outcomes are reported as [`CallNews`]. `pick` is a random number.
+    /// Starts a call. Its outcomes are reported as [`CallNews`].
     pub(crate) fn call(
         &mut self,
         call: NewCall,
-        coordinator: Option<Name>,
-        pick: usize,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<CallId, CallError> {
         if call.body.len() > limits::CALL_BYTES {
             return Err(CallError::TooLong(call.body.len()));
         }
-        if !cx.lifecycle.stays() {
+        if !cx.local.lifecycle.stays() {
             return Err(CallError::Stopped);
         }
         if call.topic.as_str().starts_with(limits::OWN_TOPICS) {
             return Err(CallError::Reserved);
         }
-        let members = caller::choose(&call.target, coordinator, cx)?;
+        let members = caller::choose(&call.target, cx)?;
         match call.target {
             Target::Any(..) => {
-                let candidates = Candidates::new(members, pick, call.answers);
+                let candidates =
+                    Candidates::new(members, cx.rng.below(limits::MEMBERS), call.answers);
                 self.begin_at_any(call, candidates, cx)
             }
             Target::Member(_) | Target::Coordinator | Target::All(_) | Target::Holder { .. } => {
@@ -447,4 +347,12 @@ impl Calls {
             }
         }
     }
+}
+
+/// Whether a verdict has removed the last known instance of a member.
+fn is_removed(name: &Name, cx: &crate::context::Context<'_>) -> bool {
+    let known = cx.record(name).zip(cx.agreed.roster());
+    let agreed =
+        known.and_then(|(record, roster)| roster.agreed_on(name.as_str(), record.instance));
+    matches!(agreed, Some((Verdict::Dead | Verdict::Left, ..)))
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use hashbrown::HashMap;
 use smallvec::SmallVec;
 
-use crate::event::Silence;
 use crate::limits;
 use crate::members::{Instance, Name, NameHash};
+use crate::state::Silence;
 use crate::time::Time;
 
 /// Why a member is probed.

@@ -6,9 +6,9 @@ use super::{
     Suspicion,
 };
 use crate::config::Config;
-use crate::event::Silence;
 use crate::limits;
 use crate::members::{Instance, Name, NameHash};
+use crate::state::Silence;
 use crate::time::Time;
 
 fn round(target: &str, instance: u64) -> Round {

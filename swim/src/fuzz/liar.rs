@@ -1,6 +1,6 @@
 //! A member that has the key and sends false messages, for tests with real processes.
 
-use crate::agreement::{Lineage, View};
+use crate::history::{Lineage, View};
 use crate::lies::{Person, slander};
 use crate::members::{Name, NameHash};
 use crate::wire::encryption::{Crypto, Keyring, Plaintext};

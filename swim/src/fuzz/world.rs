@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::insider::Insider;
-use crate::agreement::VoterKey;
 use crate::config::Config;
+use crate::history::VoterKey;
 use crate::limits;
 use crate::members::{Instance, Name, Tags};
 use crate::node::{

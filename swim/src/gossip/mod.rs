@@ -1,8 +1,9 @@
-//! Gossip: the queue of updates that are passed on to other members.
+//! Gossip: how updates are passed on to other members.
 
 mod queue;
+mod spread;
 
 #[cfg(test)]
 mod tests;
 
-pub(crate) use queue::{CROWD, Queue, Urgency, send_limit};
+pub(crate) use spread::Gossip;

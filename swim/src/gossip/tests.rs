@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
-use super::{Urgency, send_limit};
+use super::queue::{Urgency, send_limit};
 use crate::members::{MemberId, Name};
 
 const ROOMY: usize = 10_000;
@@ -283,7 +283,7 @@ proptest! {
 /// A wrapper that identifies members by name and stores their encoded updates.
 #[derive(Default)]
 struct Queue {
-    queue: super::Queue,
+    queue: super::queue::Queue,
     members: Vec<Name>,
     updates: BTreeMap<Name, Vec<u8>>,
 }

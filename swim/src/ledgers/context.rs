@@ -1,29 +1,14 @@
-//! The context that the node lends to [`Ledgers`](super::Ledgers): the members of the view, and
-//! their order as holders.
-
-use std::ops::Deref;
+//! What ledgers read from the context of a feature: the members of the view, and their order as
+//! holders.
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use super::{Holder, LedgerId};
-use crate::agreement::{Roster, Standing, Surroundings};
+use crate::feature::Context;
+use crate::history::Standing;
 use crate::members::{Instance, Name};
 
-pub(crate) struct LedgerContext<'a> {
-    pub(crate) around: Surroundings<'a>,
-    /// `None` while this member belongs to no cluster.
-    pub(crate) roster: Option<&'a Roster>,
-}
-
-impl<'a> Deref for LedgerContext<'a> {
-    type Target = Surroundings<'a>;
-
-    fn deref(&self) -> &Surroundings<'a> {
-        &self.around
-    }
-}
-
-impl LedgerContext<'_> {
+impl Context<'_> {
     /// This member's current instance.
     pub(super) fn myself(&self) -> Holder {
         Holder {
@@ -34,7 +19,7 @@ impl LedgerContext<'_> {
 
     /// The instance of `name` that is in the view.
     pub(super) fn instance_of(&self, name: &Name) -> Option<Instance> {
-        let standing = self.roster?.standing(name.as_str());
+        let standing = self.agreed.roster()?.standing(name.as_str());
         standing.map(|standing| standing.instance)
     }
 
@@ -44,19 +29,19 @@ impl LedgerContext<'_> {
 
     /// Whether a verdict has removed the instance that wrote a ledger.
     pub(super) fn is_over(&self, id: &LedgerId) -> bool {
-        let roster = self.roster;
+        let roster = self.agreed.roster();
         roster.is_some_and(|roster| roster.is_condemned(id.member.as_str(), id.instance))
     }
 
     /// Whether a verdict has removed this instance.
     pub(super) fn has_ended(&self, holder: &Holder) -> bool {
-        let (name, roster) = (holder.name.as_str(), self.roster);
+        let (name, roster) = (holder.name.as_str(), self.agreed.roster());
         roster.is_some_and(|roster| roster.is_condemned(name, holder.instance))
     }
 
     /// The highest instance number of `name` that is known to have ended.
     pub(super) fn last_gone(&self, name: &Name) -> Option<Instance> {
-        let roster = self.roster?;
+        let roster = self.agreed.roster()?;
         let before = |standing: &Standing| Instance(standing.instance.0.saturating_sub(1));
         let removed = roster
             .removal(name.as_str())
@@ -66,14 +51,20 @@ impl LedgerContext<'_> {
 
     /// The number of other members in the view.
     pub(super) fn others_count(&self) -> usize {
-        let standings = self.roster.map_or(0, |roster| roster.standings().len());
+        let standings = self
+            .agreed
+            .roster()
+            .map_or(0, |roster| roster.standings().len());
         standings - usize::from(self.instance_of(&self.me.name).is_some())
     }
 
     /// All other members, nearest to `of` first. This includes a newer instance of `of` itself.
     /// Every member computes the same order, so a search starts where the copies are.
     pub(super) fn others(&self, of: &Name) -> Vec<Holder> {
-        let standings = self.roster.map_or(&[][..], |roster| roster.standings());
+        let standings = self
+            .agreed
+            .roster()
+            .map_or(&[][..], |roster| roster.standings());
         let others = standings
             .iter()
             .filter(|standing| standing.name != self.me.name);

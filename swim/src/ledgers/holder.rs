@@ -5,12 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::context::{LedgerContext, distance};
+use super::context::distance;
 use super::message::{Entry, FOUND_BYTES, HOLDERS, Keep, Part, Refusal, Request, Response};
 use super::{
     CallPurpose, Holder, LedgerId, Ledgers, NO_ANSWER, NO_ROOM, SWEEP_INTERVAL, Timer, why,
 };
 use crate::calls::CallOutcome;
+use crate::feature::Context;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -45,7 +46,7 @@ const MAX_REFILLS: usize = 16;
 
 impl Ledgers {
     /// Handles a request from another member, or from this one.
-    pub(super) fn respond(&mut self, request: Request, cx: &LedgerContext<'_>) -> Response {
+    pub(super) fn respond(&mut self, request: Request, cx: &mut Context<'_>) -> Response {
         match request {
             Request::Keep(keep) => outcome(self.store(keep, true, cx)),
             Request::Witness { id } => {
@@ -105,7 +106,7 @@ impl Ledgers {
         &mut self,
         keep: Keep,
         needs_room: bool,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         if self.is_leaving {
             return Err(Refusal::Leaving);
@@ -222,7 +223,7 @@ impl Ledgers {
     }
 
     /// Deletes a ledger, unless this member has a version newer than `version`.
-    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &LedgerContext<'_>) {
+    pub(super) fn drop_ledger(&mut self, id: &LedgerId, version: u64, cx: &mut Context<'_>) {
         if self.own.get(id).is_some_and(|own| own.version <= version)
             && let Some(own) = self.own.remove(id)
         {
@@ -250,7 +251,7 @@ impl Ledgers {
 
     /// Forwards the orphaned ledgers that have too few copies. The nearest remaining holder does
     /// this, and so does any holder that is leaving.
-    pub(super) fn refill(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn refill(&mut self, cx: &mut Context<'_>) {
         let me = cx.myself();
         let mut others: BTreeMap<Name, Vec<Holder>> = BTreeMap::new();
         let mut wanted = Vec::new();
@@ -288,7 +289,7 @@ impl Ledgers {
         for (keep, next) in wanted {
             let id = keep.id.clone();
             self.refills.insert(id.clone());
-            self.call(CallPurpose::Refill { id }, &next, &Request::Keep(keep));
+            self.call(CallPurpose::Refill { id }, &next, &Request::Keep(keep), cx);
         }
     }
 
@@ -297,7 +298,7 @@ impl Ledgers {
         id: &LedgerId,
         to: Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) {
         self.refills.remove(id);
         let refused = match result {
@@ -324,7 +325,7 @@ impl Ledgers {
     }
 
     /// Starts handing this member's copies to others, before it leaves.
-    pub(crate) fn begin_leaving(&mut self, cx: &LedgerContext<'_>) {
+    pub(crate) fn begin_leaving(&mut self, cx: &mut Context<'_>) {
         self.is_leaving = true;
         self.refill(cx);
     }
@@ -349,7 +350,7 @@ impl Ledgers {
     }
 
     /// Expires the ledgers that were orphaned long ago.
-    pub(super) fn sweep(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn sweep(&mut self, cx: &mut Context<'_>) {
         let is_old = |since: Time| cx.now.since(since) >= limits::LEDGER_KEPT;
         for (id, held) in &mut self.held {
             // A verdict may have been missed.

@@ -26,13 +26,18 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::action::Deadline;
 use crate::agreement::Ticket;
 use crate::calls::CallOutcome;
+use crate::calls::OfferId;
+use crate::effect::{Change, Topic};
+use crate::feature::{Context, Feature};
 use crate::limits;
+use crate::members::Record;
 use crate::members::{Attachment, Instance, Name};
+use crate::stats::Stats;
 use crate::time::Time;
 use crate::timers::Timers;
-pub(crate) use context::LedgerContext;
 use holder::Held;
 use message::{Request, Response};
 use outbox::Outgoing;
@@ -289,19 +294,6 @@ fn reasons(why: &[(Name, &'static str)]) -> String {
     why.collect()
 }
 
-/// An operation for the node to execute.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum LedgerOutput {
-    /// Call this instance of a member, and report the outcome.
-    Call {
-        call_id: u64,
-        to: Holder,
-        body: Vec<u8>,
-    },
-    /// Ask the coordinator for the latest view, and report when this member has it.
-    Confirm,
-}
-
 /// An instance of a member, as a possible holder of ledgers.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Holder {
@@ -394,7 +386,7 @@ pub(crate) struct Ledgers {
     /// The ledgers that are being forwarded to another member.
     refills: BTreeSet<LedgerId>,
     searches: BTreeMap<LedgerTicket, Search>,
-    calls: BTreeMap<u64, (CallPurpose, Holder)>,
+    calls: BTreeMap<Ticket, (CallPurpose, Holder)>,
     avoided: BTreeMap<Name, Avoided>,
     /// When the last successful membership confirmation was requested.
     confirmed: Option<Time>,
@@ -409,36 +401,88 @@ pub(crate) struct Ledgers {
     /// This member is leaving: it accepts no more copies, and hands over those that it holds.
     is_leaving: bool,
     timers: Timers<Timer>,
-    outputs: VecDeque<LedgerOutput>,
     answers: VecDeque<(LedgerTicket, Result<LedgerAnswer, LedgerError>)>,
 }
 
-impl Ledgers {
-    /// Takes the outputs, which must be executed in order.
-    pub(crate) fn take_outputs(&mut self) -> VecDeque<LedgerOutput> {
-        std::mem::take(&mut self.outputs)
+/// How long another member may take to respond.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(3);
+
+impl Feature for Ledgers {
+    fn topic(&self) -> Topic {
+        Topic("muster.ledgers")
     }
 
+    fn handle_request(&mut self, _: OfferId, body: &[u8], cx: &mut Context<'_>) -> Option<Vec<u8>> {
+        let is_known = |request: &Request| is_supported(request.is_about_restarts(), cx);
+        let response = match message::decode(body).filter(is_known) {
+            Some(request) => self.respond(request, cx),
+            None => Response::Refused(message::Refusal::None),
+        };
+        Some(message::encode(&response))
+    }
+
+    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+        match self.question.take_if(|asked| *asked == ticket) {
+            Some(_) => self.handle_confirmed(*outcome == CallOutcome::Told, cx),
+            None => self.handle_outcome(ticket, outcome, cx),
+        }
+    }
+
+    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+        match change {
+            Change::MemberUp if !self.is_idle() => self.handle_members(None, cx),
+            Change::MemberGone(name, instance) => self.handle_members(Some((name, *instance)), cx),
+            Change::NewInstance => self.handle_new_instance(cx),
+            Change::AppGone(attachment) => self.handle_app_gone(*attachment, cx),
+            Change::Stopping { .. } => self.begin_leaving(cx),
+            _ => {}
+        }
+    }
+
+    fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |_| "ledgers")
+    }
+
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        match self.timers.take_due(cx.now) {
+            Some(Timer::Retry) => self.advance(cx),
+            Some(Timer::Write(ticket)) => self.time_out_write(ticket),
+            Some(Timer::Search(ticket)) => self.advance_search(ticket, cx),
+            Some(Timer::Sweep) => self.sweep(cx),
+            None => {}
+        }
+    }
+
+    fn drain_time(&self, now: Time) -> Duration {
+        match self.is_handing_over(now) {
+            true => Duration::MAX,
+            false => Duration::ZERO,
+        }
+    }
+}
+
+impl Ledgers {
     pub(crate) fn poll_answer(
         &mut self,
+        stats: &mut Stats,
     ) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
-        self.answers.pop_front()
-    }
-
-    /// When to call [`Ledgers::handle_timeout`].
-    pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.timers.first().map(|(at, _)| at)
-    }
-
-    pub(crate) fn handle_timeout(&mut self, cx: &LedgerContext<'_>) {
-        while let Some(timer) = self.timers.take_due(cx.now) {
-            match timer {
-                Timer::Retry => self.advance(cx),
-                Timer::Write(ticket) => self.time_out_write(ticket),
-                Timer::Search(ticket) => self.advance_search(ticket, cx),
-                Timer::Sweep => self.sweep(cx),
-            }
+        let (ticket, answer) = self.answers.pop_front()?;
+        match &answer {
+            Ok(LedgerAnswer::Written { .. }) => stats.ledgers_written += 1,
+            Ok(LedgerAnswer::Read { .. }) => stats.ledgers_read += 1,
+            Ok(LedgerAnswer::Found { .. } | LedgerAnswer::Dropped) => {}
+            Err(_) => stats.ledgers_refused += 1,
         }
+        Some((ticket, answer))
+    }
+
+    fn call(&mut self, purpose: CallPurpose, to: &Holder, request: &Request, cx: &mut Context<'_>) {
+        let ticket = cx.request(
+            (&to.name, Some(to.instance)),
+            message::encode(request),
+            RESPONSE_TIMEOUT,
+        );
+        self.calls.insert(ticket, (purpose, to.clone()));
     }
 
     /// Whether there is no state that a membership change could affect.
@@ -450,22 +494,12 @@ impl Ledgers {
             && !self.has_claims()
     }
 
-    /// Handles another member's request, and returns the encoded response.
-    pub(crate) fn handle_request(&mut self, body: &[u8], cx: &LedgerContext<'_>) -> Vec<u8> {
-        let is_known = |request: &Request| is_supported(request.is_about_restarts(), cx);
-        let response = match message::decode(body).filter(is_known) {
-            Some(request) => self.respond(request, cx),
-            None => Response::Refused(message::Refusal::None),
-        };
-        message::encode(&response)
-    }
-
     /// Handles the outcome of a [`LedgerOutput::Call`].
     pub(crate) fn handle_outcome(
         &mut self,
-        call_id: u64,
+        call_id: Ticket,
         outcome: &CallOutcome,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) {
         let Some((purpose, to)) = self.calls.remove(&call_id) else {
             return;
@@ -489,11 +523,7 @@ impl Ledgers {
     }
 
     /// Handles a membership change. `gone` is an instance that has ended.
-    pub(crate) fn handle_members(
-        &mut self,
-        gone: Option<(&Name, Instance)>,
-        cx: &LedgerContext<'_>,
-    ) {
+    pub(crate) fn handle_members(&mut self, gone: Option<(&Name, Instance)>, cx: &mut Context<'_>) {
         if let Some((name, instance)) = gone {
             self.ended
                 .retain(|_, (_, heard)| cx.now.since(*heard) < FENCING_DELAY);
@@ -507,7 +537,7 @@ impl Ledgers {
 
     /// This process continues as a new instance. Its own ledgers are closed, and the copies that it
     /// holds are discarded, because their writers may have written newer versions.
-    pub(crate) fn handle_new_instance(&mut self, cx: &LedgerContext<'_>) {
+    pub(crate) fn handle_new_instance(&mut self, cx: &mut Context<'_>) {
         for (_, own) in std::mem::take(&mut self.own) {
             self.refuse_writes(own.waiting, &LedgerError::Closed);
         }
@@ -520,7 +550,7 @@ impl Ledgers {
     }
 
     /// Advances every operation that waits for other members.
-    fn advance(&mut self, cx: &LedgerContext<'_>) {
+    fn advance(&mut self, cx: &mut Context<'_>) {
         if self.is_awaited() {
             self.is_membership_confirmed(cx);
         }
@@ -545,15 +575,6 @@ impl Ledgers {
     fn next(&mut self) -> u64 {
         self.last += 1;
         self.last
-    }
-
-    fn call(&mut self, purpose: CallPurpose, to: &Holder, request: &Request) {
-        let call_id = self.next();
-        self.calls.insert(call_id, (purpose, to.clone()));
-        let body = message::encode(request);
-        let to = to.clone();
-        self.outputs
-            .push_back(LedgerOutput::Call { call_id, to, body });
     }
 
     fn answer(&mut self, ticket: LedgerTicket, result: Result<LedgerAnswer, LedgerError>) {
@@ -588,7 +609,7 @@ impl Ledgers {
 }
 
 /// Whether the protocol version of this member includes a message.
-fn is_supported(is_about_restarts: bool, cx: &LedgerContext<'_>) -> bool {
+fn is_supported(is_about_restarts: bool, cx: &Context<'_>) -> bool {
     !is_about_restarts || cx.config.protocol >= resume::SINCE
 }
 
@@ -610,4 +631,9 @@ fn why(outcome: &CallOutcome) -> &'static str {
         | CallOutcome::Unknown(_) => NO_ANSWER,
         CallOutcome::Answered { .. } | CallOutcome::Told => "sent an invalid response",
     }
+}
+
+/// The attachment of a running app.
+fn attachment_of(me: &Record, app: &str) -> Option<Attachment> {
+    Some(me.apps.get(app).filter(|app| app.is_up())?.attachment)
 }

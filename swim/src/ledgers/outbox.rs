@@ -1,9 +1,9 @@
 //! Requests that are repeated until their receiver answers or is no longer a member.
 
-use super::context::LedgerContext;
 use super::message::{Request, Response};
 use super::{CallPurpose, Holder, Ledgers, RETRY_DELAY};
 use crate::calls::{CallOutcome, NotDone};
+use crate::feature::Context;
 use crate::members::Attachment;
 use crate::time::Time;
 
@@ -30,7 +30,7 @@ impl Ledgers {
         self.outbox.insert(number, outgoing);
     }
 
-    pub(super) fn flush_outbox(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn flush_outbox(&mut self, cx: &mut Context<'_>) {
         self.outbox
             .retain(|_, outgoing| cx.is_in_view(&outgoing.to));
         let mut due = Vec::new();
@@ -44,7 +44,7 @@ impl Ledgers {
                 let response = self.respond(request, cx);
                 self.on_delivered(number, Ok(response), cx.now);
             } else {
-                self.call(CallPurpose::Outbox(number), &to, &request);
+                self.call(CallPurpose::Outbox(number), &to, &request, cx);
             }
         }
         if let Some(at) = self.outbox.values().filter_map(|one| one.due).min() {

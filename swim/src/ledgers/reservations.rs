@@ -8,10 +8,10 @@
 
 use std::time::Duration;
 
-use super::context::LedgerContext;
 use super::holder::Content;
 use super::message::{Entry, Keep, Part, Refusal, Response, Vote};
 use super::{Holder, LedgerId, Ledgers};
+use crate::feature::Context;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -49,7 +49,7 @@ impl Reservation {
 
 impl Ledgers {
     /// The writer is stopping, and its app is still attached.
-    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &LedgerContext<'_>) {
+    pub(super) fn reserve(&mut self, id: LedgerId, grace: Duration, cx: &mut Context<'_>) {
         let is_over = self.held.get(&id).is_some_and(|held| held.is_over()) || cx.is_over(&id);
         if !is_over && self.has_room_for(&id) {
             let owner = Some((id.writer(), grace.min(limits::RESTART_GRACE)));
@@ -58,12 +58,7 @@ impl Ledgers {
     }
 
     /// The app that wrote one of `ids` is attached again, to the instance `by`.
-    pub(super) fn vote(
-        &mut self,
-        ids: &[LedgerId],
-        by: &Holder,
-        cx: &LedgerContext<'_>,
-    ) -> Response {
+    pub(super) fn vote(&mut self, ids: &[LedgerId], by: &Holder, cx: &mut Context<'_>) -> Response {
         if cx.has_ended(by) {
             return Response::Refused(Refusal::Closed);
         }
@@ -98,7 +93,7 @@ impl Ledgers {
         &mut self,
         from: &[LedgerId],
         keep: Keep,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<(), Refusal> {
         let by = keep.id.writer();
         let is_claimed = |id: &&LedgerId| {
@@ -130,7 +125,7 @@ impl Ledgers {
     ///
     /// Both forms also work on takers of release 0.2. They leave a deleted ledger out of a list.
     /// They cannot decode [`Part::Reserved`], so they repeat the request.
-    pub(super) fn offer(&mut self, entries: &mut [Entry], is_list: bool, cx: &LedgerContext<'_>) {
+    pub(super) fn offer(&mut self, entries: &mut [Entry], is_list: bool, cx: &mut Context<'_>) {
         for reservation in self.reservations.values_mut() {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
         }
@@ -165,7 +160,7 @@ impl Ledgers {
         }
     }
 
-    pub(super) fn sweep_reservations(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn sweep_reservations(&mut self, cx: &mut Context<'_>) {
         self.reservations.retain(|id, reservation| {
             reservation.lapse_if(|owner| cx.has_ended(owner), cx.now);
             let is_claimed = (reservation.owner.iter()).any(|(owner, _)| cx.is_in_view(owner));

@@ -9,11 +9,12 @@ mod claim;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::context::LedgerContext;
 use super::message::{Entry, Part, Request};
 use super::writer::Own;
-use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger};
+use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, attachment_of};
+use crate::feature::Context;
 use crate::limits;
+use crate::members::Record;
 use crate::members::{Attachment, Instance, Name};
 use crate::time::Time;
 use claim::Claim;
@@ -83,7 +84,7 @@ impl Resumed {
 impl Ledgers {
     /// Asks the holders to withhold the ledgers of attached apps for `grace` after this instance
     /// ends.
-    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &LedgerContext<'_>) {
+    pub(crate) fn reserve_own(&mut self, grace: Duration, cx: &mut Context<'_>) {
         if !grace.is_zero() && cx.config.protocol >= SINCE && self.stopping.is_none() {
             self.stopping = Some(Stopping {
                 grace,
@@ -101,7 +102,13 @@ impl Ledgers {
     }
 
     /// Claims the ledger that `history` describes, for the attachment in `id`.
-    pub(crate) fn resume(&mut self, id: LedgerId, history: LedgerHistory, cx: &LedgerContext<'_>) {
+    pub(crate) fn resume(&mut self, app: &str, history: LedgerHistory, cx: &mut Context<'_>) {
+        if let Some(id) = ledger_of(cx.me, app) {
+            self.resume_ledger(id, history, cx);
+        }
+    }
+
+    fn resume_ledger(&mut self, id: LedgerId, history: LedgerHistory, cx: &mut Context<'_>) {
         let mut earlier = history.owners;
         let can_claim = history.member.as_ref() == Some(&id.member)
             && cx.config.protocol >= SINCE
@@ -132,19 +139,20 @@ impl Ledgers {
     }
 
     /// What the app that owns `id` must present after a restart.
-    pub(crate) fn history(&self, id: &LedgerId) -> LedgerHistory {
+    pub(crate) fn history(&self, me: &Record, app: &str) -> Option<LedgerHistory> {
+        let id = &ledger_of(me, app)?;
         let resumed = self.resumed.get(&id.attachment);
         let claim = resumed.and_then(Resumed::claim);
         let mut owners = resumed.map_or_else(Vec::new, |resumed| resumed.earlier.clone());
         owners.push((id.instance, id.attachment));
-        LedgerHistory {
+        Some(LedgerHistory {
             member: Some(id.member.clone()),
             owners,
             unsettled: claim.map_or(0, |claim| claim.from.len()),
             is_replicated: claim.is_some_and(|claim| claim.was_replicated)
                 || self.own.get(id).is_some_and(Own::is_stored_anywhere),
             is_closed: resumed.is_some_and(|resumed| matches!(resumed.state, State::Closed)),
-        }
+        })
     }
 
     /// Checks that a write is meant for the current owner, `id`.
@@ -181,7 +189,7 @@ impl Ledgers {
         &mut self,
         attachment: Attachment,
         new: NewLedger,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         let delayed = self.claims().map(|claim| claim.writes.len());
         if delayed.sum::<usize>() >= limits::LEDGER_WRITES {
@@ -216,7 +224,7 @@ impl Ledgers {
     }
 
     /// This process continues as a new instance. Its ledgers are orphaned, and its claims lapse.
-    pub(super) fn restart_claims(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn restart_claims(&mut self, cx: &mut Context<'_>) {
         self.outbox.clear();
         self.replaced.clear();
         for (attachment, resumed) in std::mem::take(&mut self.resumed) {
@@ -244,7 +252,7 @@ impl Ledgers {
                 is_closed: false,
             };
             let instance = cx.me.instance;
-            self.resume(
+            self.resume_ledger(
                 LedgerId {
                     instance,
                     ..claim.id
@@ -256,7 +264,7 @@ impl Ledgers {
     }
 
     /// Continues the claims and reservations of this member.
-    pub(super) fn advance_restarts(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn advance_restarts(&mut self, cx: &mut Context<'_>) {
         self.flush_outbox(cx);
         let claiming: Vec<Attachment> = self.claims().map(|claim| claim.id.attachment).collect();
         for attachment in claiming {
@@ -298,4 +306,14 @@ impl Ledgers {
             State::Open | State::Closed => None,
         }
     }
+}
+
+/// The ledger of an attached app.
+fn ledger_of(me: &Record, app: &str) -> Option<LedgerId> {
+    Some(LedgerId {
+        member: me.name.clone(),
+        instance: me.instance,
+        attachment: attachment_of(me, app)?,
+        name: Name::new(app).ok()?,
+    })
 }

@@ -9,13 +9,13 @@ mod selection;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::context::LedgerContext;
 use super::message::{ENDED, Entry, Keep, Part, Request, Response};
 use super::{
     CallPurpose, FENCING_DELAY, Holder, LedgerAnswer, LedgerError, LedgerId, LedgerPick,
     LedgerTicket, Ledgers, NO_QUORUM_TIMEOUT, RETRY_DELAY, TIMEOUT, Timer,
 };
 use crate::calls::{CallOutcome, NotDone};
+use crate::feature::Context;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 pub(super) use selection::MAX_SILENT;
@@ -102,21 +102,21 @@ enum Next {
 
 impl Ledgers {
     /// Lists all orphaned ledgers.
-    pub(crate) fn list(&mut self, cx: &LedgerContext<'_>) -> LedgerTicket {
+    pub(crate) fn list(&mut self, cx: &mut Context<'_>) -> LedgerTicket {
         self.search(Task::List, cx)
     }
 
     /// Reads a member's last write.
-    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &LedgerContext<'_>) -> LedgerTicket {
+    pub(crate) fn read(&mut self, pick: LedgerPick, cx: &mut Context<'_>) -> LedgerTicket {
         self.search(Task::Read(pick), cx)
     }
 
     /// Deletes a ledger from all its holders.
-    pub(crate) fn delete(&mut self, pick: LedgerPick, cx: &LedgerContext<'_>) -> LedgerTicket {
+    pub(crate) fn delete(&mut self, pick: LedgerPick, cx: &mut Context<'_>) -> LedgerTicket {
         self.search(Task::Drop(pick), cx)
     }
 
-    fn search(&mut self, task: Task, cx: &LedgerContext<'_>) -> LedgerTicket {
+    fn search(&mut self, task: Task, cx: &mut Context<'_>) -> LedgerTicket {
         let ticket = LedgerTicket(self.next());
         let scope = match &task {
             Task::List => Scope::All,
@@ -143,13 +143,13 @@ impl Ledgers {
     }
 
     /// Advances a search as far as possible.
-    pub(super) fn advance_search(&mut self, ticket: LedgerTicket, cx: &LedgerContext<'_>) {
+    pub(super) fn advance_search(&mut self, ticket: LedgerTicket, cx: &mut Context<'_>) {
         let Some(mut search) = self.searches.remove(&ticket) else {
             return;
         };
-        let next = if !cx.lifecycle.stays() {
+        let next = if !cx.local.lifecycle.stays() {
             Next::Done(Err(LedgerError::Stopped))
-        } else if cx.roster.is_none() {
+        } else if cx.agreed.roster().is_none() {
             self.confirm(search.since, cx);
             Next::Wait
         } else {
@@ -174,7 +174,7 @@ impl Ledgers {
     }
 
     /// Fails the searches that have waited too long for the coordinator to confirm the view.
-    pub(super) fn time_out_searches(&mut self, cx: &LedgerContext<'_>) {
+    pub(super) fn time_out_searches(&mut self, cx: &mut Context<'_>) {
         let is_late = |search: &Search| cx.now.since(search.since) >= NO_QUORUM_TIMEOUT;
         let waiting = self.searches.iter();
         let waiting = waiting.filter(|(_, search)| search.asked.is_empty() && is_late(search));
@@ -186,7 +186,7 @@ impl Ledgers {
         }
     }
 
-    fn step(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &LedgerContext<'_>) -> Next {
+    fn step(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &mut Context<'_>) -> Next {
         loop {
             match &mut search.step {
                 Step::Asking => {
@@ -228,6 +228,7 @@ impl Ledgers {
                                 CallPurpose::Search(ticket, search.step_number),
                                 from,
                                 &request,
+                                cx,
                             );
                         }
                         return Next::Wait;
@@ -252,7 +253,7 @@ impl Ledgers {
                     let own = recipients.contains(&me);
                     let step_number = search.step_number;
                     for to in recipients.iter().filter(|to| **to != me) {
-                        self.call(CallPurpose::Search(ticket, step_number), to, &request);
+                        self.call(CallPurpose::Search(ticket, step_number), to, &request, cx);
                     }
                     if !own {
                         return Next::Wait;
@@ -267,20 +268,16 @@ impl Ledgers {
     }
 
     /// Sends the requests that are due, and returns whether all members have answered.
-    fn ask_all(
-        &mut self,
-        ticket: LedgerTicket,
-        search: &mut Search,
-        cx: &LedgerContext<'_>,
-    ) -> bool {
+    fn ask_all(&mut self, ticket: LedgerTicket, search: &mut Search, cx: &mut Context<'_>) -> bool {
         let me = cx.myself();
         search
             .asked
             .retain(|holder, _| *holder == me || cx.is_in_view(holder));
+        let now = cx.now;
         for holder in search.targets(cx) {
             let is_due = |search: &Search| {
                 let known = search.asked.get(&holder);
-                known.is_none_or(|state| state.is_due(cx.now))
+                known.is_none_or(|state| state.is_due(now))
             };
             while holder == me && is_due(search) {
                 let request = search.request_for(&me, &self.ended, cx);
@@ -294,6 +291,7 @@ impl Ledgers {
                     CallPurpose::Search(ticket, search.step_number),
                     &holder,
                     &request,
+                    cx,
                 );
             }
         }
@@ -308,7 +306,7 @@ impl Ledgers {
         (ticket, step_number): (LedgerTicket, u32),
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) {
         let search = self.searches.get_mut(&ticket);
         let Some(search) = search.filter(|search| search.step_number == step_number) else {
@@ -379,7 +377,7 @@ impl Search {
     }
 
     /// The members to ask.
-    fn targets(&self, cx: &LedgerContext<'_>) -> BTreeSet<Holder> {
+    fn targets(&self, cx: &Context<'_>) -> BTreeSet<Holder> {
         let me = cx.myself();
         let Some(pick) = self.pick() else {
             let mut all: BTreeSet<Holder> = cx.others(&me.name).into_iter().collect();
@@ -411,7 +409,7 @@ impl Search {
         targets
     }
 
-    fn request_for(&self, holder: &Holder, ended: &Ended, cx: &LedgerContext<'_>) -> Request {
+    fn request_for(&self, holder: &Holder, ended: &Ended, cx: &Context<'_>) -> Request {
         let told = self.found.iter().rev();
         let mut told = told.filter(|(_, by)| by.contains_key(holder));
         let after = told.next().map(|(id, _)| id.clone());
@@ -446,7 +444,7 @@ impl Search {
 
     /// Decides how to continue once enough members have answered. `None` means that the search has
     /// moved to another step, or must ask more members.
-    fn decide(&mut self, ended: &Ended, cx: &LedgerContext<'_>) -> Option<Next> {
+    fn decide(&mut self, ended: &Ended, cx: &Context<'_>) -> Option<Next> {
         let Some(pick) = self.pick().cloned() else {
             // An instance ended during the listing, so earlier answers may omit its ledgers.
             let mut heard = ended.values().map(|(_, heard)| *heard);
@@ -519,7 +517,7 @@ impl Search {
         pick: &LedgerPick,
         has_existed: bool,
         ended: &Ended,
-        cx: &LedgerContext<'_>,
+        cx: &Context<'_>,
     ) -> Option<Next> {
         if self.scope != Scope::All {
             self.scope = match self.scope {
@@ -591,7 +589,7 @@ impl Search {
     }
 
     /// The result of a search that has timed out.
-    fn time_out(&self, cx: &LedgerContext<'_>) -> Result<LedgerAnswer, LedgerError> {
+    fn time_out(&self, cx: &Context<'_>) -> Result<LedgerAnswer, LedgerError> {
         let open = match &self.step {
             Step::Updating { open, .. } => open,
             Step::Asking | Step::Fetching { .. } => &self.asked,

@@ -6,15 +6,14 @@
 
 use std::collections::BTreeMap;
 
-use super::context::LedgerContext;
 use super::message::{Entry, Keep, Part, Refusal, Request, Response};
 use super::{
     AVOID_DURATION, CONFIRMATION_VALIDITY, CallPurpose, Holder, LedgerAnswer, LedgerError,
-    LedgerId, LedgerOutput, LedgerTicket, Ledgers, NO_ANSWER, NO_QUORUM_TIMEOUT, NO_ROOM,
-    NewLedger, RETRY_DELAY, TIMEOUT, Timer, why,
+    LedgerId, LedgerTicket, Ledgers, NO_ANSWER, NO_QUORUM_TIMEOUT, NO_ROOM, NewLedger, RETRY_DELAY,
+    TIMEOUT, Timer, attachment_of, why,
 };
-use crate::agreement::Ticket;
 use crate::calls::CallOutcome;
+use crate::feature::Context;
 use crate::limits;
 use crate::members::{Attachment, Instance, Name};
 use crate::time::Time;
@@ -123,8 +122,7 @@ impl Ledgers {
     pub(crate) fn write(
         &mut self,
         new: NewLedger,
-        attachment: Attachment,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         if new.body.len() > limits::LEDGER_BYTES {
             return Err(LedgerError::TooLong(new.body.len()));
@@ -132,9 +130,10 @@ impl Ledgers {
         if !(1..=limits::LEDGER_COPIES).contains(&new.copies) {
             return Err(LedgerError::Copies(new.copies));
         }
-        if !cx.lifecycle.stays() || self.is_leaving {
+        if !cx.local.lifecycle.stays() || self.is_leaving {
             return Err(LedgerError::Stopped);
         }
+        let attachment = attachment_of(cx.me, new.name.as_str()).unwrap_or_default();
         let id = LedgerId {
             member: cx.me.name.clone(),
             instance: cx.me.instance,
@@ -154,7 +153,7 @@ impl Ledgers {
         id: &LedgerId,
         new: NewLedger,
         ticket: Option<LedgerTicket>,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) -> Result<LedgerTicket, LedgerError> {
         self.check_room(id)?;
         let version = self.next();
@@ -205,36 +204,26 @@ impl Ledgers {
 
     /// Whether this member has the latest view, as confirmed by a request to the coordinator made
     /// at or after `since`. If not, requests a confirmation.
-    pub(super) fn confirm(&mut self, since: Time, cx: &LedgerContext<'_>) -> bool {
+    pub(super) fn confirm(&mut self, since: Time, cx: &mut Context<'_>) -> bool {
         let is_known = self.confirmed.is_some_and(|asked| asked >= since);
         if !is_known && self.confirming.is_none() {
             self.confirming = Some(cx.now);
-            self.outputs.push_back(LedgerOutput::Confirm);
+            self.question = Some(cx.confirm_view());
         }
         is_known
     }
 
     /// Whether this instance's membership was confirmed recently. Only then may it acknowledge
     /// writes.
-    pub(super) fn is_membership_confirmed(&mut self, cx: &LedgerContext<'_>) -> bool {
+    pub(super) fn is_membership_confirmed(&mut self, cx: &mut Context<'_>) -> bool {
         let nanos = u64::try_from(CONFIRMATION_VALIDITY.as_nanos()).unwrap_or(u64::MAX);
         let since = cx.now.as_nanos().saturating_sub(nanos);
         self.confirm(Time::from_nanos(since), cx)
     }
 
-    /// Records the ticket of the pending confirmation.
-    pub(crate) fn await_answer(&mut self, ticket: Ticket) {
-        self.question = Some(ticket);
-    }
-
-    /// Whether `ticket` is that of the pending confirmation. If so, clears it.
-    pub(crate) fn takes_answer(&mut self, ticket: Ticket) -> bool {
-        self.question.take_if(|asked| *asked == ticket).is_some()
-    }
-
     /// Handles the result of a confirmation. If `is_known`, this member has everything that was
     /// agreed before the request.
-    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &LedgerContext<'_>) {
+    pub(crate) fn handle_confirmed(&mut self, is_known: bool, cx: &mut Context<'_>) {
         let asked = self.confirming.take();
         if is_known {
             self.confirmed = asked;
@@ -258,7 +247,7 @@ impl Ledgers {
     }
 
     /// Orphans the ledger of an app that has ended.
-    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &LedgerContext<'_>) {
+    pub(crate) fn handle_app_gone(&mut self, attachment: Attachment, cx: &mut Context<'_>) {
         let own = self.own.iter_mut();
         let of_app = own.filter(|(id, _)| id.attachment == attachment);
         for (_, own) in of_app {
@@ -270,7 +259,7 @@ impl Ledgers {
 
     /// Sends a ledger to the holders that lack its latest version, and acknowledges completed
     /// writes. A node that is not in the view yet cannot choose holders.
-    pub(super) fn replicate(&mut self, id: &LedgerId, cx: &LedgerContext<'_>) {
+    pub(super) fn replicate(&mut self, id: &LedgerId, cx: &mut Context<'_>) {
         if !cx.is_in_view(&cx.myself()) {
             return self.wait_for_admission(id, cx);
         }
@@ -300,7 +289,7 @@ impl Ledgers {
             let id = id.clone();
             let version = own.version;
             let request = Request::Keep(own.keep(&id));
-            self.call(CallPurpose::Write { id, version }, &holder, &request);
+            self.call(CallPurpose::Write { id, version }, &holder, &request, cx);
         }
         self.acknowledge_writes(id, &mut own, cx);
         self.own.insert(id.clone(), own);
@@ -308,7 +297,7 @@ impl Ledgers {
 
     /// Delays writes until this member is admitted, which is quick after a start and slower after a
     /// removal.
-    fn wait_for_admission(&mut self, id: &LedgerId, cx: &LedgerContext<'_>) {
+    fn wait_for_admission(&mut self, id: &LedgerId, cx: &mut Context<'_>) {
         let Some(own) = self.own.get_mut(id) else {
             return;
         };
@@ -326,7 +315,7 @@ impl Ledgers {
     }
 
     /// Adds holders until there are enough, and notifies the witnesses once.
-    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &LedgerContext<'_>) {
+    fn find_holders(&mut self, id: &LedgerId, own: &mut Own, cx: &mut Context<'_>) {
         if own.has_witnesses && own.holders.len() >= own.copies {
             return;
         }
@@ -349,14 +338,14 @@ impl Ledgers {
             let witnesses: Vec<Holder> = others.take(WITNESSES).collect();
             for witness in witnesses {
                 let id = id.clone();
-                self.call(CallPurpose::Witness, &witness, &Request::Witness { id });
+                self.call(CallPurpose::Witness, &witness, &Request::Witness { id }, cx);
             }
         }
     }
 
     /// Acknowledges the writes that all holders have stored, provided that there are enough
     /// holders.
-    fn acknowledge_writes(&mut self, id: &LedgerId, own: &mut Own, cx: &LedgerContext<'_>) {
+    fn acknowledge_writes(&mut self, id: &LedgerId, own: &mut Own, cx: &mut Context<'_>) {
         if own.waiting.is_empty() {
             return;
         }
@@ -390,7 +379,7 @@ impl Ledgers {
     }
 
     /// Fails the pending writes immediately if no other member can take the missing copies.
-    fn fail_if_no_holder_is_left(&mut self, own: &mut Own, cx: &LedgerContext<'_>) {
+    fn fail_if_no_holder_is_left(&mut self, own: &mut Own, cx: &mut Context<'_>) {
         let others = cx.others_count();
         let wanted = own.copies.min(others);
         let refusing: Vec<(Name, &'static str)> = self
@@ -426,7 +415,7 @@ impl Ledgers {
         version: u64,
         to: &Holder,
         result: Result<Response, &CallOutcome>,
-        cx: &LedgerContext<'_>,
+        cx: &mut Context<'_>,
     ) {
         let Some(own) = self.own.get_mut(id) else {
             return;

@@ -1,12 +1,13 @@
 //! The coordinator's handling of lock requests.
 
+use crate::effect::Recheck;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::context::LockContext;
 use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
 use super::table::{Holder, Inherited, Table, Waiter};
-use super::{LockOutput, Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
+use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
 use crate::calls::CallOutcome;
 use crate::limits;
 use crate::members::Name;
@@ -55,19 +56,19 @@ impl Locks {
     }
 
     /// Drops the lock table if another member has become the coordinator.
-    pub(super) fn drop_stale_table(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn drop_stale_table(&mut self, cx: &mut LockContext<'_>) {
         let newest = cx.leader.as_ref().map(|(.., epoch)| *epoch);
         let mine = cx.leading.is_some();
         let is_over = |table: &Table| newest.is_some_and(|newest| newest > table.epoch) && !mine;
         if let Some(table) = self.table.take_if(|table| is_over(table)) {
             self.timers.cancel(&Timer::Known);
-            self.dismiss_watchers(table.watchers);
+            self.dismiss_watchers(table.watchers, cx);
         }
     }
 
     /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
     /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
-    pub(crate) fn resign(&mut self, successor: &Name, cx: &LockContext<'_>) {
+    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LockContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -82,11 +83,12 @@ impl Locks {
                 successor,
                 &hand_over,
                 RESPONSE_TIMEOUT,
+                cx,
             );
         }
     }
 
-    pub(super) fn on_request(&mut self, request: Request, cx: &LockContext<'_>) -> Response {
+    pub(super) fn on_request(&mut self, request: Request, cx: &mut LockContext<'_>) -> Response {
         if let Err(refusal) = self.active_table(cx) {
             return Response::Refused(refusal);
         }
@@ -143,23 +145,23 @@ impl Locks {
 
     fn lease(&self, cx: &LockContext<'_>) -> Duration {
         let leading = cx.leading.as_ref();
-        leading.map_or(Duration::ZERO, |of| of.lends.until.since(cx.now))
+        leading.map_or(Duration::ZERO, |of| of.limits.until.since(cx.now))
     }
 
     /// Refuses new locks while a voter runs a release without locks. That voter could become the
     /// coordinator, and all holders would then lose their locks.
-    fn refuses_new(&mut self, wants: &[Want], cx: &LockContext<'_>) -> Option<Refusal> {
-        let leading = cx.leading.as_ref()?;
+    fn refuses_new(&mut self, wants: &[Want], cx: &mut LockContext<'_>) -> Option<Refusal> {
+        let leading = cx.leading.clone()?;
         if wants.iter().all(|want| want.token.is_some()) {
             return None;
         }
         if leading.has_new_voters || leading.old_voter.is_some() {
-            self.outputs.push_back(LockOutput::QueryProtocols);
+            cx.emit(Recheck::Doubtful);
         }
         if leading.has_new_voters {
             return Some(Refusal::NotLeading);
         }
-        leading.old_voter.clone().map(Refusal::TooOld)
+        leading.old_voter.map(Refusal::TooOld)
     }
 
     fn table(&mut self) -> &mut Table {
@@ -168,7 +170,7 @@ impl Locks {
             .expect("an active coordinator has a table")
     }
 
-    fn on_want(&mut self, from: &Requester, want: Want, cx: &LockContext<'_>) -> Stand {
+    fn on_want(&mut self, from: &Requester, want: Want, cx: &mut LockContext<'_>) -> Stand {
         let name = want.name.clone();
         if let Some(token) = want.token {
             return self.on_claim(from, token, want, cx);
@@ -216,7 +218,7 @@ impl Locks {
         from: &Requester,
         token: Token,
         want: Want,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Stand {
         // An earlier coordinator may have granted a longer lease, and the holder's clock may be
         // slower.
@@ -264,7 +266,7 @@ impl Locks {
             table.note(&name, token, &from.name, true);
         }
         self.timers.set(Timer::Ends(name), ends);
-        self.notify_watchers();
+        self.notify_watchers(cx);
         Stand::Held(token)
     }
 
@@ -275,7 +277,7 @@ impl Locks {
         &mut self,
         name: &Name,
         asks: Option<u64>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Option<Token> {
         let lease = self.lease(cx);
         let table = self.table();
@@ -299,7 +301,7 @@ impl Locks {
         }
         let Some(token) = table.token() else {
             // This epoch's tokens are exhausted, so the voters must commit a new epoch.
-            self.outputs.push_back(LockOutput::NewEpoch);
+            cx.emit(crate::agreement::Input::NewEpoch);
             self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
             return None;
         };
@@ -321,7 +323,7 @@ impl Locks {
         self.timers.set(Timer::Ends(name.clone()), expires);
         if is_asking {
             self.table().note(name, token, &to, true);
-            self.notify_watchers();
+            self.notify_watchers(cx);
             return Some(token);
         }
         let offer = Request::Offer {
@@ -335,6 +337,7 @@ impl Locks {
             &to,
             &offer,
             RESPONSE_TIMEOUT,
+            cx,
         );
         None
     }
@@ -345,7 +348,7 @@ impl Locks {
         name: &Name,
         token: Token,
         response: Result<Response, &CallOutcome>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         if matches!(response, Ok(Response::Done)) || self.active_table(cx).is_err() {
             return;
@@ -362,7 +365,7 @@ impl Locks {
         &mut self,
         from: &Requester,
         tokens: Vec<Token>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Vec<(Token, LostCause)> {
         let expires = cx.now + self.lease(cx);
         let lost = tokens.into_iter().map(|token| (token, LostCause::Unknown));
@@ -392,11 +395,11 @@ impl Locks {
         for (name, token) in begun {
             self.table().note(&name, token, &from.name, true);
         }
-        self.notify_watchers();
+        self.notify_watchers(cx);
         lost.into_iter().collect()
     }
 
-    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &LockContext<'_>) {
+    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LockContext<'_>) {
         let table = self.table();
         let Some(lock) = table.locks.get_mut(name) else {
             return;
@@ -414,11 +417,11 @@ impl Locks {
             self.timers.cancel(&Timer::Ends(name.clone()));
         }
         self.grant_next(name, None, cx);
-        self.notify_watchers();
+        self.notify_watchers(cx);
     }
 
     /// A holder's lease has expired, or a lock with an unknown holder can now be granted.
-    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &LockContext<'_>) {
+    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &mut LockContext<'_>) {
         let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
                 self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
@@ -432,12 +435,12 @@ impl Locks {
         }
         table.end(name, LostCause::NotRenewed, cx.now);
         self.grant_next(name, None, cx);
-        self.notify_watchers();
+        self.notify_watchers(cx);
     }
 
     /// Runs when the waiters have had time to report to a new coordinator, and again when all
     /// leases from earlier coordinators have expired.
-    pub(super) fn on_all_known(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn on_all_known(&mut self, cx: &mut LockContext<'_>) {
         let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
                 self.timers.set(Timer::Known, cx.now + RETRY);
@@ -456,7 +459,7 @@ impl Locks {
         for name in names {
             self.grant_next(&name, None, cx);
         }
-        self.notify_watchers();
+        self.notify_watchers(cx);
     }
 
     fn on_publish(
@@ -464,7 +467,7 @@ impl Locks {
         name: &Name,
         token: Token,
         value: Value,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Response {
         let lock = self.table().locks.get_mut(name);
         let holder = lock.and_then(|lock| lock.holder.as_mut());
@@ -481,7 +484,7 @@ impl Locks {
         let to = holder.by.requester.name.clone();
         let name = name.clone();
         let published = Request::Published { name, token, value };
-        self.call(Purpose::Notification, &to, &published, RESPONSE_TIMEOUT);
+        self.call(Purpose::Notification, &to, &published, RESPONSE_TIMEOUT, cx);
         Response::Done
     }
 

@@ -14,8 +14,9 @@ use super::{
     LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
     Timer, Token,
 };
-use crate::agreement::{Epoch, LOCK_RENEWAL, longest_lock_lease};
+use crate::agreement::{LOCK_RENEWAL, longest_lock_lease};
 use crate::calls::{CallOutcome, NotDone};
+use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -47,6 +48,12 @@ impl Local {
         self.wanted.is_empty() && self.freed.is_empty()
     }
 
+    /// Whether a local program holds the lock with this token.
+    pub(super) fn holds(&self, name: &Name, token: Token, now: Time) -> bool {
+        let mut requests = self.wanted.values().filter(|wanted| wanted.name == *name);
+        requests.any(|wanted| matches!(&wanted.stage, Stage::Held(hold) if hold.token == token && now < hold.until))
+    }
+
     /// Whether the only remaining locks are those that stay held while this member restarts.
     pub(super) fn is_ready_to_stop(&self) -> bool {
         self.wanted.values().all(LocalRequest::is_kept) && self.freed.is_empty()
@@ -56,7 +63,7 @@ impl Local {
 impl Locks {
     /// Whether one more lock may be requested here.
     pub(super) fn check_room(&self, cx: &LockContext<'_>) -> Result<(), LockError> {
-        if !cx.lifecycle.stays() {
+        if !cx.local.lifecycle.stays() {
             return Err(LockError::Stopped);
         }
         if self.local.wanted.len() >= limits::LOCKS_WANTED {
@@ -71,7 +78,7 @@ impl Locks {
         &mut self,
         new: NewLock,
         nonce: Option<u64>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Result<LockId, LockError> {
         if new.value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(new.value.len()));
@@ -107,7 +114,7 @@ impl Locks {
     }
 
     /// Releases a lock or cancels a request, because the program closed it or exited.
-    pub(crate) fn free(&mut self, id: LockId, cx: &LockContext<'_>) {
+    pub(crate) fn free(&mut self, id: LockId, cx: &mut LockContext<'_>) {
         if let Some(wanted) = self.forget(id)
             && wanted.is_sent
         {
@@ -131,17 +138,6 @@ impl Locks {
         }
     }
 
-    /// The locks that local programs hold, and when their leases expire.
-    pub(crate) fn held(&self) -> BTreeMap<(Name, Token), Time> {
-        let held = self.local.wanted.values().filter_map(|wanted| {
-            let Stage::Held(hold) = &wanted.stage else {
-                return None;
-            };
-            Some(((wanted.name.clone(), hold.token), hold.until))
-        });
-        held.collect()
-    }
-
     fn forget(&mut self, id: LockId) -> Option<LocalRequest> {
         self.timers.cancel(&Timer::Lost(id));
         self.timers.cancel(&Timer::Timeout(id));
@@ -149,7 +145,7 @@ impl Locks {
     }
 
     /// Sends the coordinator all requests and releases that it does not know yet.
-    pub(super) fn send_requests(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn send_requests(&mut self, cx: &mut LockContext<'_>) {
         if self.local.is_idle() {
             return;
         }
@@ -216,9 +212,9 @@ impl Locks {
 
     /// Drops all held locks because this member has merged into another cluster, where locks with
     /// the same names may have other holders.
-    fn forget_holds(&mut self, cx: &LockContext<'_>) {
-        let is_local = |call_id: &Purpose| matches!(call_id, Purpose::Local(_));
-        self.pending_calls.retain(|_, call_id| !is_local(call_id));
+    fn forget_holds(&mut self, cx: &mut LockContext<'_>) {
+        let is_local = |purpose: &Purpose| matches!(purpose, Purpose::Local(_));
+        self.pending_calls.retain(|_, purpose| !is_local(purpose));
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             if matches!(self.local.wanted[&id].stage, Stage::Held(_)) {
@@ -245,7 +241,7 @@ impl Locks {
         }
     }
 
-    fn send_release(&mut self, id: LockId, cx: &LockContext<'_>) {
+    fn send_release(&mut self, id: LockId, cx: &mut LockContext<'_>) {
         let freed = self.local.freed.get_mut(&id);
         let Some(freed) = freed.filter(|freed| !freed.is_in_flight) else {
             return;
@@ -261,14 +257,14 @@ impl Locks {
         self.send_to_coordinator(Sent::Free(id), &free, cx);
     }
 
-    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &LockContext<'_>) {
-        if let Some((to, ..)) = &cx.leader {
-            self.call(Purpose::Local(sent), to, request, RESPONSE_TIMEOUT);
+    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LockContext<'_>) {
+        if let Some((to, ..)) = &cx.leader.clone() {
+            self.call(Purpose::Local(sent), to, request, RESPONSE_TIMEOUT, cx);
         }
     }
 
     /// Renews all locks that local programs hold, with one request.
-    pub(super) fn renew(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn renew(&mut self, cx: &mut LockContext<'_>) {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
@@ -288,7 +284,7 @@ impl Locks {
     }
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.
-    pub(super) fn remind(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn remind(&mut self, cx: &mut LockContext<'_>) {
         let wanted = self.local.wanted.values_mut();
         for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
             waits.is_known = false;
@@ -302,7 +298,7 @@ impl Locks {
         &mut self,
         sent: Sent,
         response: Result<Response, &CallOutcome>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         match (sent, response) {
             (Sent::Wants(ids, asked), Ok(Response::Stand { lease_ms, stands })) => {
@@ -342,7 +338,7 @@ impl Locks {
         }
     }
 
-    fn try_again(&mut self, cx: &LockContext<'_>) {
+    fn try_again(&mut self, cx: &mut LockContext<'_>) {
         if !self.local.is_idle() {
             self.timers.set(Timer::Retry, cx.now + RETRY);
         }
@@ -353,7 +349,7 @@ impl Locks {
         &mut self,
         ids: &[LockId],
         response: Result<Response, &CallOutcome>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let too_old = match response {
             Ok(Response::Refused(Refusal::TooOld(name))) => Some(name),
@@ -401,7 +397,7 @@ impl Locks {
         id: LockId,
         stand: Stand,
         (asked, lease): (Time, Duration),
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
@@ -462,7 +458,7 @@ impl Locks {
         id: LockId,
         token: Token,
         (asked, lease): (Time, Duration),
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
@@ -502,7 +498,7 @@ impl Locks {
         tokens: BTreeSet<Token>,
         lost: &[(Token, LostCause)],
         answer: (Time, Duration),
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let held = self.local.wanted.iter();
         let held: Vec<(LockId, Token)> = held
@@ -524,7 +520,7 @@ impl Locks {
         name: &Name,
         request: u64,
         token: Token,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Response {
         let mut wanted = self.local.wanted.values_mut();
         let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
@@ -539,7 +535,7 @@ impl Locks {
     }
 
     /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
-    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &LockContext<'_>) {
+    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &mut LockContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -564,7 +560,7 @@ impl Locks {
 
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
     /// request first gets one short extension.
-    pub(super) fn on_timeout(&mut self, id: LockId, cx: &LockContext<'_>) {
+    pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LockContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -591,7 +587,7 @@ impl Locks {
     }
 
     /// This member leaves. If it `may_return`, resumable locks stay held.
-    pub(super) fn stop_local(&mut self, may_return: bool, cx: &LockContext<'_>) {
+    pub(super) fn stop_local(&mut self, may_return: bool, cx: &mut LockContext<'_>) {
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             let wanted = &self.local.wanted[&id];

@@ -4,8 +4,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::{LockHolder, LostCause, PastHolder, Token};
-use crate::agreement::Epoch;
 use crate::bounded::at_most;
+use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 

@@ -5,8 +5,6 @@
 //! [`table`] only in RAM. A new coordinator therefore waits until all earlier leases have expired,
 //! except for locks that their holders or the previous coordinator have reported. Tokens still
 //! increase, because each one includes the epoch, which the voters commit.
-//!
-//! This module does no I/O: it returns [`LockOutput`]s.
 
 mod context;
 mod coordinator;
@@ -22,18 +20,24 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
+use crate::action::Deadline;
+use crate::agreement::Ticket;
+use crate::effect::{Change, Topic};
+use crate::stats::Stats;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::agreement::Epoch;
 use crate::calls::{CallOutcome, OfferId};
+use crate::feature::{Context, Feature};
+use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use crate::timers::Timers;
-pub(crate) use context::{Leading, LockContext};
+pub use crate::token::Token;
+pub(crate) use context::LockContext;
 use local::Local;
 use message::{Request, Response};
 use operations::Operation;
@@ -48,18 +52,6 @@ use watch::Watching;
 /// [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LockId(pub u64);
-
-/// A fencing token. A later holder always has a larger token. A new cluster starts its tokens at
-/// the Unix time in microseconds.
-///
-/// ```
-/// use muster_swim::Token;
-///
-/// let (seen, stale) = (Token(1_767_225_600_000_002), Token(1_767_225_600_000_001));
-/// assert!(stale < seen, "who guards something refuses it");
-/// ```
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct Token(pub u64);
 
 /// The parameters of a lock request; see the example of [`Node::lock`](crate::Node::lock).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -299,24 +291,6 @@ pub enum LockError {
     Busy,
 }
 
-/// An effect that the node must perform.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) enum LockOutput {
-    /// Call a member, and pass the outcome to [`Locks::handle_outcome`].
-    Call {
-        call_id: u64,
-        to: Name,
-        body: Vec<u8>,
-        patience: Duration,
-    },
-    /// Send a deferred response.
-    Answer { offer: OfferId, body: Vec<u8> },
-    /// Find out which protocol versions the voters support.
-    QueryProtocols,
-    /// Ask the voters to commit a new epoch.
-    NewEpoch,
-}
-
 /// The purpose of an outgoing call, which determines how its outcome is handled.
 #[derive(Clone, Debug)]
 enum Purpose {
@@ -369,10 +343,9 @@ pub(crate) struct Locks {
     watching: Watching,
     operations: BTreeMap<LockTicket, Operation>,
     timers: Timers<Timer>,
-    pending_calls: BTreeMap<u64, Purpose>,
-    /// The last number used for an id, a ticket or a call.
+    pending_calls: BTreeMap<Ticket, Purpose>,
+    /// The last number used for an id or a ticket.
     last: u64,
-    outputs: VecDeque<LockOutput>,
     news: VecDeque<LockNews>,
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
 }
@@ -383,71 +356,103 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before a retry.
 const RETRY: Duration = Duration::from_millis(100);
 
-impl Locks {
-    /// Takes the pending effects, which must be performed in order.
-    pub(crate) fn take_outputs(&mut self) -> VecDeque<LockOutput> {
-        std::mem::take(&mut self.outputs)
+/// How long a leaving member waits for its programs to release their locks.
+const RELEASE_TIME: Duration = Duration::from_secs(2);
+
+impl Feature for Locks {
+    fn topic(&self) -> Topic {
+        Topic("muster.locks")
     }
 
-    pub(crate) fn poll_news(&mut self) -> Option<LockNews> {
-        self.news.pop_front()
+    fn handle_request(
+        &mut self,
+        from: OfferId,
+        body: &[u8],
+        cx: &mut Context<'_>,
+    ) -> Option<Vec<u8>> {
+        self.on_message(from, body, &mut LockContext::new(cx))
+    }
+
+    fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
+        let Some(purpose) = self.pending_calls.remove(&ticket) else {
+            return;
+        };
+        let response = match outcome {
+            CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
+            CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
+        };
+        let (response, cx) = (response.ok_or(outcome), &mut LockContext::new(cx));
+        match purpose {
+            Purpose::Local(sent) => self.on_response(sent, response, cx),
+            Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
+            Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
+            Purpose::Notification => {}
+            Purpose::Watch(of) => self.on_watched(of, response, cx),
+        }
+    }
+
+    fn handle_change(&mut self, change: &Change, cx: &mut Context<'_>) {
+        if self.local.is_idle() && self.table.is_none() && self.watching.is_idle() {
+            return;
+        }
+        match change {
+            Change::Coordinator => {
+                let cx = &mut LockContext::new(cx);
+                self.drop_stale_table(cx);
+                self.send_requests(cx);
+                self.poll_changes(cx);
+            }
+            Change::Resigned(successor) => self.resign(successor, &mut LockContext::new(cx)),
+            // Locks are not released yet, because a program may not have read that it lost its lock.
+            Change::Stopping { may_return } | Change::Leaving { may_return } => {
+                self.stop_local(*may_return, &mut LockContext::new(cx));
+            }
+            _ => {}
+        }
+    }
+
+    fn next_timer(&self) -> Option<Deadline> {
+        Deadline::of(&self.timers, |_| "locks")
+    }
+
+    fn handle_timeout(&mut self, cx: &mut Context<'_>) {
+        if let Some(timer) = self.timers.take_due(cx.now) {
+            self.on_timer(timer, &mut LockContext::new(cx));
+        }
+    }
+
+    /// A program may not have closed the request for a lost lock, or the coordinator may not have
+    /// acknowledged a release.
+    fn drain_time(&self, _: Time) -> Duration {
+        match self.local.is_ready_to_stop() {
+            true => Duration::ZERO,
+            false => RELEASE_TIME,
+        }
+    }
+
+    fn holds(&self, lock: &Name, token: Token, now: Time) -> bool {
+        self.local.holds(lock, token, now)
+    }
+}
+
+impl Locks {
+    pub(crate) fn poll_news(&mut self, stats: &mut Stats) -> Option<LockNews> {
+        let news = self.news.pop_front()?;
+        stats.locks_lost += u64::from(matches!(news, LockNews::Lost { .. }));
+        stats.locks_refused += u64::from(matches!(news, LockNews::Refused { .. }));
+        Some(news)
     }
 
     pub(crate) fn poll_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
         self.answers.pop_front()
     }
 
-    /// When [`Locks::handle_timeout`] must be called next.
-    pub(crate) fn poll_timeout(&self) -> Option<Time> {
-        self.timers.first().map(|(at, _)| at)
-    }
-
-    /// Whether this member has no lock requests, no lock table and no watchers.
-    pub(crate) fn is_idle(&self) -> bool {
-        self.local.is_idle() && self.table.is_none() && self.watching.is_idle()
-    }
-
-    pub(crate) fn handle_timeout(&mut self, cx: &LockContext<'_>) {
-        while let Some(timer) = self.timers.take_due(cx.now) {
-            match timer {
-                Timer::Renew => self.renew(cx),
-                Timer::Retry => self.send_requests(cx),
-                Timer::Remind => self.remind(cx),
-                Timer::Lost(id) => self.lose(id, None, cx),
-                Timer::Timeout(id) => self.on_timeout(id, cx),
-                Timer::Ends(name) => self.on_lease_end(&name, cx),
-                Timer::Known => self.on_all_known(cx),
-                Timer::Watch => self.poll_changes(cx),
-                Timer::Ask(ticket) => self.send_operation(ticket, cx),
-            }
-        }
-    }
-
-    /// The coordinator may have changed.
-    pub(crate) fn handle_leader(&mut self, cx: &LockContext<'_>) {
-        self.drop_stale_table(cx);
-        self.send_requests(cx);
-        self.poll_changes(cx);
-    }
-
-    /// This member is leaving. The locks of its programs are not released yet, because a program
-    /// may not have read that it lost its lock.
-    pub(crate) fn handle_leaving(&mut self, may_return: bool, cx: &LockContext<'_>) {
-        self.stop_local(may_return, cx);
-    }
-
-    /// Whether this member must delay stopping: a program has not yet closed the request for a lost
-    /// lock, or the coordinator has not acknowledged a release.
-    pub(crate) fn is_releasing(&self) -> bool {
-        !self.local.is_ready_to_stop()
-    }
-
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.
-    pub(crate) fn handle_request(
+    fn on_message(
         &mut self,
         offer: OfferId,
         body: &[u8],
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Option<Vec<u8>> {
         let response = match message::decode(body) {
             Some(Request::Offer {
@@ -470,27 +475,17 @@ impl Locks {
         Some(message::encode(&response))
     }
 
-    /// Handles the outcome of a [`LockOutput::Call`].
-    pub(crate) fn handle_outcome(
-        &mut self,
-        call_id: u64,
-        outcome: &CallOutcome,
-        cx: &LockContext<'_>,
-    ) {
-        let Some(call_id) = self.pending_calls.remove(&call_id) else {
-            return;
-        };
-        let said = match outcome {
-            CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
-            CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
-        };
-        let response = said.ok_or(outcome);
-        match call_id {
-            Purpose::Local(sent) => self.on_response(sent, response, cx),
-            Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
-            Purpose::Offer { name, token } => self.on_offered(&name, token, response, cx),
-            Purpose::Notification => {}
-            Purpose::Watch(of) => self.on_watched(of, response, cx),
+    fn on_timer(&mut self, timer: Timer, cx: &mut LockContext<'_>) {
+        match timer {
+            Timer::Renew => self.renew(cx),
+            Timer::Retry => self.send_requests(cx),
+            Timer::Remind => self.remind(cx),
+            Timer::Lost(id) => self.lose(id, None, cx),
+            Timer::Timeout(id) => self.on_timeout(id, cx),
+            Timer::Ends(name) => self.on_lease_end(&name, cx),
+            Timer::Known => self.on_all_known(cx),
+            Timer::Watch => self.poll_changes(cx),
+            Timer::Ask(ticket) => self.send_operation(ticket, cx),
         }
     }
 
@@ -499,15 +494,16 @@ impl Locks {
         self.last
     }
 
-    fn call(&mut self, call_id: Purpose, to: &Name, request: &Request, patience: Duration) {
-        let number = self.next();
-        self.pending_calls.insert(number, call_id);
-        self.outputs.push_back(LockOutput::Call {
-            call_id: number,
-            to: to.clone(),
-            body: message::encode(request),
-            patience,
-        });
+    fn call(
+        &mut self,
+        purpose: Purpose,
+        to: &Name,
+        request: &Request,
+        timeout: Duration,
+        cx: &mut LockContext<'_>,
+    ) {
+        let ticket = cx.request((to, None), message::encode(request), timeout);
+        self.pending_calls.insert(ticket, purpose);
     }
 
     fn requester(&mut self, cx: &LockContext<'_>) -> message::Requester {

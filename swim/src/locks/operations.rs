@@ -26,7 +26,7 @@ pub(super) struct Operation {
 
 impl Locks {
     /// Lists all locks, or the one with this name.
-    pub(crate) fn list(&mut self, name: Option<Name>, cx: &LockContext<'_>) -> LockTicket {
+    pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LockContext<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
     }
 
@@ -36,7 +36,7 @@ impl Locks {
         name: Name,
         token: Token,
         value: String,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Result<LockTicket, LockError> {
         if value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(value.len()));
@@ -50,12 +50,12 @@ impl Locks {
         &mut self,
         name: Name,
         token: Option<Token>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> LockTicket {
         self.ask(Request::Take { name, token }, cx)
     }
 
-    fn ask(&mut self, request: Request, cx: &LockContext<'_>) -> LockTicket {
+    fn ask(&mut self, request: Request, cx: &mut LockContext<'_>) -> LockTicket {
         let ticket = LockTicket(self.next());
         let operation = Operation {
             request,
@@ -67,18 +67,24 @@ impl Locks {
         ticket
     }
 
-    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &LockContext<'_>) {
+    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &mut LockContext<'_>) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
         let request = operation.request.clone();
-        match &cx.leader {
-            Some((to, ..)) => self.call(Purpose::Operation(ticket), to, &request, RESPONSE_TIMEOUT),
+        match &cx.leader.clone() {
+            Some((to, ..)) => self.call(
+                Purpose::Operation(ticket),
+                to,
+                &request,
+                RESPONSE_TIMEOUT,
+                cx,
+            ),
             None => self.retry_operation(ticket, cx),
         }
     }
 
-    fn retry_operation(&mut self, ticket: LockTicket, cx: &LockContext<'_>) {
+    fn retry_operation(&mut self, ticket: LockTicket, cx: &mut LockContext<'_>) {
         let operation = self.operations.get(&ticket);
         if operation.is_some_and(|operation| cx.now.since(operation.since) >= COORDINATOR_TIMEOUT) {
             return self.answer(ticket, Err(LockError::NoCoordinator));
@@ -95,7 +101,7 @@ impl Locks {
         &mut self,
         ticket: LockTicket,
         response: Result<Response, &CallOutcome>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;

@@ -90,7 +90,7 @@ impl Locks {
         new: NewLock,
         secret: LockSecret,
         until: Time,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Result<LockId, LockError> {
         self.check_room(cx)?;
         let is_in_use = |wanted: &LocalRequest| wanted.request == secret.request;
@@ -123,7 +123,7 @@ impl Locks {
     }
 
     /// A lock of another cluster cannot be resumed: a lock of the same name may be held here.
-    pub(super) fn refuse_foreign(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn refuse_foreign(&mut self, cx: &mut LockContext<'_>) {
         let is_foreign = |family: u64| cx.family.is_some_and(|ours| ours != family);
         let wanted = self.local.wanted.iter();
         let foreign = wanted.filter(|(_, wanted)| wanted.resumes_in().is_some_and(is_foreign));

@@ -13,7 +13,7 @@ use super::local::REMIND;
 use super::message::{Change, Held, PAST, Requester, Value, Want};
 use super::watch::Watchers;
 use super::{LostCause, Token};
-use crate::agreement::Epoch;
+use crate::history::Epoch;
 use crate::members::Name;
 use crate::time::Time;
 
@@ -135,14 +135,14 @@ impl Waiter {
 
 impl Table {
     pub(super) fn new(leading: &Leading) -> Table {
-        let (since, known_from) = (leading.lends.since, leading.lends.former_until);
+        let (since, known_from) = (leading.limits.since, leading.limits.former_until);
         Table {
             epoch: leading.epoch,
             since,
             known_from,
             settled_from: known_from.min(since + SETTLE_TIME),
             is_handed_over: false,
-            tokens: leading.lends.micros,
+            tokens: leading.limits.micros,
             places: 0,
             locks: BTreeMap::new(),
             past: BTreeMap::new(),

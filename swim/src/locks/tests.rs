@@ -5,7 +5,7 @@ use super::message::{
     encode,
 };
 use super::{LockHolder, LostCause, PastHolder, Token};
-use crate::agreement::Epoch;
+use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::context::LockContext;
 use super::message::{self, Change, Refusal, Request, Response};
-use super::{LockChange, LockNews, LockOutput, Locks, Purpose, RETRY, Timer, Token};
-use crate::agreement::Epoch;
+use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
 use crate::calls::{CallOutcome, OfferId};
+use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
 
@@ -36,7 +36,7 @@ impl Watching {
 
 impl Locks {
     /// Starts or stops watching all locks.
-    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &LockContext<'_>) {
+    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LockContext<'_>) {
         if !is_wanted {
             self.watching = Watching::default();
             return self.timers.cancel(&Timer::Watch);
@@ -47,15 +47,15 @@ impl Locks {
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.
-    pub(super) fn poll_changes(&mut self, cx: &LockContext<'_>) {
+    pub(super) fn poll_changes(&mut self, cx: &mut LockContext<'_>) {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
         }
         self.watching.asked = cx.leader.clone();
-        if let Some((to, _, epoch)) = &cx.leader {
+        if let Some((to, _, epoch)) = &cx.leader.clone() {
             let since = self.watching.seen;
             let watch = Request::Watch { since };
-            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT);
+            self.call(Purpose::Watch(*epoch), to, &watch, POLL_TIMEOUT, cx);
         }
     }
 
@@ -63,7 +63,7 @@ impl Locks {
         &mut self,
         of: Epoch,
         response: Result<Response, &CallOutcome>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) {
         let asked = self.watching.asked.as_ref();
         if asked.is_none_or(|(.., epoch)| *epoch != of) {
@@ -124,7 +124,7 @@ impl Locks {
         &mut self,
         offer: OfferId,
         since: Option<(Epoch, u64)>,
-        cx: &LockContext<'_>,
+        cx: &mut LockContext<'_>,
     ) -> Option<Vec<u8>> {
         let table = match self.active_table(cx) {
             Ok(table) => table,
@@ -132,12 +132,12 @@ impl Locks {
         };
         let since = since.filter(|(epoch, _)| *epoch == table.epoch());
         table.watchers.0.push((offer, since.map(|(_, seen)| seen)));
-        self.notify_watchers();
+        self.notify_watchers(cx);
         None
     }
 
     /// Answers the long polls that have not seen the last change.
-    pub(super) fn notify_watchers(&mut self) {
+    pub(super) fn notify_watchers(&mut self, cx: &mut LockContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -159,15 +159,15 @@ impl Locks {
             };
             let whole = missed.is_none() && table.is_complete;
             let body = encode_changes((table.epoch(), last), whole, changes);
-            self.outputs.push_back(LockOutput::Answer { offer, body });
+            cx.respond(offer, body);
         }
     }
 
     /// Refuses the pending long polls because this member is no longer the coordinator.
-    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers) {
+    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LockContext<'_>) {
         for (offer, _) in watchers.0 {
             let body = message::encode(&Response::Refused(Refusal::NotLeading));
-            self.outputs.push_back(LockOutput::Answer { offer, body });
+            cx.respond(offer, body);
         }
     }
 }

@@ -8,10 +8,11 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::apps::AppsRef;
+use super::name::NameHash;
 use super::name::NameRef;
 use super::tags::TagsRef;
 use super::{Apps, Name, Tags};
-use crate::agreement::VoterId;
+use crate::ids::VoterId;
 use crate::limits;
 
 /// Identifies one run of a member. A later start has a larger number. The sidecar uses the Unix
@@ -99,6 +100,20 @@ pub struct Record {
     pub returns: u32,
     /// Its apps.
     pub apps: Apps,
+}
+
+impl Record {
+    /// Where datagrams for this member go, and for whom they are encrypted.
+    pub(crate) fn recipient(&self) -> (NameHash, SocketAddr) {
+        (NameHash::of(self.name.as_str()), self.addr)
+    }
+}
+
+impl Status {
+    /// Whether a member with this status is on the rings.
+    pub(crate) fn is_present(self) -> bool {
+        matches!(self, Status::Alive | Status::Suspect)
+    }
 }
 
 /// A validated record that borrows from a received message. It is copied only if it is new.

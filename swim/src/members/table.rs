@@ -20,12 +20,11 @@ use super::column::Column;
 use super::digest::{self, Digest};
 use super::order::Order;
 use super::{Name, Statement, Status, precedence};
-use crate::agreement::View;
 use crate::detector::{RoundTrip, Suspicion};
-use crate::event::{MemberInfo, State};
 use crate::limits;
 use crate::ring::Rings;
 use crate::rng::Rng;
+use crate::state::State;
 use crate::time::Time;
 
 /// The index of a member in the table. It is stable until the member is forgotten.
@@ -224,6 +223,11 @@ impl Table {
     pub(crate) fn with_ids(&self) -> impl Iterator<Item = (MemberId, &Member)> {
         let numbered = (0..).map(MemberId).zip(self.slots.iter());
         numbered.filter_map(|(id, slot)| Some((id, slot.as_ref()?)))
+    }
+
+    pub(crate) fn suspects(&self) -> impl Iterator<Item = &Name> {
+        let suspects = self.iter().filter(|member| member.is_suspect());
+        suspects.map(|member| &member.statement.record.name)
     }
 
     pub(crate) fn rings(&self) -> &Rings {
@@ -502,26 +506,6 @@ impl Table {
         }
         let id = choice[rng.below(choice.len())];
         Some(named(&self.slots, id).clone())
-    }
-
-    /// Returns a snapshot of a member, without the fields that come from the agreed view.
-    pub(crate) fn info(&self, member: &Member) -> MemberInfo {
-        let record = &member.statement.record;
-        MemberInfo {
-            name: record.name.clone(),
-            addr: record.addr,
-            instance: record.instance,
-            incarnation: record.incarnation,
-            state: member.state(),
-            since: member.since,
-            tags: record.tags.clone(),
-            apps: record.apps.clone(),
-            is_self: record.name == self.me,
-            rtt: member.round_trip.estimate(),
-            verdict: None,
-            view: View(0),
-            voter: false,
-        }
     }
 
     /// The number of buckets in which this table is compared.

@@ -14,9 +14,9 @@ use proptest::prelude::*;
 pub(crate) use apps::{fullest_apps, some_apps};
 
 use super::{Apps, Incarnation, Instance, Merge, Name, Record, Statement, Status, Table, Tags};
-use crate::agreement::VoterId;
 use crate::config::Config;
 use crate::detector::Suspicion;
+use crate::ids::VoterId;
 use crate::time::Time;
 
 const STATUSES: [Status; 4] = [

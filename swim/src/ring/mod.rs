@@ -6,6 +6,8 @@
 //! 2K/n, and only then are all n members searched for its replacement, so a change costs O(K) on
 //! average.
 
+use crate::limits;
+use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
 use xxhash_rust::xxh3::xxh3_64_with_seed;
@@ -32,6 +34,9 @@ struct Ring {
     successor: Option<Place>,
     predecessor: Option<Place>,
 }
+
+/// The numbers of some rings.
+pub(crate) type RingSet = SmallVec<[usize; limits::RINGS]>;
 
 impl Rings {
     /// Creates empty rings from the point of view of `me`, which need not be on them.
@@ -91,6 +96,17 @@ impl Rings {
     ) -> Option<&'a Name> {
         let here = (self.rings.get(ring)?.here, &self.me);
         others.min_by_key(|other| distance(here, (hash(ring, other), other)))
+    }
+
+    /// The rings on which `name` is the successor.
+    pub(crate) fn watched_on(&self, name: &Name) -> RingSet {
+        (0..self.ring_count())
+            .filter(|ring| self.successor(*ring) == Some(name))
+            .collect()
+    }
+
+    pub(crate) fn is_buddy(&self, name: &Name) -> bool {
+        self.rings.iter().any(|ring| ring.has_neighbour(name))
     }
 
     /// The distinct neighbours on all rings.

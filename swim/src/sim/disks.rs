@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::cluster::Cluster;
 use super::drive::SimEvent;
 use super::process::{Input, Pid};
-use crate::agreement::{VoterId, VoterKey};
+use crate::history::{VoterId, VoterKey};
 use crate::node::{Memory, SaveTicket, Write};
 use crate::time::Time;
 

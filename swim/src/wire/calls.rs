@@ -4,9 +4,9 @@
 use serde::{Deserialize, Serialize};
 
 use crate::bounded;
-use crate::calls::CallOutcome;
-use crate::locks::Token;
+use crate::call_outcome::CallOutcome;
 use crate::members::{Instance, Name};
+use crate::token::Token;
 
 /// A message about calls. `stamp` is the called member's time, and `echo` is the latest stamp that
 /// the caller received. The echo gives the called member an upper bound on the age of a message.

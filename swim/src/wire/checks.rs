@@ -5,7 +5,7 @@ use super::{
     CallMessage, ClusterId, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameReader,
     Header, Message, Update, decode, encode_frame, encode_head, encode_update,
 };
-use crate::agreement::{Change, Cut, RosterCache, Voters};
+use crate::history::{Change, Cut, RosterCache, Voters};
 use crate::limits;
 use crate::members::{NameRef, Record, RecordRef};
 

@@ -36,6 +36,12 @@ pub(crate) enum DropReason {
     Forged,
     /// Already received, too old for the replay window, or from an earlier instance of its sender.
     Replayed,
+    /// Its instance or incarnation is implausibly high.
+    Implausible,
+    /// Well-formed, but out of place.
+    Unexpected,
+    /// Meant for an earlier instance.
+    Stale,
 }
 
 /// Starts a datagram with its version, header and message. Updates are appended afterwards.

@@ -15,10 +15,10 @@ use super::kind::{
 };
 use super::message::{Entry, LineageTag, Outlook, Refusal};
 use super::wiped::Wiped;
-use crate::agreement::{
+use crate::bounded::at_most;
+use crate::history::{
     Lineage, MessageId, Removal, RosterCache, RosterHead, Signature, Signed, Standing, View,
 };
-use crate::bounded::at_most;
 use crate::limits;
 use crate::members::{Instance, Name, Record, RecordRef};
 

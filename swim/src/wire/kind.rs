@@ -105,3 +105,8 @@ pub(super) fn limit(kind: u8) -> Option<usize> {
         _ => None,
     }
 }
+
+/// Whether a joining node asks its seeds which member has its name.
+pub(crate) fn checks_names(config: &crate::config::Config) -> bool {
+    config.parts.verdicts && config.protocol >= FrameKind::WhoHas.since()
+}

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::coordinator::CoordinatorMessage;
-use crate::agreement::{Lineage, View};
 use crate::bounded::at_most;
+use crate::history::{Lineage, View};
 use crate::limits;
 use crate::members::{
     Incarnation, Instance, Name, NameHash, NameRef, Rank, Record, RecordRef, Status,
@@ -165,7 +165,7 @@ impl Entry<RecordRef<'_>> {
 }
 
 /// Why a request on a stream is refused.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Refusal {
     /// The cluster name differs.
     Cluster,

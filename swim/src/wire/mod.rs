@@ -22,7 +22,7 @@ pub(crate) use calls::CallMessage;
 pub(crate) use coordinator::{CoordinatorMessage, Question, Reply};
 pub(crate) use datagram::{Datagram, DropReason, decode, encode_head, encode_update, is_reachable};
 pub(crate) use frame::{ConsensusHead, Frame, FrameReader, encode_frame};
-pub(crate) use kind::FrameKind;
+pub(crate) use kind::{FrameKind, checks_names};
 pub(crate) use message::{
     ClusterId, Entry, Header, LineageTag, Message, Outlook, Refusal, RelayTarget, Update,
 };

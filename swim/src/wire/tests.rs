@@ -14,7 +14,7 @@ use super::{
     ClusterId, DropReason, Entry, Frame, FrameReader, Header, Message, Update, decode,
     encode_frame, encode_update,
 };
-use crate::agreement::{Change, Cut, VoterId, Voters};
+use crate::history::{Change, Cut, VoterId, Voters};
 use crate::limits;
 use crate::members::{
     Apps, Incarnation, Instance, Name, Record, Status, Tags, fullest_apps, some_apps,

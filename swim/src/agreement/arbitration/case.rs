@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::weights::{CORROBORATED, FailureKind, Tally};
-use crate::agreement::evidence::{Evidence, Finding, Reason, Testimony};
-use crate::event::Silence;
+use crate::history::{Evidence, Finding, Reason, Testimony};
 use crate::limits;
 use crate::members::{Instance, Name};
+use crate::state::Silence;
 use crate::time::Time;
 
 /// The progress of a case.

@@ -16,7 +16,7 @@ use std::time::Duration;
 use super::case::{Case, Stage};
 use super::weights::{self, FailureKind};
 use super::{Arbitration, Order, Ruling, inquiry};
-use crate::agreement::evidence::Reason;
+use crate::history::Reason;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::case::{Case, Cause, Degraded, Stage};
 use super::weights::CORROBORATED;
 use super::{Arbitration, Order, ProbePlan, hold};
-use crate::agreement::evidence::Finding;
+use crate::history::Finding;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;

@@ -29,11 +29,11 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::evidence::{Evidence, Finding, OpenCase, Reason};
 use crate::config::Config;
-use crate::event::Silence;
+use crate::history::{Evidence, Finding, OpenCase, Reason};
 use crate::limits;
 use crate::members::{Instance, Name};
+use crate::state::Silence;
 use crate::time::Time;
 use case::Case;
 use hold::Removed;

@@ -7,7 +7,7 @@ use super::case::{Case, Cause, Degraded, Observation, Stage};
 use super::inquiry::RECESS;
 use super::weights::{self, CORROBORATED, Discounts, FIRST_REPORTERS, FailureKind, Outcome, Tally};
 use super::{Arbitration, Ruling, hold};
-use crate::agreement::evidence::{Evidence, Reason};
+use crate::history::{Evidence, Reason};
 use crate::members::Name;
 use crate::time::Time;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::Order;
 use super::weights::CORROBORATED;
-use crate::agreement::evidence::Finding;
+use crate::history::Finding;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;

@@ -7,8 +7,8 @@
 
 use std::time::Duration;
 
-use crate::event::Silence;
 use crate::limits;
+use crate::state::Silence;
 
 /// The weight of a fully trusted observer's report.
 pub(super) const FULL: u32 = 100;

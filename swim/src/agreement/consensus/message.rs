@@ -10,7 +10,7 @@ use omnipaxos::util::LogSync;
 use serde::{Deserialize, Serialize};
 
 use super::storage::LONGEST;
-use crate::agreement::Cut;
+use crate::history::Cut;
 use crate::wire::DropReason;
 
 /// A message between two voters of one configuration.

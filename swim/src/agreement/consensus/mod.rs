@@ -29,8 +29,8 @@ use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 pub(crate) use outputs::{Outgoing, Output};
 pub(crate) use storage::StoredError;
 
-use super::MessageId;
-use super::cut::{Cut, Voter, Voters};
+use crate::history::MessageId;
+use crate::history::{Cut, Voter, Voters};
 use crate::limits;
 use crate::members::Instance;
 use crate::time::Time;

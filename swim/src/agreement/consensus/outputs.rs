@@ -8,9 +8,9 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 
 use super::message::ConsensusMessage;
 use super::{Consensus, VoterNumber};
-use crate::agreement::Cut;
+use crate::agreement::Write;
+use crate::history::Cut;
 use crate::limits;
-use crate::node::Write;
 use crate::time::Time;
 
 /// A message to another voter.

@@ -8,9 +8,9 @@ use std::time::Duration;
 use omnipaxos::ballot_leader_election::Ballot;
 use omnipaxos::storage::{Entry, NoSnapshot, StopSign, Storage, StorageOp, StorageResult};
 
-use crate::agreement::Cut;
+use crate::agreement::Write;
+use crate::history::Cut;
 use crate::limits;
-use crate::node::Write;
 
 impl Entry for Cut {
     type Snapshot = NoSnapshot;

@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use super::message::ConsensusMessage;
 use super::{Consensus, ConsensusSettings, Output, VoterNumber};
-use crate::agreement::{Cut, Epoch, Leader, MessageId, Voter, VoterId, Voters};
+use crate::agreement::Write;
+use crate::history::{Cut, Epoch, Leader, MessageId, Voter, VoterId, Voters};
 use crate::members::{Instance, Name};
-use crate::node::Write;
 use crate::time::Time;
 use random::Faults;
 

@@ -1,5 +1,5 @@
 use super::*;
-use crate::agreement::{CatchUp, History, Signature};
+use crate::history::{CatchUp, History, Signature};
 use crate::limits;
 use crate::time::Time;
 

@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use super::name;
 use crate::agreement::{
-    Context, Finding, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings, key_of,
+    Context, Memory, Output, Quorum, Replica, RosterParts, SeedHosts, Surroundings,
 };
 use crate::config::Config;
-use crate::event::Silence;
+use crate::history::{Finding, key_of};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
 use crate::rates::RateLimiter;
 use crate::rng::Rng;
+use crate::state::Silence;
 use crate::stats::Stats;
 use crate::stream::StreamId;
 use crate::time::Time;
@@ -65,7 +66,7 @@ struct Member {
     rng: Rng,
     stats: Stats,
     rates: RateLimiter,
-    seal: Crypto,
+    crypto: Crypto,
     last_seq: u32,
 }
 
@@ -98,7 +99,7 @@ impl Cluster {
                 rng: Rng::new(of as u64),
                 stats: Stats::default(),
                 rates: RateLimiter::default(),
-                seal: Crypto::new(name("c"), [of as u8; 32]),
+                crypto: Crypto::new(name("c"), [of as u8; 32]),
                 last_seq: 0,
             }
         };
@@ -136,22 +137,24 @@ impl Cluster {
                 me: &member.me,
                 lifecycle: Lifecycle::Member,
                 members: &member.table,
-                seeds: &SameSeeds,
                 health: 0,
                 is_isolated: false,
                 socket: [true; 2],
             },
+            seeds: &SameSeeds,
             rng: &mut member.rng,
             stats: &mut member.stats,
             rates: &mut member.rates,
-            seal: &mut member.seal,
+            crypto: &mut member.crypto,
             last_seq: &mut member.last_seq,
         };
         act(&mut member.replica, &mut context)
     }
 
     fn carry_out(&mut self, of: usize) {
-        for output in self.members[of].replica.take_outputs() {
+        let outputs: Vec<Output> =
+            std::iter::from_fn(|| self.members[of].replica.next_output()).collect();
+        for output in outputs {
             match output {
                 Output::Message { to, message } => self.send(of, to.1, message),
                 Output::CatchUp { from } => self.catch_up(of, from),
@@ -319,7 +322,6 @@ impl Cluster {
             me: &member.me,
             lifecycle: Lifecycle::Member,
             members: &member.table,
-            seeds: &SameSeeds,
             health: 0,
             is_isolated: false,
             socket: [true; 2],

@@ -1,5 +1,5 @@
 use super::*;
-use crate::agreement::Standing;
+use crate::history::Standing;
 use crate::limits;
 
 /// Formats a roster: members with their instance and `!` if degraded, then removals with verdicts.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::{LINEAGE, cut, name, roster_of, up};
-use crate::agreement::cut::{Change, Cut, View};
-use crate::agreement::roster::Roster;
-use crate::agreement::roster_cache::{CutBatch, RosterCache};
-use crate::agreement::signatures::{Signature, SignedHash, key_of};
+use crate::history::Roster;
+use crate::history::{Change, Cut, View};
+use crate::history::{CutBatch, RosterCache};
+use crate::history::{Signature, SignedHash, key_of};
 
 fn encoded(cut: &Cut) -> Arc<[u8]> {
     cut.encoded()

@@ -1,8 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::agreement::Signature;
-use crate::agreement::{CatchUp, History};
+use crate::history::Signature;
+use crate::history::{CatchUp, History};
 use crate::limits;
 use crate::time::Time;
 

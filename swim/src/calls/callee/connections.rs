@@ -1,41 +1,49 @@
 //! The incoming streams of callers.
 
 use super::{Callee, CallerId};
-use crate::calls::{CallOutput, Calls};
+use crate::calls::Calls;
+use crate::calls::Context;
+use crate::limits;
 use crate::members::Instance;
+use crate::members::Name;
+use crate::stream::Role;
 use crate::stream::StreamId;
 use crate::time::Time;
 use crate::wire::CallMessage;
 
 impl Calls {
-    /// Registers a caller's new stream, and closes its previous one.
-    pub(crate) fn on_caller(
+    /// A peer has opened a stream to call this member. It replaces that caller's previous one.
+    pub(crate) fn accept(
         &mut self,
         stream: StreamId,
+        cluster: &Name,
         caller_id: CallerId,
-        me: Instance,
-        now: Time,
+        cx: &mut Context<'_>,
     ) {
-        let message = self.callee.welcome(&caller_id, me, now);
-        if let Some(old) = self.callee.connections.insert(caller_id, stream)
-            && old != stream
-        {
-            self.outputs.push_back(CallOutput::Close { stream: old });
+        if cluster != cx.cluster || cx.transport().count(Role::CallsIn) >= limits::CALLERS {
+            cx.stats.dropped.busy += 1;
+            return cx.streams().close(stream);
         }
-        self.outputs.push_back(CallOutput::Send { stream, message });
+        cx.streams().assign(stream, Role::CallsIn);
+        cx.streams().keep_open(stream);
+        let message = self.callee.welcome(&caller_id, cx.me.instance, cx.now);
+        if let Some(old) = self.callee.connections.insert(caller_id, stream) {
+            cx.streams().close(old);
+        }
+        cx.send_frame(stream, message);
     }
 
     /// Notifies all callers that this process continues as a new instance.
-    pub(crate) fn handle_new_instance(&mut self, instance: Instance, now: Time) {
+    pub(in crate::calls) fn handle_new_instance(&mut self, cx: &mut Context<'_>) {
         for (caller_id, stream) in &self.callee.connections {
-            let message = self.callee.welcome(caller_id, instance, now);
+            let message = self.callee.welcome(caller_id, cx.me.instance, cx.now);
             let stream = *stream;
-            self.outputs.push_back(CallOutput::Send { stream, message });
+            cx.send_frame(stream, message);
         }
     }
 
     /// Forgets a closed stream. The caller reconnects if it is still waiting.
-    pub(crate) fn on_caller_closed(&mut self, stream: StreamId) {
+    pub(in crate::calls) fn on_caller_closed(&mut self, stream: StreamId) {
         self.callee.connections.retain(|_, known| *known != stream);
     }
 }

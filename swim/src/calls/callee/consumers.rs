@@ -3,17 +3,22 @@
 use std::collections::VecDeque;
 
 use super::{Calls, Consumer, SLACK, Stage, Timer, expiry};
+use crate::calls::Context;
 use crate::calls::{
     CallNews, CallOutcome, ConsumerId, NotDone, Offer, OfferError, OfferId, Unknown,
 };
 use crate::limits;
 use crate::members::Name;
-use crate::time::Time;
 use crate::wire::CallMessage;
 
 impl Calls {
     /// Registers a consumer of `topic` that accepts `room` concurrent calls.
-    pub(crate) fn attend(&mut self, topic: &Name, capacity: usize, now: Time) -> ConsumerId {
+    pub(crate) fn attend(
+        &mut self,
+        topic: &Name,
+        capacity: usize,
+        cx: &mut Context<'_>,
+    ) -> ConsumerId {
         self.callee.last += 1;
         let id = ConsumerId(self.callee.last);
         let consumer = Consumer {
@@ -23,13 +28,13 @@ impl Calls {
         self.callee.consumers.insert(id, consumer);
         let held = self.callee.topics.entry(topic.clone()).or_default();
         held.consumers.push_back(id);
-        self.assign_queued(topic, now);
+        self.assign_queued(topic, cx);
         id
     }
 
     /// Removes a consumer. Its calls are requeued, except that a call that has begun and may not be
     /// redelivered ends with an unknown outcome.
-    pub(crate) fn dismiss(&mut self, id: ConsumerId, now: Time) {
+    pub(crate) fn dismiss(&mut self, id: ConsumerId, cx: &mut Context<'_>) {
         let Some(consumer) = self.callee.consumers.remove(&id) else {
             return;
         };
@@ -47,7 +52,7 @@ impl Calls {
             };
             let begun = matches!(held.stage, Stage::Begun(_));
             if begun && !held.redeliver {
-                self.close(offer, CallOutcome::Unknown(Unknown::ConsumerGone), now);
+                self.close(offer, CallOutcome::Unknown(Unknown::ConsumerGone), cx);
                 continue;
             }
             held.stage = Stage::Queued;
@@ -58,12 +63,12 @@ impl Calls {
                 of.queue.push_front(offer);
             }
         }
-        self.assign_queued(&topic, now);
-        self.refuse_queued(&topic, now);
+        self.assign_queued(&topic, cx);
+        self.refuse_queued(&topic, cx);
     }
 
     /// Refuses the queued calls of a topic that has no consumer left.
-    pub(super) fn refuse_queued(&mut self, topic: &Name, now: Time) {
+    pub(super) fn refuse_queued(&mut self, topic: &Name, cx: &mut Context<'_>) {
         let Some(held) = self.callee.topics.get_mut(topic) else {
             return;
         };
@@ -79,12 +84,12 @@ impl Calls {
             self.callee.topics.remove(topic);
         }
         for offer in queue {
-            self.close(offer, CallOutcome::NotDone(NotDone::NoConsumer), now);
+            self.close(offer, CallOutcome::NotDone(NotDone::NoConsumer), cx);
         }
     }
 
     /// Returns a call to its caller if no consumer has taken it.
-    pub(super) fn return_queued(&mut self, id: OfferId, now: Time) {
+    pub(super) fn return_queued(&mut self, id: OfferId, cx: &mut Context<'_>) {
         let offer = self.callee.offers.get(&id);
         let Some(offer) = offer.filter(|offer| offer.stage == Stage::Queued && !offer.has_begun)
         else {
@@ -94,12 +99,12 @@ impl Calls {
         if let Some(held) = self.callee.topics.get_mut(&topic) {
             held.queue.retain(|queued| *queued != id);
         }
-        self.close(id, CallOutcome::NotDone(NotDone::Full), now);
-        self.refuse_queued(&topic, now);
+        self.close(id, CallOutcome::NotDone(NotDone::Full), cx);
+        self.refuse_queued(&topic, cx);
     }
 
     /// Offers queued calls to the consumers that have capacity, round-robin.
-    pub(super) fn assign_queued(&mut self, topic: &Name, now: Time) {
+    pub(super) fn assign_queued(&mut self, topic: &Name, cx: &mut Context<'_>) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
             let consumers = &self.callee.consumers;
             let has_capacity =
@@ -128,7 +133,7 @@ impl Calls {
                     from: offer.from.clone(),
                     topic: topic.clone(),
                     body: offer.body.clone(),
-                    left: offer.until.since(now),
+                    left: offer.until.since(cx.now),
                 },
             });
         }
@@ -136,40 +141,44 @@ impl Calls {
 
     /// A consumer asks to begin a call. The reply is [`CallNews::Begun`]. It is immediate unless
     /// the caller must be asked whether it is still waiting.
-    pub(crate) fn begin_offer(&mut self, id: OfferId, now: Time) -> Result<(), OfferError> {
+    pub(crate) fn begin_offer(
+        &mut self,
+        id: OfferId,
+        cx: &mut Context<'_>,
+    ) -> Result<(), OfferError> {
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
         let Stage::Offered(consumer) = offer.stage else {
             return Err(OfferError::Gone);
         };
         let (holder, topic) = (offer.holder.clone(), offer.topic.clone());
-        if !self.holds(holder.as_ref(), now) {
-            self.close(id, CallOutcome::NotDone(NotDone::NotHolder), now);
-            self.assign_queued(&topic, now);
+        if !cx.holds(holder.as_ref()) {
+            self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
+            self.assign_queued(&topic, cx);
             return Err(OfferError::Gone);
         }
         let offer = self.callee.offers.get_mut(&id).ok_or(OfferError::Gone)?;
-        if now + SLACK < offer.until {
-            self.start(id, consumer, now);
+        if cx.now + SLACK < offer.until {
+            self.start(id, consumer, cx);
             return Ok(());
         }
         offer.stage = Stage::Confirming(consumer);
         self.callee
             .timers
-            .set(Timer::Expire(id), now + limits::CALL_ASK);
-        self.ask_callers(id, now);
+            .set(Timer::Expire(id), cx.now + limits::CALL_ASK);
+        self.ask_callers(id, cx);
         Ok(())
     }
 
-    pub(super) fn start(&mut self, id: OfferId, consumer: ConsumerId, now: Time) {
+    pub(super) fn start(&mut self, id: OfferId, consumer: ConsumerId, cx: &mut Context<'_>) {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
         offer.stage = Stage::Begun(consumer);
         offer.has_begun = true;
         self.callee.timers.cancel(&Timer::Expire(id));
-        let stamp = now.as_nanos();
+        let stamp = cx.now.as_nanos();
         for (caller_id, number) in offer.callers.clone() {
-            self.send_to_caller(&caller_id, CallMessage::Begun { number, stamp });
+            self.send_to_caller(&caller_id, CallMessage::Begun { number, stamp }, cx);
         }
         self.news.push_back(CallNews::Begun {
             offer: id,
@@ -183,7 +192,7 @@ impl Calls {
         id: OfferId,
         status: u8,
         body: Vec<u8>,
-        now: Time,
+        cx: &mut Context<'_>,
     ) -> Result<(), OfferError> {
         if body.len() > limits::CALL_BYTES {
             return Err(OfferError::TooLong);
@@ -195,8 +204,8 @@ impl Calls {
             Stage::Unconfirmed | Stage::Queued | Stage::Done(_) => return Err(OfferError::Gone),
         }
         let topic = offer.topic.clone();
-        self.close(id, CallOutcome::Answered { status, body }, now);
-        self.assign_queued(&topic, now);
+        self.close(id, CallOutcome::Answered { status, body }, cx);
+        self.assign_queued(&topic, cx);
         Ok(())
     }
 }

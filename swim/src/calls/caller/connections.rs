@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use super::{Stage, Timer};
-use crate::agreement::Surroundings;
-use crate::calls::{CallOutcome, CallOutput, Calls, NotDone};
+use crate::calls::Context;
+use crate::calls::{CallOutcome, Calls, NotDone};
 use crate::limits;
 use crate::members::{Name, Status};
+use crate::stream::Role;
 use crate::stream::{StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::CallMessage;
@@ -23,7 +24,7 @@ const MAX_SILENT_CLOSES: u32 = 3;
 impl Calls {
     /// Opens the waiting connections, up to the limit. At the limit, idle connections are closed to
     /// make room.
-    pub(super) fn open_connections(&mut self, cx: &Surroundings<'_>) {
+    pub(super) fn open_connections(&mut self, cx: &mut Context<'_>) {
         while let Some(to) = self.caller.waiting.first().cloned() {
             let connections = &mut self.caller.connections;
             let open = connections
@@ -36,7 +37,7 @@ impl Calls {
                 let Some(stream) = idle.find_map(|connection| connection.stage.stream()) else {
                     return;
                 };
-                self.close_connection(stream);
+                self.close_connection(stream, cx);
                 continue;
             }
             self.caller.waiting.remove(&to);
@@ -57,47 +58,40 @@ impl Calls {
                 }
                 continue;
             }
-            connection.stage = Stage::Opening(None);
-            self.outputs.push_back(CallOutput::Open { to });
+            match cx
+                .record(&to)
+                .and_then(|record| cx.connect(record.addr, Role::CallsOut))
+            {
+                Some(stream) => connection.stage = Stage::Opening(stream),
+                None => self.retry_connection(&to, cx.now),
+            }
         }
     }
 
-    pub(super) fn close_connection(&mut self, stream: StreamId) {
+    pub(super) fn close_connection(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         if let Some(name) = self.caller.member_of_stream(stream) {
             self.caller.connections.remove(&name);
             self.caller.timers.cancel(&Timer::Connection(name));
         }
-        self.outputs.push_back(CallOutput::Close { stream });
-    }
-
-    /// Records the stream that is being opened to a member. `None` means that no stream was
-    /// available.
-    pub(crate) fn on_callee_connecting(&mut self, to: &Name, stream: Option<StreamId>, now: Time) {
-        let Some(connection) = self.caller.connections.get_mut(to) else {
-            return;
-        };
-        match stream {
-            Some(_) => connection.stage = Stage::Opening(stream),
-            None => self.retry_connection(to, now),
-        }
+        cx.streams().close(stream);
     }
 
     /// Sends the greeting on a stream that has been established.
-    pub(crate) fn on_callee_connected(&mut self, stream: StreamId, cx: &Surroundings<'_>) {
+    pub(in crate::calls) fn on_callee_connected(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         let message = CallMessage::Hello {
             cluster: cx.cluster.clone(),
             from: cx.me.name.clone(),
             instance: self.session(cx),
         };
-        self.outputs.push_back(CallOutput::Send { stream, message });
+        cx.send_frame(stream, message);
     }
 
     /// Handles a closed stream, and schedules a retry if calls are pending.
-    pub(crate) fn on_callee_closed(
+    pub(in crate::calls) fn on_callee_closed(
         &mut self,
         stream: StreamId,
         end: StreamEnd,
-        cx: &Surroundings<'_>,
+        cx: &mut Context<'_>,
     ) {
         let Some(name) = self.caller.member_of_stream(stream) else {
             return;

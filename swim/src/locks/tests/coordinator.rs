@@ -1,45 +1,24 @@
 //! The coordinator's responses to lock requests.
 
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 use super::{name, requester};
-use crate::agreement::{Epoch, LockLimits, SeedHosts, Surroundings, VoterId, longest_lock_lease};
+use crate::agreement::{LockLimits, longest_lock_lease};
 use crate::config::Config;
-use crate::lifecycle::Lifecycle;
+use crate::feature::fixture::Fixture;
+use crate::history::Epoch;
 use crate::locks::context::{Leading, LockContext};
 use crate::locks::message::{Refusal, Request, Requester, Response, Stand, Value, Want};
 use crate::locks::{Locks, LostCause, Token};
-use crate::members::{Apps, Incarnation, Instance, Name, Record, Statement, Status, Table, Tags};
+use crate::members::Instance;
 use crate::time::Time;
 
 const EPOCH: Epoch = Epoch(1_767_225_601);
 
-struct NoSeeds;
-
-impl SeedHosts for NoSeeds {
-    fn hosts(&self, _: SocketAddr) -> Option<BTreeSet<String>> {
-        None
-    }
-
-    fn own_list(&self, _: SocketAddr) -> Option<BTreeSet<String>> {
-        None
-    }
-
-    fn is_any_silent(&self) -> bool {
-        false
-    }
-}
-
-/// The first coordinator of a cluster, without a node or a network.
+/// The first coordinator of a cluster.
 struct Coordinator {
     locks: Locks,
-    config: Config,
-    cluster: Name,
-    me: Record,
-    members: Table,
+    member: Fixture,
     now: Time,
     /// The duration of its own lease.
     lease: Duration,
@@ -47,51 +26,22 @@ struct Coordinator {
 
 impl Coordinator {
     fn new() -> Coordinator {
-        let me = Record {
-            name: name("m1"),
-            addr: "10.0.0.1:7946".parse().expect("an address"),
-            instance: Instance(5),
-            incarnation: Incarnation(0),
-            tags: Tags::default(),
-            voter: VoterId::NEVER,
-            returns: 0,
-            apps: Apps::default(),
-        };
-        let statement = Statement {
-            record: Arc::new(me.clone()),
-            status: Status::Alive,
-        };
-        let now = Time::from_nanos(1_000_000_000);
         Coordinator {
             locks: Locks::default(),
-            config: Config::lan(),
-            cluster: name("c"),
-            members: Table::new(statement, 3, now),
-            me,
-            now,
+            member: Fixture::new(name("m1"), Instance(5)),
+            now: Time::from_nanos(1_000_000_000),
             lease: Duration::from_millis(800),
         }
     }
 
-    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &LockContext<'_>) -> T) -> T {
-        let context = LockContext {
-            around: Surroundings {
-                now: self.now,
-                config: &self.config,
-                cluster: &self.cluster,
-                me: &self.me,
-                lifecycle: Lifecycle::Member,
-                members: &self.members,
-                seeds: &NoSeeds,
-                health: 0,
-                is_isolated: false,
-                socket: [true; 2],
-            },
-            leader: Some((self.me.name.clone(), self.me.instance, EPOCH)),
-            family: Some(requester().family),
-            leading: Some(Leading {
+    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &mut LockContext<'_>) -> T) -> T {
+        self.member.at(self.now, |cx| {
+            let mut cx = LockContext::new(cx);
+            cx.leader = Some((cx.me.name.clone(), cx.me.instance, EPOCH));
+            cx.family = Some(requester().family);
+            cx.leading = Some(Leading {
                 epoch: EPOCH,
-                lends: LockLimits {
+                limits: LockLimits {
                     since: Time::ZERO,
                     until: self.now + longest_lock_lease(self.lease),
                     former_until: Time::ZERO,
@@ -100,9 +50,9 @@ impl Coordinator {
                 old_voter: None,
                 allows_resume: true,
                 has_new_voters: false,
-            }),
-        };
-        act(&mut self.locks, &context)
+            });
+            act(&mut self.locks, &mut cx)
+        })
     }
 
     fn ask(&mut self, request: Request) -> Response {
@@ -117,7 +67,9 @@ impl Coordinator {
     /// Advances the time, and returns whether another member can then acquire the lock.
     fn other_has_it(&mut self, after: Duration) -> bool {
         self.now += after;
-        self.does(Locks::handle_timeout);
+        while let Some(timer) = self.locks.timers.take_due(self.now) {
+            self.does(|locks, cx| locks.on_timer(timer, cx));
+        }
         let other = Requester {
             name: name("m4"),
             ..requester()

@@ -4,16 +4,17 @@ use super::driven::{Driven, address, identity};
 use super::puppets::{Puppet, puppet};
 use super::{ms, name, secs};
 use crate::Quorum;
-use crate::agreement::{
-    Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
-};
 use crate::agreement::{ROSTER, encode_roster};
 use crate::config::Config;
+use crate::effect::ToMembership;
 use crate::event::EventKind;
+use crate::history::{
+    Change, Cut, Lineage, Roster, Signature, SignedHash, View, Voter, Voters, key_of,
+};
 use crate::limits;
 use crate::members::{Instance, Status};
-use crate::node::streams::Purpose;
 use crate::node::{Memory, RecoverError, StreamEnd, StreamId};
+use crate::stream::Role;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
 
 pub(super) const LINEAGE: Lineage = Lineage {
@@ -66,11 +67,8 @@ impl Driven {
     /// Whom it asks for views, since the last look.
     pub(super) fn asks(&mut self) -> Vec<(StreamId, std::net::SocketAddr)> {
         let asks = self.connects().into_iter();
-        asks.filter(|(stream, _)| {
-            let purpose = self.node.streams.purpose_mut(*stream);
-            matches!(purpose, Some(Purpose::Catch(_)))
-        })
-        .collect()
+        asks.filter(|(stream, _)| self.node.shared.transport.role(*stream) == Some(Role::CatchUp))
+            .collect()
     }
 
     fn view(&self) -> View {
@@ -213,7 +211,7 @@ pub(super) fn founder() -> Driven {
 #[test]
 fn who_decides_alone_decides_as_its_next_life_as_well() {
     let mut node = founder();
-    node.call(|node, now| node.begin_life_after(Instance(1000), now));
+    node.send(ToMembership::Supersede(Instance(1000)));
     node.wait(secs(1));
     assert!(node.node.me().instance > Instance(1000));
     assert!(
@@ -289,7 +287,12 @@ fn no_gossip_brings_a_condemned_life_back() {
         ..Cut::default()
     });
     let status = |node: &Driven| {
-        let held = node.node.table.get("a").expect("it is remembered");
+        let held = node
+            .node
+            .membership
+            .table()
+            .get("a")
+            .expect("it is remembered");
         held.statement.status
     };
     assert_eq!(status(&node), Status::Unreachable);
@@ -349,11 +352,12 @@ fn the_removal_of_a_life_that_was_just_gone_past_is_told() {
             changes: vec![up],
             ..Cut::default()
         };
-        node.call(|node, now| {
+        node.call(|node, _| {
             if let Some(past) = past {
-                node.begin_life_after(Instance(past), now);
+                node.send(ToMembership::Supersede(Instance(past)));
             }
-            node.agree(|replica, cx| replica.apply_unsigned(cut, cx));
+            node.with_replica(|replica, cx| replica.apply_unsigned(cut, cx));
+            node.run();
         });
         let of_itself = |event: &crate::Event| {
             matches!(event.kind, EventKind::SelfRemoved { .. }).then_some(event.member.instance)
@@ -562,5 +566,5 @@ fn a_restart_does_not_go_on_as_a_life_that_was_removed() {
         ..Memory::volatile(key_of("me"))
     };
     let node = Driven::with_memory(Config::lan(), identity("me", 1, 100), memory);
-    assert!(node.node.me.instance > Instance(100));
+    assert!(node.node.me().instance > Instance(100));
 }

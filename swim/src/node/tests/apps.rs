@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::driven::Driven;
 use super::puppets::{Puppet, puppet};
 use super::{claim, ms, name, secs};
-use crate::agreement::{Change, Cut, Evidence, Reason};
+use crate::history::{Change, Cut, Evidence, Reason};
 use crate::limits;
 use crate::members::{
     AppError, AppHealth, Apps, Attachment, Ending, Instance, Record, Status, some_apps,

@@ -4,7 +4,7 @@ use super::driven::{Driven, identity};
 use super::puppets::puppet;
 use super::{ms, name};
 use crate::config::Config;
-use crate::detector::Purpose;
+use crate::effect::ToDetection;
 use crate::limits;
 use crate::members::Instance;
 use crate::node::ContactInfo;
@@ -27,7 +27,7 @@ fn kept(node: &Driven) -> [Option<Time>; 3] {
 
 fn ping(node: &mut Driven) -> u32 {
     node.sent();
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     match node.messages_to(puppet("a", 11).addr)[..] {
         [Message::Ping { seq, .. }] => seq,
         ref other => panic!("one ping, not {other:?}"),
@@ -77,7 +77,7 @@ fn of_a_second_ping_without_an_answer_the_first_one_counts() {
     node.calm();
     ping(&mut node);
     let first = node.now;
-    node.call(|node, _| node.probes.void());
+    node.call(|node, _| node.detection.void_probes());
     node.sleep(ms(700));
     ping(&mut node);
     assert_eq!(kept(&node)[2], Some(first));
@@ -90,17 +90,20 @@ fn nothing_is_kept_of_others_and_little_of_those_who_were_buddies() {
         ..Config::lan()
     };
     let mut node = Driven::with(config, identity("me", 1, 100));
-    node.call(|node, now| node.on_heard("stranger", now));
-    assert_eq!(node.node.contacts.len(), 0);
+    node.call(|node, _| step!(node.detection.note_traffic(Some("stranger"))));
+    assert_eq!(node.node.contacts(), []);
     // A crowd comes, and each newcomer may push another one from its place: more do than are kept.
     for host in 0..300 {
         let name: &'static str = Box::leak(format!("m{host}").into_boxed_str());
         node.meet(&[&puppet(name, 11 + host)]);
-        node.call(|node, now| node.on_heard(name, now));
-        assert!(node.node.contacts.len() <= limits::CONTACTS);
+        // Each call checks the invariants, and with them the limit of the list.
+        node.call(|node, _| step!(node.detection.note_traffic(Some(name))));
     }
     let kept = node.node.contacts();
-    assert_eq!(kept.len(), node.node.table.rings().buddies().len());
+    assert_eq!(
+        kept.len(),
+        node.node.membership.table().rings().buddies().len()
+    );
     assert!(
         kept.iter().all(|contact| contact.heard.is_some()),
         "{kept:?}"

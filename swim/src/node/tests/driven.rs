@@ -6,9 +6,11 @@ use std::time::Duration;
 use super::name;
 use crate::agreement::{Context, Replica};
 use crate::config::Config;
+use crate::effect::{Effect, ToDetection, WitnessRequest};
 use crate::event::{DeadCause, Event, EventKind, RemovedCause, UnreachableCause};
 use crate::limits;
 use crate::members::{Incarnation, Instance, Tags};
+use crate::members::{Name, NameHash};
 use crate::node::{Action, Identity, Memory, Node, Stop, StreamId};
 use crate::time::Time;
 use crate::wire::checks::{owned_frame, owned_update};
@@ -88,9 +90,43 @@ impl Driven {
     /// The same with its replica.
     pub(super) fn agree<T>(&mut self, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
         self.call(|node, now| {
-            node.now = now;
-            node.agree(act)
+            node.shared.now = now;
+            let result = node.with_replica(act);
+            node.run();
+            result
         })
+    }
+
+    /// Delivers an effect, as if another part had emitted it.
+    pub(super) fn send(&mut self, effect: impl Into<Effect>) {
+        self.call(|node, now| {
+            node.shared.now = now;
+            node.send(effect);
+        });
+    }
+
+    /// The coordinator asks this node to probe an instance.
+    pub(super) fn witness(
+        &mut self,
+        subject: Name,
+        instance: Instance,
+        asker: Option<(NameHash, SocketAddr)>,
+    ) {
+        let request = WitnessRequest {
+            subject,
+            instance,
+            addr: None,
+            asker,
+        };
+        self.send(ToDetection::Witness(Box::new(request)));
+    }
+
+    /// A link of this instance is closed cleanly.
+    pub(super) fn close_link(&mut self, name: &Name, instance: Instance) {
+        self.call(|node, now| {
+            node.shared.now = now;
+            step!(node.detection.close_link(name, instance));
+        });
     }
 
     /// Calls the node and takes what it gives out, as the draining rule says.

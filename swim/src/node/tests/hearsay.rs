@@ -7,11 +7,11 @@ use super::puppets::{KNOWS_NO_VIEW, Puppet, puppet};
 use super::{ms, name, secs};
 use crate::agreement::encode_roster;
 use crate::agreement::encoded_size_bound;
-use crate::agreement::{
+use crate::config::Config;
+use crate::history::{
     Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Signed,
     SignedHash, Standing, Testimony, Verdict, View, Voter, Voters, key_of,
 };
-use crate::config::Config;
 use crate::limits;
 use crate::members::Instance;
 use crate::node::{Memory, RecoverError, StreamId};
@@ -390,7 +390,7 @@ fn no_change_takes_more_than_its_weight() {
                 let testimony = Testimony {
                     by: by.clone(),
                     asked: true,
-                    finding: crate::agreement::Finding::Unreached(crate::Silence::Replaced),
+                    finding: crate::history::Finding::Unreached(crate::Silence::Replaced),
                     after_ms: u32::MAX,
                     weight: 100,
                 };

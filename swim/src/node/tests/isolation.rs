@@ -23,7 +23,7 @@ fn who_hears_nobody_reports_nobody_until_it_hears_somebody() {
         .filter(|other| node.state(other.as_str()) == "suspect");
     let suspects: Vec<Name> = suspects.collect();
     let asked = |node: &Driven| {
-        let runs = |name: &&Name| node.node.probes.runs_for(name);
+        let runs = |name: &&Name| node.node.detection.probes().runs_for(name);
         suspects.iter().filter(runs).count()
     };
     while asked(&node) == suspects.len() {

@@ -4,6 +4,7 @@ use super::driven::{Driven, address, identity};
 use super::puppets::{Puppet, Wired, pinged, puppet};
 use super::{claim, ms, secs};
 use crate::config::Config;
+use crate::effect::ToSync;
 use crate::members::{Instance, Status, Tags};
 use crate::node::{Lifecycle, Node, SeedError, Stop};
 use crate::wire::{Message, Update};
@@ -48,7 +49,7 @@ fn a_node_that_left_opens_no_stream_and_waits_for_nothing() {
     let mut node = Driven::new();
     node.call(Node::leave);
     node.actions();
-    node.call(|node, now| node.pull_news(address(11), now));
+    node.send(ToSync::Pull(address(11)));
     assert_eq!((node.actions(), node.deadline()), (vec![], None));
 }
 

@@ -6,7 +6,7 @@ use super::driven::{Driven, Sent, address, identity};
 use super::puppets::{Puppet, puppet};
 use super::{claim, fullest_tags, ms, name, secs};
 use crate::config::Config;
-use crate::detector::Purpose;
+use crate::effect::ToDetection;
 use crate::limits;
 use crate::members::{Instance, NameHash, Status};
 use crate::wire::{Frame, Message, RelayTarget, Update};
@@ -55,7 +55,7 @@ fn streams_beyond_the_limit_are_not_taken() {
     assert_eq!((one_more, node.node.stats().dropped.busy), (None, 1));
     is_well(&mut node);
     // Its own stream probe fails; relays and the timeout decide the round.
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     node.wait(ms(500));
     assert_eq!(node.connects(), []);
     assert!(node.node.stats().dropped.busy > 1);
@@ -118,7 +118,7 @@ fn rounds_beyond_the_limit_are_not_begun() {
     for puppet in &crowd {
         let target = name(puppet.name);
         // At once for all, as nothing but a test does.
-        node.node.probe(&target, Purpose::Watch, node.now);
+        node.node.send(ToDetection::Probe(target));
     }
     node.call(|_, _| {});
     let pings = node
@@ -135,7 +135,8 @@ fn datagrams_beyond_the_limit_are_not_queued() {
     let mut node = Driven::new();
     for seq in 0..=limits::TRANSMITS as u32 {
         let to = (NameHash::of("a"), address(9));
-        node.node.send_plain(to, Message::Ack { seq });
+        let node = &mut node.node;
+        context!(node).send(to, Message::Ack { seq });
     }
     node.call(|_, _| {});
     assert_eq!(node.sent().len(), limits::TRANSMITS);

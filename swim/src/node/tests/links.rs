@@ -6,7 +6,7 @@ use super::driven::{Driven, identity, rarely_probing};
 use super::puppets::{Puppet, puppet};
 use super::{ms, name, secs};
 use crate::config::Config;
-use crate::detector::Purpose;
+use crate::effect::ToDetection;
 use crate::limits;
 use crate::members::Instance;
 use crate::node::{LinkState, StreamEnd, StreamId};
@@ -161,7 +161,7 @@ fn a_refused_ping_tries_a_stream_at_once_and_its_answer_counts() {
     let mut node = Driven::new();
     node.meet(&[&a]);
     node.calm();
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     let asked = pings(&node.messages_to(a.addr));
     assert_eq!(asked.len(), 1);
     node.actions();

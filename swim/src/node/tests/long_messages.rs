@@ -4,7 +4,7 @@ use super::agreed::{LINEAGE, voting};
 use super::driven::Driven;
 use super::name;
 use super::puppets::puppet;
-use crate::agreement::{MessageId, SignedHash, key_of};
+use crate::history::{MessageId, SignedHash, key_of};
 use crate::limits;
 use crate::members::Instance;
 use crate::node::{Action, StreamEnd, StreamId};
@@ -97,12 +97,12 @@ fn messages_under_way_are_held_of_a_few_at_a_time() {
         assert!(stays, "the newest is let in");
         open.push(stream);
     }
-    let held: usize = node.node.streams.held();
+    let held: usize = node.node.shared.transport.buffered();
     let most = 2 * limits::LONG_MESSAGES_OF_ONE * part;
     assert!(held <= most, "{held} of {most}");
     let alive = open.iter().rev().take(2 * limits::LONG_MESSAGES_OF_ONE);
     for stream in alive {
-        assert!(node.node.streams.purpose_mut(*stream).is_some());
+        assert!(node.node.shared.transport.role(*stream).is_some());
     }
     let busy = node.node.stats().dropped.busy;
     assert_eq!(busy, 200 - 2 * limits::LONG_MESSAGES_OF_ONE as u64);
@@ -122,7 +122,7 @@ fn a_message_whose_sender_is_not_told_yet_is_waited_for() {
     for at in 7..40 {
         let byte = &frame[at..=at];
         node.call(|node, now| node.handle_stream_data(stream, byte, now));
-        assert!(node.node.streams.purpose_mut(stream).is_some());
+        assert!(node.node.shared.transport.role(stream).is_some());
     }
     let endless = message("x", 3, limits::CONSENSUS_BYTES);
     let mut garbage = endless[..6].to_vec();

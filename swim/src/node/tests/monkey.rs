@@ -3,7 +3,7 @@
 mod agreed;
 mod steps;
 
-use crate::agreement::key_of;
+use crate::history::key_of;
 use proptest::prelude::*;
 
 use self::agreed::Shows;
@@ -11,9 +11,9 @@ use self::steps::{Answer, LAST_OPENED, NAMES, Step, any_step, member};
 use super::driven::{Driven, address, identity};
 use super::puppets::Puppet;
 use super::{fullest_tags, ms};
-use crate::agreement::{Lineage, View};
 use crate::config::Config;
 use crate::event::State;
+use crate::history::{Lineage, View};
 use crate::members::{Incarnation, Instance, Name};
 use crate::node::{Action, Lifecycle, Memory, Node, StreamId};
 use crate::wire::{self, Frame, Message, Update};

@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use super::driven::{Driven, address};
 use super::puppets::{Puppet, pinged, puppet, stream_ack};
 use super::{ms, name, secs};
-use crate::agreement::Finding;
 use crate::config::Config;
-use crate::detector::Purpose;
+use crate::effect::ToDetection;
+use crate::history::Finding;
 use crate::limits;
 use crate::members::{Instance, NameHash};
 use crate::node::{Action, StreamEnd, StreamId};
@@ -17,7 +17,7 @@ use crate::wire::{CoordinatorMessage, Frame, Message, Refusal, RelayTarget};
 /// and its stream.
 fn unanswered(node: &mut Driven, target: &Puppet) -> (u32, StreamId) {
     let target_name = name(target.name);
-    node.call(|node, now| node.probe(&target_name, Purpose::Watch, now));
+    node.send(ToDetection::Probe(target_name.clone()));
     let seq = match node.messages_to(target.addr)[..] {
         [Message::Ping { seq, target: life }] if life == Instance(target.instance) => seq,
         ref other => panic!("one ping to the target, not {other:?}"),
@@ -130,14 +130,7 @@ fn a_refused_stream_and_nacks_end_the_round_at_once() {
     let (mut node, puppets) = among_five();
     let (seq, stream) = unanswered(&mut node, &puppets[0]);
     let before = node.now;
-    node.call(|node, now| {
-        node.on_link_ended(
-            &name("a"),
-            Instance(puppets[0].instance),
-            Default::default(),
-            now,
-        )
-    });
+    node.close_link(&name("a"), Instance(puppets[0].instance));
     node.closed(stream, StreamEnd::Refused);
     assert_eq!(node.state("a"), "alive");
     assert_eq!(nack_all(&mut node, &puppets, seq), 3);
@@ -260,7 +253,7 @@ fn a_relay_waits_no_longer_than_any_honest_asker() {
 fn a_direct_ack_measures_the_round_trip() {
     let (mut node, puppets) = among_five();
     let target = &puppets[0];
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     let [Message::Ping { seq, .. }] = node.messages_to(target.addr)[..] else {
         panic!("one ping to the target")
     };
@@ -276,7 +269,7 @@ fn a_direct_ack_measures_the_round_trip() {
 #[test]
 fn another_member_at_the_address_has_replaced_the_target() {
     let (mut node, puppets) = among_five();
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     let [Message::Ping { seq, .. }] = node.messages_to(puppets[0].addr)[..] else {
         panic!("one ping to the target")
     };
@@ -292,7 +285,7 @@ fn another_member_at_the_address_has_replaced_the_target() {
 #[test]
 fn a_new_life_of_the_target_accuses_nobody_and_is_pulled() {
     let (mut node, puppets) = among_five();
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     let [Message::Ping { seq, .. }] = node.messages_to(puppets[0].addr)[..] else {
         panic!("one ping to the target")
     };
@@ -406,7 +399,7 @@ fn pings_of_a_period_do_not_grow_with_the_cluster() {
         let mut pings = 0;
         for _ in 0..10 {
             // Nobody is missed for so long.
-            node.node.expected.postpone(period);
+            node.node.detection.postpone_heartbeats(period);
             node.wait_among(&crowd, period);
             let sent = node.sent();
             pings += sent.iter().filter(|s| pinged(&s.message).is_some()).count();
@@ -470,7 +463,12 @@ fn a_suspicion_does_not_run_while_this_node_sleeps() {
     nack_all(&mut node, &puppets, seq);
     assert_eq!(node.state("a"), "suspect");
     let left = |node: &Driven| {
-        let member = node.node.table.get("a").expect("it is a member");
+        let member = node
+            .node
+            .membership
+            .table()
+            .get("a")
+            .expect("it is a member");
         member
             .suspicion
             .as_ref()
@@ -499,7 +497,7 @@ fn a_witness_pings_and_opens_a_stream_at_once() {
     let subject = &puppets[0];
     let asker = (NameHash::of(puppets[1].name), puppets[1].addr);
     let instance = Instance(subject.instance);
-    node.call(|node, now| node.witness(&name("a"), instance, None, Some(asker), now));
+    node.witness(name("a"), instance, Some(asker));
     let to: Vec<_> = node.connects().into_iter().map(|(_, to)| to).collect();
     assert_eq!(to, [subject.addr]);
     assert_eq!(node.messages_to(subject.addr).len(), 1);
@@ -513,7 +511,7 @@ fn a_witness_without_an_answer_pings_once_more_before_it_tells() {
         let (subject, asker) = (&puppets[0], &puppets[1]);
         let instance = Instance(subject.instance);
         let to = Some((NameHash::of(asker.name), asker.addr));
-        node.call(|node, now| node.witness(&name("a"), instance, None, to, now));
+        node.witness(name("a"), instance, to);
         let asked = node.messages_to(subject.addr);
         let (seq, _) = pinged(&asked[0]).expect("a ping");
         if answered {
@@ -546,12 +544,17 @@ fn one_that_was_never_measured_has_the_time_of_the_slowest_successor() {
     let (near, far): (Vec<_>, Vec<_>) = crowd
         .iter()
         .partition(|puppet| successors.contains(&puppet.addr));
-    let round_trip = |node: &Driven| node.node.round_trip_of(&name(far[0].name));
+    let round_trip = |node: &Driven| {
+        node.node
+            .membership
+            .table()
+            .round_trip_of(far[0].name, node.node.config())
+    };
     assert_eq!(round_trip(&node).estimate(), None, "nothing is known yet");
     for (at, puppet) in near.iter().enumerate() {
         let of = name(puppet.name);
         node.sent();
-        node.call(|node, now| node.probe(&of, Purpose::Watch, now));
+        node.send(ToDetection::Probe(of.clone()));
         let pings = node.messages_to(puppet.addr);
         let (seq, _) = pings.iter().find_map(pinged).expect("a ping");
         node.sleep(ms(20 + at as u64));
@@ -568,11 +571,9 @@ fn a_refusal_ends_a_round_only_after_the_end_of_a_link() {
         let (mut node, puppets) = among_five();
         let a = &puppets[0];
         if ended {
-            node.call(|node, now| {
-                node.on_link_ended(&name("a"), Instance(a.instance), Default::default(), now)
-            });
+            node.close_link(&name("a"), Instance(a.instance));
         }
-        node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+        node.send(ToDetection::Probe(name("a")));
         node.call(|node, now| node.handle_refused(a.addr, now));
         let stream = node
             .connects()

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::driven::{Driven, address, cluster};
 use super::name;
-use crate::agreement::{View, VoterId};
+use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
 use crate::node::{Action, Node, StreamEnd, StreamId};
 use crate::time::Time;
@@ -112,7 +112,7 @@ impl Driven {
 
     /// Drops all that waits to be passed on, and what was given out.
     pub(super) fn calm(&mut self) {
-        self.node.news.queue = crate::gossip::Queue::default();
+        self.node.gossip.clear();
         self.sent.clear();
         self.actions.clear();
         self.events.clear();

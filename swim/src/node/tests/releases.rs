@@ -5,9 +5,10 @@ use super::agreed::voting;
 use super::driven::Driven;
 use super::name;
 use super::puppets::puppet;
+use crate::effect::Recheck;
 use crate::limits;
 use crate::node::StreamEnd;
-use crate::node::releases::Ask;
+use crate::wire::Frame;
 
 /// A voter that asked the only other one, whose streams ended in these ways.
 fn asked(ends: &[StreamEnd]) -> Driven {
@@ -27,16 +28,22 @@ fn asked(ends: &[StreamEnd]) -> Driven {
 #[test]
 fn a_voter_that_stops_while_it_is_asked_is_not_of_the_first_release() {
     let node = asked(&[StreamEnd::Closed, StreamEnd::Refused]);
-    assert_eq!(node.node.protocol_of(&name("a")), None);
+    assert_eq!(node.node.versions.of(&name("a")), None);
 }
 
 #[test]
 fn a_voter_that_was_only_busy_holds_nothing_back_for_long() {
     let mut node = asked(&[StreamEnd::Closed, StreamEnd::Closed]);
-    assert_eq!(node.node.protocol_of(&name("a")), Some(1));
-    node.call(|node, now| node.ask_voters(Ask::Doubtful, now));
+    assert_eq!(node.node.versions.of(&name("a")), Some(1));
+    node.send(Recheck::Doubtful);
     let (stream, _) = node.connects().pop().expect("it is asked again");
     node.connected(stream);
-    node.read(stream, &node.node.speaks_frame());
-    assert_eq!(node.node.protocol_of(&name("a")), Some(limits::PROTOCOL));
+    node.read(
+        stream,
+        &Frame::Speaks {
+            cluster: name("test"),
+            protocol: limits::PROTOCOL,
+        },
+    );
+    assert_eq!(node.node.versions.of(&name("a")), Some(limits::PROTOCOL));
 }

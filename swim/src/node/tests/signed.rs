@@ -10,7 +10,7 @@ use super::puppets::{Puppet, puppet};
 use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
-use crate::agreement::{
+use crate::history::{
     Change, Cut, Lineage, MessageId, Roster, RosterHead, Signature, SignedHash, View, VoterId,
     VoterKey, key_of,
 };
@@ -373,7 +373,12 @@ fn a_voter_believes_whom_it_finds_when_too_few_are_there_to_decide() {
     // What it was told may be made up, and others would believe its signature.
     assert!(node.node.replica.voting().is_none(), "it votes no more");
     assert_eq!(node.node.replica.voter_id(), VoterId::NEVER);
-    let me = node.node.table.get("me").expect("it knows itself");
+    let me = node
+        .node
+        .membership
+        .table()
+        .get("me")
+        .expect("it knows itself");
     assert_eq!(me.statement.record.voter, VoterId::NEVER, "and says so");
 }
 

@@ -5,7 +5,7 @@ use super::hearsay::{LINEAGE, hear, shows};
 use super::puppets::{Puppet, pinged, puppet};
 use super::thrift::following_among;
 use super::{claim, fullest_tags, ms, name, secs};
-use crate::detector::Purpose;
+use crate::effect::ToDetection;
 use crate::members::{Incarnation, Instance, Status};
 use crate::node::StreamEnd;
 use crate::time::Time;
@@ -20,7 +20,12 @@ fn among_three() -> (Driven, Puppet, Puppet, Puppet) {
 }
 
 fn suspicion_ends(node: &Driven, of: &str) -> Time {
-    let member = node.node.table.get(of).expect("it is a member");
+    let member = node
+        .node
+        .membership
+        .table()
+        .get(of)
+        .expect("it is a member");
     member.suspicion.as_ref().expect("it is suspect").deadline()
 }
 
@@ -185,7 +190,7 @@ fn a_claim_about_an_unknown_record_is_pulled() {
 fn whoever_is_suspected_is_told_at_once_and_with_every_ping() {
     let (mut node, a, ..) = among_three();
     let suspected = claimed(&a, Status::Suspect, "me");
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     node.wait_among(&[], ms(500));
     node.wait_among(&[], ms(1000));
     assert_eq!(node.state("a"), "suspect");
@@ -198,7 +203,7 @@ fn whoever_is_suspected_is_told_at_once_and_with_every_ping() {
         Message::Ping { .. }
     ));
     node.calm();
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.send(ToDetection::Probe(name("a")));
     let [ref ping] = node.sent()[..] else {
         panic!("one ping")
     };
@@ -527,10 +532,8 @@ fn its_own_refusal_is_told_as_one() {
     );
     node.calm();
     // A buddy's round for it may have begun with that.
-    node.call(|node, now| {
-        node.on_link_ended(&name("a"), Instance(a.instance), Default::default(), now)
-    });
-    node.call(|node, now| node.probe(&name("a"), Purpose::Watch, now));
+    node.close_link(&name("a"), Instance(a.instance));
+    node.send(ToDetection::Probe(name("a")));
     node.call(|node, now| node.handle_refused(a.addr, now));
     let stream = node.connects().first().expect("a stream is tried").0;
     node.closed(stream, StreamEnd::Refused);

@@ -3,8 +3,9 @@
 use super::driven::{Driven, identity};
 use super::puppets::{Puppet, Wired, puppet};
 use super::{fullest_tags, ms, name, secs};
-use crate::agreement::VoterId;
 use crate::config::Config;
+use crate::effect::ToSync;
+use crate::history::VoterId;
 use crate::limits;
 use crate::members::{self, Instance, Record, Status, fullest_apps};
 use crate::node::{Action, StreamEnd, StreamId};
@@ -177,9 +178,9 @@ fn a_pull_that_hangs_holds_up_others_for_half_a_period_only() {
 #[test]
 fn only_the_buckets_that_differ_are_told() {
     let (mut node, puppets) = settled_among(60);
-    let count = node.node.table.bucket_count();
+    let count = node.node.membership.table().bucket_count();
     assert!(count >= 8, "{count} buckets");
-    let mut buckets = node.node.table.digest().fold(count);
+    let mut buckets = node.node.membership.table().digest().fold(count);
     buckets[3] ^= 1;
     let stream = node.accept();
     node.read(stream, &pull_of(&puppets[0], buckets));
@@ -201,7 +202,7 @@ fn only_the_buckets_that_differ_are_told() {
 #[test]
 fn an_equal_table_is_told_nothing() {
     let (mut node, puppets) = settled_among(60);
-    let buckets = node.node.table.digest().fold(16);
+    let buckets = node.node.membership.table().digest().fold(16);
     let stream = node.accept();
     node.read(stream, &pull_of(&puppets[0], buckets));
     assert_eq!(told_on(&mut node, stream), []);
@@ -309,7 +310,7 @@ fn a_large_table_is_told_in_frames_within_their_limit() {
     };
     for n in 0..200 {
         let stream = node.accept();
-        let buckets = node.node.table.digest().fold(1);
+        let buckets = node.node.membership.table().digest().fold(1);
         let record = longest(n);
         node.read(
             stream,
@@ -428,7 +429,7 @@ fn two_tables_become_equal_and_cost_what_differs() {
     }
     wired.carried = 0;
     let to = wired.nodes[1].node.identity().addr;
-    wired.nodes[0].call(|node, now| node.pull_from(to, None, now));
+    wired.nodes[0].send(ToSync::Pull(to));
     wired.carry();
     assert_eq!(wired.nodes[0].node.digest(), wired.nodes[1].node.digest());
     for node in &wired.nodes {

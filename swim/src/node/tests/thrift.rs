@@ -6,11 +6,11 @@ use super::hearsay::{LINEAGE, head, shows, signed, standing};
 use super::puppets::{Puppet, puppet};
 use super::suspecting::{claimed, said_of};
 use super::{ms, name, secs};
-use crate::agreement::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
 use crate::event::Silence;
+use crate::history::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
 use crate::members::{Instance, Status};
 use crate::node::StreamId;
-use crate::node::streams::Purpose;
+use crate::stream::Role;
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Frame, Message, Update};
 
@@ -42,9 +42,9 @@ fn show(node: &mut Driven, from: &Puppet, view: u64, digest: u64, message: &Mess
 fn opened(node: &mut Driven) -> (Vec<StreamId>, Vec<StreamId>) {
     let (mut catches, mut pulls) = (vec![], vec![]);
     for (stream, _) in node.connects() {
-        match node.node.streams.purpose_mut(stream) {
-            Some(Purpose::Catch(_)) => catches.push(stream),
-            Some(Purpose::Pull(_)) => pulls.push(stream),
+        match node.node.shared.transport.role(stream) {
+            Some(Role::CatchUp) => catches.push(stream),
+            Some(Role::Pull) => pulls.push(stream),
             Some(_) | None => {}
         }
     }
@@ -177,7 +177,7 @@ fn beliefs_ride_along_while_somebody_decides() {
         node.meet(&[a, b, c]);
         node.wait_among(&[a, b, c], secs(1));
         // It has pushed as much as it may already.
-        while node.node.news.beliefs.take(node.now) {}
+        node.node.gossip.exhaust_belief_pushes(node.now);
         for (by, word) in &words[..=latest] {
             // Those that were asked because of the word before have answered.
             node.wait_answering(0, &[a, b, c], ms(1));
@@ -209,7 +209,7 @@ fn who_suspects_somebody_tells_those_that_watch_it() {
     let mut node = founder();
     node.meet(&[a, b, c]);
     node.wait_among(&[a, b, c], secs(1));
-    while node.node.news.beliefs.take(node.now) {}
+    node.node.gossip.exhaust_belief_pushes(node.now);
     node.calm();
     while node.state("a") == "alive" {
         node.wait_among(&[b, c], ms(100));

@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 
 use super::voter_logs::Logs;
 use super::{Findings, Property, Violation};
-use crate::agreement::{Epoch, Lineage, View};
 use crate::event::{Event, EventKind};
+use crate::history::{Epoch, Lineage, View};
 use crate::members::{Instance, Name};
 use crate::node::{Answer, Mark, Node, Ticket};
 use crate::sim::process::Pid;
@@ -60,7 +60,7 @@ impl AgreementCheck {
         };
         if let Some(mark) = node.mark() {
             let me = node.identity();
-            let log = node.voter_log();
+            let log = node.replica().voter_log();
             let lost = log.and_then(|log| self.logs.see((&me.name, pid), mark.lineage, log));
             if let Some(text) = lost {
                 report(Property::NothingForgotten, text);
@@ -91,7 +91,7 @@ impl AgreementCheck {
     /// Records which other voters this voter can reach now. Doing so at its own steps is enough,
     /// because it only requests a lease during one of them.
     fn note_routes(&mut self, pid: Pid, node: &Node, now: Time, open: impl Fn(SocketAddr) -> bool) {
-        let Some(electorate) = node.electorate() else {
+        let Some(electorate) = node.replica().electorate() else {
             return;
         };
         let me = &node.identity().name;
@@ -125,7 +125,7 @@ impl AgreementCheck {
             );
             report(Property::NothingForgotten, text);
         }
-        let Some(electorate) = node.electorate() else {
+        let Some(electorate) = node.replica().electorate() else {
             return;
         };
         // Allow for a clock that runs 1% slow.

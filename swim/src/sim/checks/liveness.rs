@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::{Findings, Property, Violation};
-use crate::agreement::{Lineage, Voters};
+use crate::history::{Lineage, Voters};
 use crate::node::Lifecycle;
 use crate::sim::network::Network;
 use crate::sim::process::{Condition, Pid, Process};
@@ -71,7 +71,7 @@ impl LivenessCheck {
                 .iter()
                 .max_by_key(|one| one.node.mark().map(|mark| mark.view));
             let Some(last) = last.copied() else { continue };
-            let Some(electorate) = last.node.electorate() else {
+            let Some(electorate) = last.node.replica().electorate() else {
                 continue;
             };
             let at = before.iter().position(|quorum| quorum.lineage == of);
@@ -159,7 +159,7 @@ fn is_newest_instance(process: &Process, processes: &[Process]) -> bool {
 }
 
 fn votes(process: &Process, electorate: &Voters) -> bool {
-    let memory = process.node.memory();
+    let memory = process.node.replica().memory();
     let mut voters = electorate.voters.iter();
     voters.any(|voter| voter.name == process.launch.name && Some(voter.id) == memory)
 }
@@ -169,10 +169,10 @@ fn votes(process: &Process, electorate: &Voters) -> bool {
 /// authenticate them.
 fn can_learn(process: &Process, electorate: &Voters, here: &[&Process]) -> bool {
     let knows = |one: &Process| {
-        let known = one.node.electorate();
+        let known = one.node.replica().electorate();
         known.is_some_and(|known| known.configuration == electorate.configuration)
     };
-    let Some(known) = process.node.electorate() else {
+    let Some(known) = process.node.replica().electorate() else {
         return true;
     };
     knows(process) || here.iter().any(|one| knows(one) && votes(one, known))

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::*;
-use crate::agreement::{Epoch, View};
 use crate::event::{Event, EventKind, MemberInfo, State, UnreachableCause};
+use crate::history::{Epoch, View};
 use crate::members::{Apps, Incarnation, Instance, Name, Tags};
 use crate::node::KeyChange;
 use crate::sim::{Cluster, Launch, Options, Pid};

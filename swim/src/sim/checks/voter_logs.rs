@@ -6,7 +6,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::agreement::{Lineage, VoterLog};
+use crate::agreement::VoterLog;
+use crate::history::Lineage;
 use crate::members::Name;
 use crate::sim::process::Pid;
 

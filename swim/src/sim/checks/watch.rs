@@ -7,8 +7,8 @@ use hashbrown::HashMap;
 
 use super::apps::ReportedApps;
 use super::{Findings, Property, Violation};
-use crate::agreement::Verdict;
 use crate::event::{Event, EventKind, MemberInfo, RemovedCause, State};
+use crate::history::Verdict;
 use crate::members::{Incarnation, Instance, Name, Tags};
 use crate::node::{Lifecycle, Node};
 use crate::time::Time;
@@ -251,7 +251,7 @@ impl Watch {
     ) {
         let me = self.me.clone();
         let was_removed = |instance| {
-            let verdict = node.verdict_on(me.as_str(), instance);
+            let verdict = node.replica().verdict_on(me.as_str(), instance);
             verdict.is_some_and(|(verdict, _)| verdict != Verdict::Up)
         };
         let is_member = match node.lifecycle() {

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{Property, Violation};
-use crate::agreement::Verdict;
 use crate::event::{DeadCause, EventKind, MemberInfo, State, UnreachableCause};
+use crate::history::Verdict;
 use crate::members::Name;
 use crate::sim::cluster::Cluster;
 use crate::sim::process::{Pid, Traffic};
@@ -78,6 +78,7 @@ pub fn removed(
         let life = cluster.node(gone.pid).me();
         let verdict = cluster
             .node(at)
+            .replica()
             .verdict_on(life.name.as_str(), life.instance);
         let (verdict, view) = verdict.filter(|(verdict, _)| *verdict == Verdict::Up)?;
         let text = format!(

@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 
 use super::Cluster;
-use crate::agreement::{View, VoterId};
 use crate::event::MemberInfo;
+use crate::history::{View, VoterId};
 use crate::lies::{self, Person};
 use crate::limits;
 use crate::members::{Apps, Incarnation, Instance, Name, Record};

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use super::Cluster;
-use crate::agreement::{Lineage, View, Voter};
 use crate::event::{Event, MemberInfo, State};
+use crate::history::{Lineage, View, Voter};
 use crate::members::Name;
 use crate::node::{Answer, Node, Ticket};
 use crate::sim::checks::Violation;
@@ -54,12 +54,13 @@ impl Cluster {
         let up = || self.processes.iter().filter(|process| process.counts());
         let view = |process: &&Process| process.node.mark().map(|mark| mark.view);
         let last = up().max_by_key(view);
-        let Some(electorate) = last.and_then(|process| process.node.electorate()) else {
+        let Some(electorate) = last.and_then(|process| process.node.replica().electorate()) else {
             return true;
         };
         let votes = |voter: &&Voter| {
             up().any(|process| {
-                process.launch.name == voter.name && process.node.memory() == Some(voter.id)
+                process.launch.name == voter.name
+                    && process.node.replica().memory() == Some(voter.id)
             })
         };
         electorate.voters.iter().filter(votes).count() > electorate.voters.len() / 2
@@ -81,7 +82,7 @@ impl Cluster {
             .into_iter()
             .filter(|process| process.is_up() == up)
             .max_by_key(|process| process.node.mark().map(|mark| mark.view));
-        let Some(electorate) = last.and_then(|process| process.node.electorate()) else {
+        let Some(electorate) = last.and_then(|process| process.node.replica().electorate()) else {
             return (Vec::new(), 0);
         };
         let voters = &electorate.voters;
@@ -89,7 +90,9 @@ impl Cluster {
             let mut up = self.processes.iter().filter(|process| process.counts());
             let process = up.find(|process| process.launch.name == voter.name);
             match process {
-                Some(process) => process.node.memory() == Some(voter.id) && knows(&process),
+                Some(process) => {
+                    process.node.replica().memory() == Some(voter.id) && knows(&process)
+                }
                 None => self.disks.holds(voter.name.as_str(), voter.id),
             }
         };

@@ -1,7 +1,7 @@
 //! Commands for locks, issued on behalf of a node's local programs.
 
 use super::Cluster;
-use crate::agreement::Lineage;
+use crate::history::Lineage;
 use crate::locks::{
     LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, NewLock, Token,
 };

@@ -28,8 +28,8 @@ use super::network::{Faults, Network};
 use super::process::{Pid, Process};
 use super::streams::{Medium, Streams};
 use super::trace::Trace;
-use crate::agreement::RosterCache;
 use crate::event::Event;
+use crate::history::RosterCache;
 use crate::members::Records;
 
 /// Options of a simulation.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::Cluster;
 use crate::members::{AppError, AppHealth, Attachment, Ending, Instance, Name, TagError};
-use crate::node::formed::Formed;
+use crate::node::simulated::Formed;
 use crate::node::{Identity, KeyChange, Node, RecoverError, Ticket};
 use crate::sim::clock::Clock;
 use crate::sim::disks::Keeping;

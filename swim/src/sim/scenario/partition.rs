@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use crate::agreement::{Evidence, Finding};
+use crate::history::{Evidence, Finding};
 use crate::time::Time;
 
 /// The members that a partition separates from all others.

@@ -2,8 +2,8 @@
 
 use super::name;
 use crate::calls::{CallOutcome, NotDone, Unknown};
-use crate::locks::Token;
 use crate::members::Instance;
+use crate::token::Token;
 use crate::wire::CallMessage;
 
 const STAMP: u64 = 5_000_000_000;

@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::PathBuf;
 
 use super::*;
-use crate::agreement::VoterId;
+use crate::history::VoterId;
 use crate::members::{NameHash, Status};
 use crate::time::Time;
 use crate::wire::encryption::{HeldKeys, Key, Keyring, Plaintext};

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use serde::Serialize;
 
 use super::*;
-use crate::agreement::{
+use crate::history::{
     Evidence, Finding, MessageId, Reason, RosterHead, Signature, Testimony, View, Voter,
 };
-use crate::event::Silence;
+use crate::state::Silence;
 use crate::wire::{CoordinatorMessage, LineageTag};
 
 const MESSAGE_ID: MessageId = MessageId {
@@ -157,15 +157,15 @@ fn a_roster_part_with_too_many_members_is_malformed() {
     assert!(!part(0, most + 1));
 }
 
-fn short_standing(at: usize) -> crate::agreement::Standing {
-    crate::agreement::Standing {
+fn short_standing(at: usize) -> crate::history::Standing {
+    crate::history::Standing {
         name: name(&at.to_string()),
         ..samples::longest_standing(at)
     }
 }
 
-fn short_removal(at: usize) -> crate::agreement::Removal {
-    crate::agreement::Removal {
+fn short_removal(at: usize) -> crate::history::Removal {
+    crate::history::Removal {
         name: name(&at.to_string()),
         ..samples::longest_removal(at)
     }

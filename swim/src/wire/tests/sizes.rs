@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::agreement::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
+use crate::history::{CatchUp, Cut, History, MessageId, Roster, Signature, View, Voter};
 use crate::members::{NameHash, Status};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, LineageTag, Outlook, Refusal, RelayTarget};

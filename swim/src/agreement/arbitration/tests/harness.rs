@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use crate::agreement::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::agreement::{Finding, Reason};
 use crate::config::Config;
-use crate::event::Silence;
+use crate::history::{Finding, Reason};
 use crate::members::{Instance, Name};
+use crate::state::Silence;
 use crate::time::Time;
 
 /// How long a failed probe round takes.

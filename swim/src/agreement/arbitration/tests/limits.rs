@@ -2,9 +2,9 @@
 
 use super::harness::{Bench, INSTANCE, at, name};
 use crate::agreement::arbitration::{Order, ProbePlan, Report, Ruling};
-use crate::event::Silence;
 use crate::limits;
 use crate::members::{Instance, Name};
+use crate::state::Silence;
 
 fn report(by: usize, subject: usize) -> Report {
     Report {

@@ -6,10 +6,10 @@ use proptest::prelude::*;
 
 use super::harness::name;
 use crate::agreement::arbitration::{Arbitration, Order, ProbePlan, Report, Ruling};
-use crate::agreement::{Finding, Testimony};
 use crate::config::Config;
-use crate::event::Silence;
+use crate::history::{Finding, Testimony};
 use crate::members::{Instance, Name};
+use crate::state::Silence;
 use crate::time::Time;
 
 #[derive(Clone, Debug)]

@@ -5,9 +5,9 @@ use omnipaxos::storage::{Storage, StorageOp};
 use proptest::prelude::*;
 
 use super::*;
+use crate::agreement::Write;
 use crate::agreement::consensus::StoredError;
 use crate::agreement::consensus::storage::Log;
-use crate::node::Write;
 
 type Disk = BTreeMap<Vec<u8>, Vec<u8>>;
 

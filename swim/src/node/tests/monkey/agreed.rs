@@ -8,11 +8,11 @@ use super::super::driven::address;
 use super::super::name;
 use super::super::puppets::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
-use crate::agreement::{
+use crate::event::Silence;
+use crate::history::{
     Change, Cut, Epoch, Evidence, Finding, Leader, Lineage, MessageId, Reason, Removal, RosterHead,
     Signature, SignedHash, Standing, Testimony, Verdict, View, Voter, VoterId, Voters, key_of,
 };
-use crate::event::Silence;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::node::Node;
@@ -433,7 +433,7 @@ fn fit_cut(cut: &mut Cut, node: &Node) {
         voters.configuration = roster.head.voters.configuration.saturating_add(1);
     }
     for change in &mut cut.changes {
-        let held = node.table.get(change.subject().0.as_str());
+        let held = node.membership.table().get(change.subject().0.as_str());
         let present = held.map(|member| member.statement.record.instance);
         match change {
             Change::Up { name, instance, .. } => {

@@ -6,7 +6,7 @@ use super::super::driven::address;
 use super::super::puppets::{Puppet, puppet, stream_ack};
 use super::super::{claim, fullest_tags, name};
 use super::agreed::{self, Shows, any_shows};
-use crate::agreement::VoterId;
+use crate::history::VoterId;
 use crate::limits;
 use crate::members::{Incarnation, Instance, NameHash, Record, Status, Tags, some_apps};
 use crate::node::StreamEnd;

@@ -1,0 +1,290 @@
+//! Cuts, the unit of agreement, and the numbers that identify views, terms and histories.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::sync::Arc;
+
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+
+use super::evidence::Evidence;
+use crate::bounded::at_most;
+use crate::ids::VoterId;
+use crate::limits;
+use crate::members::{Instance, Name};
+use crate::rng::Rng;
+
+/// The number of a coordinator's term, usable as a fencing token.
+///
+/// A new coordinator commits its epoch before it decides anything, so no two coordinators share
+/// one. 0 means that there has been no coordinator yet. The first epoch is the Unix time in
+/// seconds, so fencing still works after a cluster loses all its disks and is created again.
+///
+/// A resource that is fenced by epochs rejects requests with an older one:
+///
+/// ```
+/// use muster_swim::Epoch;
+///
+/// let (seen, stale) = (Epoch(1_700_000_001), Epoch(1_700_000_000));
+/// assert!(stale < seen);
+/// assert_eq!(stale.next(), seen);
+/// ```
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
+pub struct Epoch(pub u64);
+
+/// Instance numbers count microseconds.
+const INSTANCES_PER_S: u64 = 1_000_000;
+
+impl Epoch {
+    /// The first epoch of a cluster that this instance formed.
+    pub(crate) fn first(founder: Instance) -> Epoch {
+        Epoch(founder.0 / INSTANCES_PER_S).next()
+    }
+
+    /// The following epoch.
+    #[must_use]
+    pub fn next(self) -> Epoch {
+        Epoch(self.0.saturating_add(1))
+    }
+}
+
+impl fmt::Display for Epoch {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(formatter)
+    }
+}
+
+/// Identifies a history of views. Clusters that formed separately have different families.
+/// Recovering a lost quorum starts a new generation of the same family.
+///
+/// ```
+/// use muster_swim::Lineage;
+///
+/// /// Whether an operator recovered a lost quorum between two observations.
+/// fn was_rebuilt(before: Lineage, now: Lineage) -> bool {
+///     now.family == before.family && now.generation > before.generation
+/// }
+/// let before = Lineage { family: 7, generation: 0 };
+/// assert!(was_rebuilt(before, Lineage { generation: 1 << 16, ..before }));
+/// assert!(!was_rebuilt(before, Lineage { family: 8, ..before }), "it is another cluster");
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Lineage {
+    /// Chosen when the cluster formed, from the time and a random number.
+    pub family: u64,
+    /// The upper 16 bits count recoveries. The lower 16 bits are the index of the member that ran
+    /// the last one, so that two independent recoveries produce different generations.
+    pub generation: u32,
+}
+
+/// The number of random bits in a family.
+const FAMILY_BITS: u32 = 22;
+
+/// The low bits of the founder's instance that a family omits, which leaves about milliseconds.
+const INSTANCE_BITS: u32 = 10;
+
+impl Lineage {
+    /// The lineage of a cluster that this instance forms. An older founder gives a smaller family,
+    /// and the random bits separate founders that started in the same millisecond.
+    pub(crate) fn new(founder: Instance, rng: &mut Rng) -> Lineage {
+        let unique = rng.below(1 << FAMILY_BITS) as u64;
+        Lineage {
+            family: (founder.0 >> INSTANCE_BITS) << FAMILY_BITS | unique,
+            generation: 0,
+        }
+    }
+
+    /// The founder's instance, rounded down by at most about a millisecond.
+    pub(crate) fn formed(self) -> Instance {
+        Instance((self.family >> FAMILY_BITS) << INSTANCE_BITS)
+    }
+
+    /// The lineage after a recovery by the member at index `place`.
+    pub(crate) fn recovered(self, place: u16) -> Lineage {
+        let count = (self.generation >> 16).saturating_add(1);
+        Lineage {
+            generation: count << 16 | u32::from(place),
+            ..self
+        }
+    }
+}
+
+/// The agreed decision about one instance of a member. `Dead` and `Left` are final.
+///
+/// ```
+/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+/// # fn drain(node: &mut Node) {
+/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+/// #     while node.poll_action().is_some() {}
+/// #     while node.poll_event().is_some() {}
+/// # }
+/// # let identity = Identity {
+/// #     cluster: Name::new("example")?,
+/// #     name: Name::new("anna")?,
+/// #     addr: "10.0.0.1:7946".parse()?,
+/// #     instance: Instance(1),
+/// #     tags: Tags::default(),
+/// # };
+/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+/// # let mut now = Time::ZERO;
+/// # while node.mark().is_none() {
+/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+/// #     node.handle_timeout(now);
+/// #     drain(&mut node);
+/// # }
+/// use muster_swim::Verdict;
+///
+/// assert_eq!(node.me().verdict, Some(Verdict::Up));
+/// assert_eq!(Verdict::Up.as_str(), "up");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Verdict {
+    /// The instance is in the view.
+    Up,
+    /// The instance failed, or was replaced or removed.
+    Dead,
+    /// The instance left gracefully.
+    Left,
+}
+
+impl Verdict {
+    /// The value used in listings and JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Verdict::Up => "up",
+            Verdict::Dead => "dead",
+            Verdict::Left => "left",
+        }
+    }
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.pad(self.as_str())
+    }
+}
+
+/// One membership change in a cut.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Change {
+    /// Adds an instance to the view, replacing any older instance of the same name.
+    Up {
+        name: Name,
+        instance: Instance,
+        /// How often the name was removed recently. More removals lengthen the readmission wait.
+        removals: u8,
+    },
+    /// Removes a failed instance.
+    Dead {
+        name: Name,
+        instance: Instance,
+        removals: u8,
+        evidence: Arc<Evidence>,
+    },
+    /// Removes an instance that left gracefully.
+    Left { name: Name, instance: Instance },
+    /// Marks an instance that only some members can reach.
+    Degraded {
+        name: Name,
+        instance: Instance,
+        evidence: Arc<Evidence>,
+    },
+    /// Clears the degraded mark.
+    Restored { name: Name, instance: Instance },
+}
+
+impl Change {
+    /// The member that the change is about.
+    pub(crate) fn subject(&self) -> (&Name, Instance) {
+        match self {
+            Change::Up { name, instance, .. }
+            | Change::Dead { name, instance, .. }
+            | Change::Left { name, instance }
+            | Change::Degraded { name, instance, .. }
+            | Change::Restored { name, instance } => (name, *instance),
+        }
+    }
+}
+
+/// A coordinator and the epoch of its term.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Leader {
+    pub(crate) epoch: Epoch,
+    pub(crate) coordinator: Name,
+    /// The coordinator's instance. A restarted coordinator must start a new term.
+    pub(crate) instance: Instance,
+}
+
+/// A voter, identified by its name and its storage.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub(crate) struct Voter {
+    pub(crate) name: Name,
+    pub(crate) id: VoterId,
+}
+
+/// One configuration of voters. Each configuration has its own consensus log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Voters {
+    /// Numbered from 1, and never reused within a lineage.
+    pub(crate) configuration: u32,
+    /// Normally 1, 3, 5 or 7 voters. Their order here gives their consensus numbers, from 1.
+    #[serde(deserialize_with = "voters")]
+    pub(crate) voters: Vec<Voter>,
+}
+
+/// A batch of changes that is committed atomically, and produces the next view.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cut {
+    /// The leader of the new term, if it changes.
+    pub(crate) leader: Option<Leader>,
+    /// The voters from the next view on. If set, this is the last cut of its configuration.
+    pub(crate) voters: Option<Voters>,
+    /// The changes to membership.
+    #[serde(deserialize_with = "at_most::<{ limits::CUT_CHANGES }, _, _>")]
+    pub(crate) changes: Vec<Change>,
+}
+
+impl Cut {
+    /// The bytes that are hashed, signed and sent.
+    pub(crate) fn encoded(&self) -> Arc<[u8]> {
+        let bytes = postcard::to_allocvec(self);
+        bytes.expect("cuts serialize into memory").into()
+    }
+
+    /// The evidence for this cut's change to a member, if it has any.
+    pub(crate) fn evidence_of(&self, name: &Name) -> Option<Arc<Evidence>> {
+        self.changes.iter().find_map(|change| match change {
+            Change::Dead {
+                name: subject,
+                evidence,
+                ..
+            }
+            | Change::Degraded {
+                name: subject,
+                evidence,
+                ..
+            } if subject == name => Some(Arc::clone(evidence)),
+            Change::Dead { .. }
+            | Change::Degraded { .. }
+            | Change::Up { .. }
+            | Change::Left { .. }
+            | Change::Restored { .. } => None,
+        })
+    }
+}
+
+/// Deserializes a list of voters, and rejects one that is empty or repeats a name.
+fn voters<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Voter>, D::Error> {
+    let voters: Vec<Voter> = at_most::<{ limits::VOTERS }, _, _>(deserializer)?;
+    let names: BTreeSet<&Name> = voters.iter().map(|voter| &voter.name).collect();
+    if voters.is_empty() || names.len() < voters.len() {
+        return Err(D::Error::custom(
+            "the list of voters is empty or repeats a name",
+        ));
+    }
+    Ok(voters)
+}

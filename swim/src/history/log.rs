@@ -1,0 +1,168 @@
+//! A member's copy of the agreed views: the current roster, and recent cuts for members that are
+//! behind.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use super::cut::{Change, Cut, Lineage};
+use super::evidence::Evidence;
+use super::roster::{Roster, Transition};
+use super::roster_cache::RosterCache;
+use super::signatures::Signature;
+use crate::ids::View;
+use crate::limits;
+use crate::members::{Instance, Name};
+use crate::time::Time;
+
+/// The agreed views as one member knows them.
+#[derive(Clone, Debug)]
+pub(crate) struct History {
+    roster: Arc<Roster>,
+    rosters: RosterCache,
+    /// Recent cuts with their encoded sizes, oldest first. The last one produced the roster.
+    cuts: VecDeque<(Signed, usize)>,
+    bytes: usize,
+    /// Recently decided cases, oldest first. They outlive the members that they are about.
+    files: VecDeque<DecidedCase>,
+}
+
+/// The record of a decided case.
+#[derive(Clone, Debug)]
+pub(crate) struct DecidedCase {
+    pub(crate) name: Name,
+    pub(crate) instance: Instance,
+    pub(crate) view: View,
+    /// When this member learned of it.
+    pub(crate) at: Time,
+    pub(crate) removed: bool,
+    pub(crate) evidence: Arc<Evidence>,
+}
+
+/// A committed cut, with the signature of a voter that vouches for it.
+pub(crate) type Signed = (Arc<Cut>, Signature);
+
+/// What another member needs in order to catch up.
+#[derive(Clone, Debug)]
+pub(crate) enum CatchUp {
+    /// It is not behind.
+    Nothing,
+    /// The cuts that follow its view.
+    Cuts(Vec<Signed>),
+    /// The whole roster, because it is too far behind or has another lineage.
+    Roster,
+}
+
+impl History {
+    pub(crate) fn new(roster: impl Into<Arc<Roster>>) -> History {
+        History {
+            roster: roster.into(),
+            rosters: RosterCache::default(),
+            cuts: VecDeque::new(),
+            bytes: 0,
+            files: VecDeque::new(),
+        }
+    }
+
+    /// Uses the same cache as other histories.
+    pub(crate) fn share(&mut self, rosters: &RosterCache) {
+        self.rosters = rosters.clone();
+        self.rosters.share(&mut self.roster);
+    }
+
+    /// Replaces the roster and discards the cuts. Decided cases are kept.
+    pub(crate) fn replace(&mut self, roster: Roster) {
+        self.roster = Arc::new(roster);
+        self.rosters.share(&mut self.roster);
+        self.cuts.clear();
+        self.bytes = 0;
+    }
+
+    pub(crate) fn roster(&self) -> &Roster {
+        &self.roster
+    }
+
+    pub(crate) fn lineage(&self) -> Lineage {
+        self.roster.head.lineage
+    }
+
+    pub(crate) fn view(&self) -> View {
+        self.roster.head.view
+    }
+
+    /// The recently decided cases about a member, newest first.
+    pub(crate) fn files<'a>(&'a self, name: &'a str) -> impl Iterator<Item = &'a DecidedCase> {
+        let files = self.files.iter().rev();
+        files.filter(move |file| file.name.as_str() == name)
+    }
+
+    /// A snapshot of the current roster, which later changes do not affect.
+    pub(crate) fn snapshot(&self) -> Arc<Roster> {
+        Arc::clone(&self.roster)
+    }
+
+    /// Applies the next cut. `bytes` is its encoding.
+    pub(crate) fn apply(
+        &mut self,
+        (cut, signature): Signed,
+        bytes: &Arc<[u8]>,
+        now: Time,
+    ) -> Arc<[Transition]> {
+        let (cut, transitions) = self.rosters.apply(&mut self.roster, cut, bytes);
+        let view = self.view();
+        for change in &cut.changes {
+            let (evidence, removed) = match change {
+                Change::Dead { evidence, .. } => (evidence, true),
+                Change::Degraded { evidence, .. } => (evidence, false),
+                Change::Up { .. } | Change::Left { .. } | Change::Restored { .. } => continue,
+            };
+            let (name, instance) = change.subject();
+            self.files.push_back(DecidedCase {
+                name: name.clone(),
+                instance,
+                view,
+                at: now,
+                removed,
+                evidence: Arc::clone(evidence),
+            });
+            if self.files.len() > limits::FILES {
+                self.files.pop_front();
+            }
+        }
+        self.bytes += bytes.len();
+        self.cuts.push_back(((cut, signature), bytes.len()));
+        while self.cuts.len() > limits::CUTS || self.bytes > limits::CUTS_BYTES {
+            let Some((_, bytes)) = self.cuts.pop_front() else {
+                break;
+            };
+            self.bytes -= bytes;
+        }
+        transitions
+    }
+
+    /// What a member at `view` of `lineage` needs in order to catch up.
+    pub(crate) fn catch_up(&self, lineage: Option<Lineage>, view: View) -> CatchUp {
+        if lineage != Some(self.lineage()) {
+            return CatchUp::Roster;
+        }
+        let behind = self.view().0.saturating_sub(view.0);
+        let Ok(behind) = usize::try_from(behind) else {
+            return CatchUp::Roster;
+        };
+        match behind {
+            0 => CatchUp::Nothing,
+            _ if behind > self.cuts.len() => CatchUp::Roster,
+            _ => {
+                let first = self.cuts.len() - behind;
+                let missing = self.cuts.iter().skip(first);
+                CatchUp::Cuts(missing.map(|(signed, _)| signed.clone()).collect())
+            }
+        }
+    }
+
+    pub(crate) fn check_invariants(&self) {
+        self.roster.check_invariants();
+        let bytes: usize = self.cuts.iter().map(|(_, bytes)| bytes).sum();
+        assert_eq!(bytes, self.bytes, "the size of the retained cuts is stale");
+        assert!(self.cuts.len() <= limits::CUTS && self.files.len() <= limits::FILES);
+    }
+}

@@ -1,0 +1,27 @@
+//! What the voters agree on: cuts, the rosters that they produce, and their signatures. These are plain
+//! data, which the wire format and [`agreement`](crate::agreement) both use.
+
+mod cut;
+mod evidence;
+mod index;
+mod log;
+mod merge;
+mod roster;
+mod roster_cache;
+mod signatures;
+
+pub use crate::ids::{View, VoterId};
+pub(crate) use cut::{Change, Cut, Leader, Voter, Voters};
+pub use cut::{Epoch, Lineage, Verdict};
+pub use evidence::{Evidence, Finding, OpenCase, Reason, Testimony};
+pub(crate) use log::{CatchUp, History, Signed};
+pub(crate) use merge::{Meeting, is_alone, meet};
+pub use roster::Standing;
+pub(crate) use roster::{Removal, Roster, RosterHead, Transition};
+#[cfg(all(test, feature = "sim"))]
+pub(crate) use roster_cache::CutBatch;
+pub(crate) use roster_cache::RosterCache;
+pub use signatures::VoterKey;
+#[cfg(test)]
+pub(crate) use signatures::key_of;
+pub(crate) use signatures::{MessageId, Signature, SignedHash};

@@ -1,0 +1,455 @@
+//! The agreed membership at one view, and how a cut changes it. This is pure, so all members that
+//! apply the same cuts have the same roster.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+use super::cut::{Change, Cut, Epoch, Leader, Lineage, Verdict, Voter, Voters};
+use super::index::Index;
+use crate::ids::View;
+use crate::limits;
+use crate::members::{Instance, Name};
+
+/// A member of the view.
+///
+/// ```
+/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+/// # fn drain(node: &mut Node) {
+/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+/// #     while node.poll_action().is_some() {}
+/// #     while node.poll_event().is_some() {}
+/// # }
+/// # let identity = Identity {
+/// #     cluster: Name::new("example")?,
+/// #     name: Name::new("anna")?,
+/// #     addr: "10.0.0.1:7946".parse()?,
+/// #     instance: Instance(1),
+/// #     tags: Tags::default(),
+/// # };
+/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+/// # let mut now = Time::ZERO;
+/// # while node.mark().is_none() {
+/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+/// #     node.handle_timeout(now);
+/// #     drain(&mut node);
+/// # }
+/// for standing in node.standings() {
+///     assert_eq!(standing.name.as_str(), "anna");
+///     assert!(!standing.degraded);
+/// }
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Standing {
+    /// The member's name.
+    pub name: Name,
+    /// The instance that is in the view.
+    pub instance: Instance,
+    /// The view that admitted it.
+    pub since: View,
+    /// Whether only some members can reach it.
+    pub degraded: bool,
+    /// How often the name was removed recently. The count restarts after an hour in the view.
+    pub removals: u8,
+}
+
+/// An instance that was removed from the view. Only the latest [`limits::REMOVALS`] are kept.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Removal {
+    pub(crate) name: Name,
+    pub(crate) instance: Instance,
+    /// The view that removed it.
+    pub(crate) view: View,
+    /// `Dead` or `Left`.
+    pub(crate) verdict: Verdict,
+    pub(crate) removals: u8,
+}
+
+/// The part of a roster other than its lists of members.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RosterHead {
+    pub(crate) lineage: Lineage,
+    pub(crate) view: View,
+    /// The latest coordinator, or `None` before the first.
+    pub(crate) leader: Option<Leader>,
+    pub(crate) voters: Voters,
+    /// The view in which the current voter configuration started.
+    pub(crate) base: View,
+    /// The hash of all cuts so far, which is equal for equal histories.
+    pub(crate) chain: u64,
+}
+
+impl RosterHead {
+    /// Whether its numbers are consistent, and far enough from overflow.
+    fn is_possible(&self) -> bool {
+        let epoch = self.leader.as_ref().map_or(Epoch(0), |leader| leader.epoch);
+        let highest = self.lineage.generation.max(self.voters.configuration);
+        self.base <= self.view
+            && self.view.0.max(epoch.0) <= limits::VIEWS
+            && highest <= limits::CONFIGURATIONS
+            && (1..=limits::VOTERS).contains(&self.voters.voters.len())
+    }
+}
+
+/// The agreed membership at one view.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Roster {
+    pub(crate) head: RosterHead,
+    /// Sorted by name.
+    standings: Vec<Standing>,
+    removed: BTreeMap<Name, Removal>,
+    /// The removals in order of their views, so that the oldest can be forgotten first.
+    removed_order: BTreeSet<(View, Name)>,
+    /// Cleared by every change.
+    index: Index,
+}
+
+/// The effect of a cut on one member.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Transition {
+    /// The instance entered the view.
+    Up(Name, Instance),
+    /// A newer instance replaced this one.
+    Replaced(Name, Instance),
+    /// The instance was removed from the view.
+    Gone(Name, Instance, Verdict),
+    /// The instance was marked as degraded.
+    Degraded(Name, Instance),
+    /// The instance is no longer degraded.
+    Restored(Name, Instance),
+}
+
+impl Transition {
+    /// The affected member.
+    pub(crate) fn name(&self) -> &Name {
+        match self {
+            Transition::Up(name, _)
+            | Transition::Replaced(name, _)
+            | Transition::Gone(name, ..)
+            | Transition::Degraded(name, _)
+            | Transition::Restored(name, _) => name,
+        }
+    }
+}
+
+impl Roster {
+    /// The roster at view 0: no members, and the founder as the only voter.
+    pub(crate) fn genesis(lineage: Lineage, founder: Voter) -> Roster {
+        Roster {
+            head: RosterHead {
+                lineage,
+                view: View(0),
+                leader: None,
+                voters: Voters {
+                    configuration: 1,
+                    voters: vec![founder],
+                },
+                base: View(0),
+                chain: lineage.family ^ u64::from(lineage.generation),
+            },
+            standings: Vec::new(),
+            removed: BTreeMap::new(),
+            removed_order: BTreeSet::new(),
+            index: Index::default(),
+        }
+    }
+
+    /// Builds a roster from parts that another member sent, or that were read from disk. Returns
+    /// `None` if they are inconsistent.
+    pub(crate) fn from_parts(
+        head: RosterHead,
+        standings: Vec<Standing>,
+        removed: Vec<Removal>,
+    ) -> Option<Roster> {
+        let ordered = standings.windows(2).all(|pair| pair[0].name < pair[1].name);
+        let few = standings.len() <= limits::MEMBERS && removed.len() <= limits::REMOVALS;
+        let past = standings.iter().all(|held| held.since <= head.view);
+        if !ordered || !few || !past || !head.is_possible() {
+            return None;
+        }
+        let mut roster = Roster {
+            head,
+            standings,
+            removed: BTreeMap::new(),
+            removed_order: BTreeSet::new(),
+            index: Index::default(),
+        };
+        for removal in removed {
+            let again = roster.removed.contains_key(&removal.name);
+            // Only a newer instance of a removed name may be in the view.
+            let standing = roster.standing(removal.name.as_str());
+            let stays = again || standing.is_some_and(|held| held.instance <= removal.instance);
+            if stays || removal.verdict == Verdict::Up || removal.view > roster.head.view {
+                return None;
+            }
+            roster.remember(removal);
+        }
+        Some(roster)
+    }
+
+    /// The members, sorted by name.
+    pub(crate) fn standings(&self) -> &[Standing] {
+        &self.standings
+    }
+
+    /// The remembered removals, sorted by name. A newer instance of a name may be in the view.
+    pub(crate) fn removed(&self) -> impl Iterator<Item = &Removal> {
+        self.removed.values()
+    }
+
+    pub(crate) fn epoch(&self) -> Epoch {
+        self.head
+            .leader
+            .as_ref()
+            .map_or(Epoch::default(), |leader| leader.epoch)
+    }
+
+    pub(crate) fn standing(&self, name: &str) -> Option<&Standing> {
+        let at = self.index.place(name, &self.standings)?;
+        Some(&self.standings[at])
+    }
+
+    /// Speeds up lookups until the next change. Worthwhile for a roster that many nodes share.
+    #[cfg(feature = "sim")]
+    pub(crate) fn make_index(&mut self) {
+        self.index = Index::of(&self.standings);
+    }
+
+    /// The last removal of this name, unless a newer instance is in the view.
+    pub(crate) fn removal(&self, name: &str) -> Option<&Removal> {
+        let removal = self.removed.get(name)?;
+        self.standing(name).is_none().then_some(removal)
+    }
+
+    /// The verdict on an instance, and the view that contains it.
+    pub(crate) fn verdict(&self, name: &str, instance: Instance) -> Option<(Verdict, View)> {
+        let (verdict, view, _) = self.agreed_on(name, instance)?;
+        Some((verdict, view))
+    }
+
+    /// The verdict on an instance, its view, and whether the instance is degraded. One lookup
+    /// returns all three, because they are needed every time a member is reported.
+    pub(crate) fn agreed_on(
+        &self,
+        name: &str,
+        instance: Instance,
+    ) -> Option<(Verdict, View, bool)> {
+        let standing = self.standing(name);
+        if let Some(standing) = standing
+            && standing.instance == instance
+        {
+            return Some((Verdict::Up, standing.since, standing.degraded));
+        }
+        // A verdict is final, even if a newer instance has been admitted since.
+        if let Some(removal) = self.removed.get(name)
+            && removal.instance >= instance
+        {
+            return Some((removal.verdict, removal.view, false));
+        }
+        // An instance older than the one in the view counts as dead.
+        let standing = standing.filter(|standing| standing.instance > instance)?;
+        Some((Verdict::Dead, standing.since, false))
+    }
+
+    /// Whether this instance was removed or replaced, and so can never be in the view again.
+    pub(crate) fn is_condemned(&self, name: &str, instance: Instance) -> bool {
+        matches!(
+            self.verdict(name, instance),
+            Some((Verdict::Dead | Verdict::Left, _))
+        )
+    }
+
+    pub(crate) fn is_voter(&self, name: &str) -> bool {
+        let mut voters = self.head.voters.voters.iter();
+        voters.any(|voter| voter.name.as_str() == name)
+    }
+
+    /// Applies the next cut, whose encoding is `bytes`. The view always advances by one. A change
+    /// that does not apply, such as removing an instance that is not in the view, is ignored by all
+    /// members alike.
+    pub(crate) fn apply_encoded(&mut self, cut: &Cut, bytes: &[u8]) -> Vec<Transition> {
+        self.index = Index::default();
+        self.head.view = self.head.view.next();
+        self.head.chain = xxh3_64_with_seed(bytes, self.head.chain);
+        if let Some(leader) = &cut.leader {
+            self.head.leader = Some(leader.clone());
+        }
+        if let Some(voters) = &cut.voters {
+            self.head.voters = voters.clone();
+            self.head.base = self.head.view;
+        }
+        let mut transitions = Vec::with_capacity(cut.changes.len());
+        for change in &cut.changes {
+            self.change(change, &mut transitions);
+        }
+        transitions
+    }
+
+    #[cfg(test)]
+    pub(crate) fn apply(&mut self, cut: &Cut) -> Vec<Transition> {
+        self.apply_encoded(cut, &cut.encoded())
+    }
+
+    /// Whether a received cut can be the next one. Epochs and configuration numbers advance by one,
+    /// so a cut in which they jump was never committed.
+    pub(crate) fn can_follow(&self, cut: &Cut) -> bool {
+        let next = self.head.voters.configuration.checked_add(1);
+        let leader = cut.leader.as_ref();
+        let voters = cut.voters.as_ref();
+        let before = self.head.leader.as_ref();
+        let last = |leader: &Leader| match before {
+            Some(before) => before.epoch.next(),
+            None => Epoch::first(leader.instance),
+        };
+        leader.is_none_or(|leader| leader.epoch <= last(leader))
+            && voters.is_none_or(|voters| Some(voters.configuration) == next)
+    }
+
+    fn change(&mut self, change: &Change, transitions: &mut Vec<Transition>) {
+        match change {
+            Change::Up {
+                name,
+                instance,
+                removals,
+            } => self.admit(name, *instance, *removals, transitions),
+            Change::Dead {
+                name,
+                instance,
+                removals,
+                ..
+            } => self.remove(name, *instance, Verdict::Dead, *removals, transitions),
+            Change::Left { name, instance } => {
+                self.remove(name, *instance, Verdict::Left, 0, transitions);
+            }
+            Change::Degraded { name, instance, .. } => {
+                if self.set_degraded(name, *instance, true) {
+                    transitions.push(Transition::Degraded(name.clone(), *instance));
+                }
+            }
+            Change::Restored { name, instance } => {
+                if self.set_degraded(name, *instance, false) {
+                    transitions.push(Transition::Restored(name.clone(), *instance));
+                }
+            }
+        }
+    }
+
+    fn admit(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        removals: u8,
+        transitions: &mut Vec<Transition>,
+    ) {
+        if self.verdict(name.as_str(), instance).is_some() {
+            return;
+        }
+        let standing = Standing {
+            name: name.clone(),
+            instance,
+            since: self.head.view,
+            degraded: false,
+            removals,
+        };
+        match self.place(name.as_str()) {
+            Ok(at) => {
+                let old = std::mem::replace(&mut self.standings[at], standing);
+                transitions.push(Transition::Replaced(old.name, old.instance));
+            }
+            Err(_) if self.standings.len() >= limits::MEMBERS => return,
+            Err(at) => self.standings.insert(at, standing),
+        }
+        transitions.push(Transition::Up(name.clone(), instance));
+    }
+
+    fn remove(
+        &mut self,
+        name: &Name,
+        instance: Instance,
+        verdict: Verdict,
+        removals: u8,
+        transitions: &mut Vec<Transition>,
+    ) {
+        let Ok(at) = self.place(name.as_str()) else {
+            return;
+        };
+        if self.standings[at].instance != instance {
+            return;
+        }
+        self.standings.remove(at);
+        self.remember(Removal {
+            name: name.clone(),
+            instance,
+            view: self.head.view,
+            verdict,
+            removals,
+        });
+        transitions.push(Transition::Gone(name.clone(), instance, verdict));
+    }
+
+    fn remember(&mut self, removal: Removal) {
+        let (name, view) = (removal.name.clone(), removal.view);
+        if let Some(old) = self.removed.insert(name.clone(), removal) {
+            self.removed_order.remove(&(old.view, name.clone()));
+        }
+        self.removed_order.insert((view, name));
+        if self.removed.len() > limits::REMOVALS
+            && let Some((_, first)) = self.removed_order.pop_first()
+        {
+            self.removed.remove(&first);
+        }
+    }
+
+    fn set_degraded(&mut self, name: &Name, instance: Instance, degraded: bool) -> bool {
+        let Ok(at) = self.place(name.as_str()) else {
+            return false;
+        };
+        let standing = &mut self.standings[at];
+        if standing.instance != instance || standing.degraded == degraded {
+            return false;
+        }
+        standing.degraded = degraded;
+        true
+    }
+
+    fn place(&self, name: &str) -> Result<usize, usize> {
+        self.standings
+            .binary_search_by(|standing| standing.name.as_str().cmp(name))
+    }
+
+    /// Asserts that the lists are consistent. For the simulator and tests.
+    pub(crate) fn check_invariants(&self) {
+        let names = self.standings.windows(2);
+        assert!(
+            names.into_iter().all(|pair| pair[0].name < pair[1].name),
+            "the members are not sorted by name"
+        );
+        for (at, standing) in self.standings.iter().enumerate() {
+            let found = self.standing(standing.name.as_str());
+            assert!(
+                found.is_some_and(|found| std::ptr::eq(found, &self.standings[at])),
+                "the index does not find {}",
+                standing.name
+            );
+        }
+        assert_eq!(self.removed.len(), self.removed_order.len());
+        for removal in self.removed.values() {
+            assert!(
+                self.removed_order
+                    .contains(&(removal.view, removal.name.clone())),
+                "a removal is missing from the removal order"
+            );
+            let newer = |standing: &Standing| standing.instance > removal.instance;
+            assert!(
+                self.standing(removal.name.as_str()).is_none_or(newer),
+                "a removed instance of {} is in the view",
+                removal.name
+            );
+        }
+        assert!(self.removed.len() <= limits::REMOVALS);
+        assert!(self.head.base <= self.head.view);
+    }
+}

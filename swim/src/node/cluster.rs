@@ -1,0 +1,1039 @@
+//! The public methods about this member, the other members, and what they agreed.
+
+use super::{Identity, Node};
+use crate::action::{Answer, Speaker};
+use crate::agreement::Input as ToReplica;
+use crate::agreement::{Agreement, AskError, CaseFile, Mark, RecoverError, SaveTicket, Ticket};
+use crate::config::Config;
+use crate::detection::ContactInfo;
+use crate::event::MemberInfo;
+use crate::history::{OpenCase, Roster, Standing};
+use crate::key_change::{KeyChange, KeyTicket};
+use crate::lifecycle::Lifecycle;
+use crate::links::LinkInfo;
+use crate::members::{AppError, AppHealth, Apps, Attachment, Ending, Name, TagError, Tags};
+use crate::participation::{Awaited, SeedError, SeedInfo};
+use crate::stats::Stats;
+use crate::time::Time;
+use crate::versions;
+use crate::wire::Question;
+use crate::wire::encryption::{Keyring, Plaintext};
+use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The neighbours of this node on one ring.
+///
+/// ```
+/// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
+/// # use muster_swim::VoterKey;
+/// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
+/// # fn member(name: &str, addr: &str) -> Outcome<Node> {
+/// #     let identity = Identity {
+/// #         cluster: Name::new("example")?,
+/// #         name: Name::new(name)?,
+/// #         addr: addr.parse()?,
+/// #         instance: Instance(1),
+/// #         tags: Tags::default(),
+/// #     };
+/// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
+/// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
+/// # }
+/// # /// Drains a node, and returns the bytes that it sends on its stream.
+/// # fn sent(node: &mut Node) -> Vec<u8> {
+/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+/// #     while node.poll_event().is_some() {}
+/// #     let actions = std::iter::from_fn(|| node.poll_action());
+/// #     let sent = actions.filter_map(|action| match action {
+/// #         Action::Send { bytes, .. } => Some(bytes),
+/// #         _ => None,
+/// #     });
+/// #     sent.flatten().collect()
+/// # }
+/// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
+/// #     let seed = "anna.example:7946".to_owned();
+/// #     bert.join(&[seed.clone()], now)?;
+/// #     sent(bert);
+/// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
+/// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
+/// #     sent(bert);
+/// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
+/// #     sent(anna);
+/// #     bert.handle_stream_connected(stream, now);
+/// #     for _ in 0..3 {
+/// #         anna.handle_stream_data(theirs, &sent(bert), now);
+/// #         bert.handle_stream_data(stream, &sent(anna), now);
+/// #     }
+/// #     sent(bert);
+/// #     Ok(())
+/// # }
+/// # let now = Time::ZERO;
+/// # let mut anna = member("anna", "10.0.0.1:7946")?;
+/// # anna.handle_timeout(now);
+/// # sent(&mut anna);
+/// # let mut bert = member("bert", "10.0.0.2:7946")?;
+/// # meet(&mut anna, &mut bert, now)?;
+/// for ring in anna.rings() {
+///     // With two members, each is the other's successor and predecessor.
+///     assert_eq!(ring.successor, anna.member("bert"));
+///     assert_eq!(ring.predecessor, ring.successor);
+/// }
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RingPlace {
+    /// The member that pings this node.
+    pub predecessor: Option<MemberInfo>,
+    /// The member that this node pings.
+    pub successor: Option<MemberInfo>,
+}
+
+/// This member.
+impl Node {
+    /// The settings; see the example of [`Node::new`].
+    pub fn config(&self) -> &Config {
+        &self.shared.config
+    }
+
+    /// The counters; see the example of [`Stats`].
+    pub fn stats(&self) -> &Stats {
+        &self.shared.stats
+    }
+
+    /// This node's current identity. Its instance and tags may have changed since it was created.
+    /// See the example of [`Node::new`].
+    pub fn identity(&self) -> Identity {
+        let me = self.membership.me();
+        Identity {
+            cluster: self.shared.cluster.clone(),
+            name: me.name.clone(),
+            addr: me.addr,
+            instance: me.instance,
+            tags: me.tags.clone(),
+        }
+    }
+
+    /// This node as a member; see the example of [`MemberInfo`].
+    pub fn me(&self) -> MemberInfo {
+        self.membership.own_info(&self.replica)
+    }
+
+    /// The local health score (Lifeguard section IV-A), from 0 (healthy) to
+    /// [`HEALTH`](crate::limits::HEALTH) (worst).
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// let deadline = node.poll_timeout().expect("the node is running");
+    /// // The host was paused for a minute: the late timer worsens the local health.
+    /// node.handle_timeout(deadline.at + std::time::Duration::from_secs(60));
+    /// assert_eq!(node.health(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn health(&self) -> u8 {
+        self.detection.health().score()
+    }
+
+    /// Sets a tag. On error, nothing changes.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// node.set_tag("zone", "b", now)?;
+    /// drain(&mut node);
+    /// assert_eq!(node.me().tags.value("zone"), Some("b"));
+    /// assert!(node.remove_tag("zone", now));
+    /// drain(&mut node);
+    /// node.set_tags(Tags::new([("role", "db")])?, now);
+    /// assert_eq!(node.me().tags.len(), 1);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_tag(&mut self, key: &str, value: &str, now: Time) -> Result<(), TagError> {
+        self.set_tags(self.membership.me().tags.with(key, value)?, now);
+        Ok(())
+    }
+
+    /// Removes a tag, and returns whether it existed. See the example of [`Node::set_tag`].
+    pub fn remove_tag(&mut self, key: &str, now: Time) -> bool {
+        let tags = &self.membership.me().tags;
+        let was_set = tags.value(key).is_some();
+        self.set_tags(tags.without(key), now);
+        was_set
+    }
+
+    /// Replaces all tags. Has no effect once the node is leaving. See the example of
+    /// [`Node::set_tag`].
+    pub fn set_tags(&mut self, tags: Tags, now: Time) {
+        self.enter(now);
+        step!(self.membership.set_tags(tags));
+    }
+
+    /// This node's apps. See the example of [`Node::attach`].
+    pub fn apps(&self) -> &Apps {
+        &self.membership.me().apps
+    }
+
+    /// Attaches a local app. On error, nothing changes.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{AppHealth, Ending};
+    ///
+    /// let attachment = node.attach("shop", now)?;
+    /// drain(&mut node);
+    /// node.report_app("shop", AppHealth::Warning, "the disk is nearly full", now)?;
+    /// drain(&mut node);
+    /// node.end_app("shop", Some(attachment), Ending::Exited { status: 0 }, now)?;
+    /// drain(&mut node);
+    /// assert!(node.apps().get("shop").is_some_and(|app| !app.is_up()));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn attach(&mut self, app: &str, now: Time) -> Result<Attachment, AppError> {
+        self.enter(now);
+        step!(self.membership.attach(app, AppHealth::Passing, ""))
+    }
+
+    /// Sets an app's health. On error, nothing changes. See the example of [`Node::attach`].
+    pub fn report_app(
+        &mut self,
+        app: &str,
+        health: AppHealth,
+        note: &str,
+        now: Time,
+    ) -> Result<(), AppError> {
+        self.enter(now);
+        step!(self.membership.report_app(app, health, note))
+    }
+
+    /// Marks an app as ended: the given attachment, or the current one if `None`. On error, nothing
+    /// changes. See the example of [`Node::attach`].
+    pub fn end_app(
+        &mut self,
+        app: &str,
+        attachment: Option<Attachment>,
+        ending: Ending,
+        now: Time,
+    ) -> Result<(), AppError> {
+        self.enter(now);
+        step!(self.membership.end_app(app, attachment, ending))
+    }
+}
+
+/// Joining and leaving.
+impl Node {
+    /// This node's lifecycle state. See the example of [`Node::leave`].
+    pub fn lifecycle(&self) -> Lifecycle {
+        self.participation.lifecycle()
+    }
+
+    /// Adds seeds (`host:port`) and tries them immediately. If any is invalid, none is added. Each
+    /// seed is retried with backoff until it has answered once. After that it is checked
+    /// periodically, so that a partitioned cluster heals.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// let seed = "bert.example:7946".to_owned();
+    /// node.join(&[seed.clone()], now)?;
+    /// drain(&mut node);
+    /// // The program has looked up the name.
+    /// node.handle_resolved(&seed, &["10.0.0.2:7946".parse()?], now);
+    /// drain(&mut node);
+    /// assert_eq!(node.seeds()[0].seed, seed);
+    /// assert!(!node.seeds()[0].joined, "nobody has answered yet");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn join(&mut self, seeds: &[String], now: Time) -> Result<(), SeedError> {
+        self.enter(now);
+        step!(self.participation.join(seeds))
+    }
+
+    /// Answers an [`Action::Resolve`]. `addresses` is empty if the name did not resolve. See the
+    /// example of [`Node::join`].
+    pub fn handle_resolved(&mut self, seed: &str, addresses: &[SocketAddr], now: Time) {
+        self.enter(now);
+        step!(self.participation.handle_resolved(seed, addresses));
+    }
+
+    /// The seeds and their status, sorted by name. See the example of [`Node::join`].
+    pub fn seeds(&self) -> Vec<SeedInfo> {
+        self.participation.seeds().list()
+    }
+
+    /// Each seed with the error of its last attempt, if any. This does not allocate, so it can be
+    /// called often. See the example of [`StreamEnd`](crate::StreamEnd).
+    pub fn seed_errors(&self) -> impl Iterator<Item = (&str, Option<&SeedError>)> {
+        self.participation.seeds().errors()
+    }
+
+    /// What this node is waiting for, or `None` if it can make progress. Cheap while there is a
+    /// quorum.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// assert_eq!(node.awaits(now), None, "a cluster of one needs no other member");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn awaits(&self, now: Time) -> Option<Awaited> {
+        self.participation.awaited(&self.replica, &self.around(now))
+    }
+
+    /// Makes this node wait for its name, instead of stopping, while another member holds it. Call
+    /// it on a node that replaces one that [lost its name](Node::lost_name).
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let now = Time::ZERO;
+    /// // The previous node ended with `Action::Stopped(Stop::NameFree)`.
+    /// node.insist();
+    /// node.join(&["bert.example:7946".to_owned()], now)?;
+    /// assert!(node.waits_for_name(), "no seed has answered the name check yet");
+    /// assert!(!node.lost_name(), "this instance never had the name");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn insist(&mut self) {
+        self.participation.insist();
+    }
+
+    /// Whether another member has taken this node's name, for example while this node was cut off.
+    /// The node then only probes that member periodically, and stops with [`Stop::NameFree`] once
+    /// it no longer answers.
+    pub fn lost_name(&self) -> bool {
+        self.participation.has_lost_name()
+    }
+
+    /// Whether this node has [lost its name](Node::lost_name), or replaces such a node and does not
+    /// know yet who holds the name. See the example of [`Node::insist`].
+    pub fn waits_for_name(&self) -> bool {
+        self.participation.waits_for_name()
+    }
+
+    /// Stops gracefully: sends the leave message to the buddies, after any recent app change has
+    /// been gossiped. [`Action::Stopped`](super::Action) follows once they have acknowledged it, or
+    /// after the leave timeout. Repeated calls are harmless.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Action, Lifecycle, Stop};
+    ///
+    /// node.leave(now);
+    /// // With no other members, the node stops immediately.
+    /// assert_eq!(node.poll_action(), Some(Action::Stopped(Stop::Left)));
+    /// assert_eq!(node.lifecycle(), Lifecycle::Left);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn leave(&mut self, now: Time) {
+        self.enter(now);
+        step!(self.participation.leave(false));
+    }
+
+    /// Leaves permanently, after handing this node's voter slot to another member. To stop for a
+    /// restart, call [`leave`](Node::leave).
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::Lifecycle;
+    ///
+    /// node.retire(now);
+    /// drain(&mut node);
+    /// // Keep driving the node until it has no deadline left.
+    /// while let Some(deadline) = node.poll_timeout() {
+    ///     node.handle_timeout(deadline.at);
+    ///     drain(&mut node);
+    /// }
+    /// assert_eq!(node.lifecycle(), Lifecycle::Left);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn retire(&mut self, now: Time) {
+        self.enter(now);
+        step!(self.participation.leave(true));
+    }
+}
+
+/// The other members.
+impl Node {
+    /// All known members, including this node, in no particular order. See the example of
+    /// [`MemberInfo`].
+    pub fn members(&self) -> impl Iterator<Item = MemberInfo> + '_ {
+        self.membership
+            .table()
+            .iter()
+            .map(|member| self.membership.describe(member, &self.replica))
+    }
+
+    /// Looks up a member by name. See the example of [`MemberInfo`].
+    pub fn member(&self, name: &str) -> Option<MemberInfo> {
+        self.membership.info(name, &self.replica)
+    }
+
+    /// The number of known members, including this node. See the example of
+    /// [`CaseFile`](super::CaseFile).
+    pub fn remembered(&self) -> usize {
+        self.membership.table().len()
+    }
+
+    /// The number of members that are alive or suspected, including this node. See the example of
+    /// [`CaseFile`](super::CaseFile).
+    pub fn present(&self) -> usize {
+        self.membership.table().present()
+    }
+
+    /// The digest of the member table. Equal tables have equal digests. See the example of
+    /// [`Node::handle_stream_connected`].
+    pub fn digest(&self) -> u64 {
+        self.membership.table().digest().total()
+    }
+
+    /// The known accusers of a member that is suspected, or became `unreachable` through a
+    /// suspicion. The first accuser comes first. See the example of [`CaseFile`](super::CaseFile).
+    pub fn accusers(&self, name: &str) -> Vec<Name> {
+        let suspicion = self
+            .membership
+            .table()
+            .get(name)
+            .and_then(|member| member.suspicion.as_ref());
+        suspicion.map_or_else(Vec::new, |suspicion| suspicion.accusers().to_vec())
+    }
+
+    /// The neighbours on every ring; see the example of [`RingPlace`].
+    pub fn rings(&self) -> Vec<RingPlace> {
+        let rings = self.membership.table().rings();
+        let info = |name: Option<&Name>| self.member(name?.as_str());
+        let place = |ring| RingPlace {
+            predecessor: info(rings.predecessor(ring)),
+            successor: info(rings.successor(ring)),
+        };
+        (0..rings.ring_count()).map(place).collect()
+    }
+
+    /// This node's links, outbound ones first. See the example of [`LinkInfo`].
+    pub fn links(&self) -> Vec<LinkInfo> {
+        self.links.list()
+    }
+
+    /// Datagram connectivity with each buddy, sorted by name. See the example of
+    /// [`Node::handle_datagram`].
+    pub fn contacts(&self) -> Vec<ContactInfo> {
+        self.detection.contacts(self.membership.table())
+    }
+}
+
+/// The agreed state.
+impl Node {
+    /// The agreed state, as far as this node knows it.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Quorum, Role};
+    ///
+    /// let agreed = node.agreement(now);
+    /// assert_eq!((agreed.quorum, agreed.role), (Quorum::Held, Role::Voter));
+    /// assert_eq!(agreed.coordinator, Some(Name::new("anna")?));
+    /// assert!(node.decides(now));
+    /// assert_eq!(node.fault_tolerance(now), 0, "it is the only voter");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn agreement(&self, now: Time) -> Agreement {
+        self.replica.agreement(&self.around(now))
+    }
+
+    /// How many more voters may fail before the quorum is lost. A voter that is suspected, stopped
+    /// or without a working disk counts as failed. See the example of [`Node::agreement`].
+    pub fn fault_tolerance(&self, now: Time) -> usize {
+        self.replica.fault_tolerance(&self.around(now))
+    }
+
+    /// Whether this node is the coordinator and currently holds its lease. See the example of
+    /// [`Node::agreement`].
+    pub fn decides(&self, now: Time) -> bool {
+        self.replica.decides(&self.around(now))
+    }
+
+    /// While there is no coordinator: whether the last one may continue in the same epoch, for
+    /// example after a brief lapse of its lease. `None` if none has been elected yet.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let now = Time::ZERO;
+    /// assert_eq!(node.epoch_may_go_on(), None, "no coordinator was elected yet");
+    /// node.handle_timeout(now);
+    /// assert_eq!(node.epoch_may_go_on(), Some(true), "this node is the coordinator");
+    /// assert_eq!(node.handover_left(now), None, "no handover is in progress");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn epoch_may_go_on(&self) -> Option<bool> {
+        self.replica.epoch_may_go_on(&self.around(self.shared.now))
+    }
+
+    /// During a handover or a voter change on this node: how long it is worth waiting for
+    /// [`Node::agreement`] to name a coordinator. That usually takes milliseconds. See the example
+    /// of [`Node::epoch_may_go_on`].
+    pub fn handover_left(&self, now: Time) -> Option<Duration> {
+        self.replica.handover_left(&self.around(now))
+    }
+
+    /// This node's history and its position in it, or `None` if it belongs to no history yet. See
+    /// the example of [`Mark`].
+    pub fn mark(&self) -> Option<Mark> {
+        self.replica.mark()
+    }
+
+    /// The members of the view, sorted by name. See the example of [`Standing`].
+    pub fn standings(&self) -> impl Iterator<Item = &Standing> {
+        self.replica
+            .roster()
+            .into_iter()
+            .flat_map(Roster::standings)
+    }
+
+    /// The evidence so far in the open case about a member. Only the coordinator has it. See the
+    /// example of [`CaseFile`].
+    pub fn open_case(&self, name: &str) -> Option<OpenCase> {
+        self.replica.open_case(name)
+    }
+
+    /// The most recent case files about a member, newest first, even if the member was forgotten.
+    /// See the example of [`CaseFile`].
+    pub fn case_files(&self, name: &str) -> Vec<CaseFile> {
+        self.replica.case_files(name)
+    }
+
+    /// Whether the storage has failed: a save failed or was not answered in time. This node then no
+    /// longer votes.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory { durable: true, ..Memory::volatile(VoterKey::from_seed(&[7; 32])) };
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let now = Time::ZERO;
+    /// # node.handle_timeout(now);
+    /// use muster_swim::Action;
+    ///
+    /// let Some(Action::Save { ticket, .. }) = node.poll_action() else { panic!() };
+    /// drain(&mut node);
+    /// // The disk is full.
+    /// node.handle_saved(ticket, false, now);
+    /// assert!(node.memory_failed());
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn memory_failed(&self) -> bool {
+        self.replica.memory_failed()
+    }
+
+    /// Reports whether an [`Action::Save`] reached the disk. After a failure, this instance never
+    /// votes again.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let key = VoterKey::from_seed(&[7; 32]);
+    /// # let mut now = Time::ZERO;
+    /// use muster_swim::Action;
+    ///
+    /// let memory = Memory { key: Some(key), durable: true, stored: vec![] };
+    /// let mut node = Node::new(Config::lan(), identity, memory, 1, now)?;
+    /// let mut saved = std::collections::VecDeque::new();
+    /// while node.mark().is_none() {
+    ///     if let Some(ticket) = saved.pop_front() {
+    ///         node.handle_saved(ticket, true, now);
+    ///     } else {
+    ///         now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    ///         node.handle_timeout(now);
+    ///     }
+    ///     while let Some(action) = node.poll_action() {
+    ///         if let Action::Save { ticket, writes } = action {
+    ///             // A real program writes them to disk first.
+    ///             saved.push_back(ticket);
+    ///         }
+    ///     }
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// }
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn handle_saved(&mut self, ticket: SaveTicket, done: bool, now: Time) {
+        self.enter(now);
+        self.send(ToReplica::Saved(ticket, done));
+    }
+
+    /// Asks the coordinator for the latest view, and waits until this node has it too. Everything
+    /// committed before the call is then visible here. Answered by
+    /// [`Action::Answered`](super::Action).
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Action, Answer};
+    ///
+    /// let asked = node.confirm_view(now);
+    /// let view = node.agreement(now).view;
+    /// let answer = Answer::Current(view);
+    /// assert_eq!(node.poll_action(), Some(Action::Answered { ticket: asked, answer }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn confirm_view(&mut self, now: Time) -> Ticket {
+        self.enter(now);
+        let ticket = self.shared.counters.next_ticket();
+        self.send(ToReplica::Ask(ticket, Question::Current));
+        ticket
+    }
+
+    /// Asks the coordinator to remove a member. A member that still answers is removed only with
+    /// `force`. Answered by [`Action::Answered`](super::Action).
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Action, Answer, AskError};
+    ///
+    /// let ticket = node.remove("bert", false, now);
+    /// let answer = Answer::Failed(AskError::NoSuchMember("bert".to_owned()));
+    /// assert_eq!(node.poll_action(), Some(Action::Answered { ticket, answer }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn remove(&mut self, name: &str, force: bool, now: Time) -> Ticket {
+        self.enter(now);
+        let ticket = self.shared.counters.next_ticket();
+        match Name::new(name) {
+            Ok(name) => self.send(ToReplica::Ask(ticket, Question::Remove { name, force })),
+            Err(_) => context!(self).answer(
+                ticket,
+                Answer::Failed(AskError::NoSuchMember(name.to_owned())),
+            ),
+        }
+        ticket
+    }
+
+    /// Recovers from a lost quorum: starts a new generation of the history, with this node as the
+    /// only voter at first. `survivors` lists all members that answer, including this one. View and
+    /// epoch numbers skip ahead, so that none is reused.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::RecoverError;
+    ///
+    /// let refused = node.recover(&[Name::new("anna")?], now);
+    /// assert_eq!(refused, Err(RecoverError::QuorumHeld { alive: 1, voters: 1 }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn recover(&mut self, survivors: &[Name], now: Time) -> Result<(), RecoverError> {
+        self.enter(now);
+        let result = self.with_replica(|replica, cx| replica.recover(survivors, cx));
+        self.run();
+        result
+    }
+}
+
+/// Keys and protocol versions.
+impl Node {
+    /// Sets the keyring, or removes it. Call this at startup and when the key file changes.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Key, Keyring, Plaintext};
+    ///
+    /// let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)])?;
+    /// node.set_keys(Some(ring.clone()), Plaintext::Refuse, now);
+    /// assert_eq!(node.keyring(), Some(&ring));
+    /// assert_eq!(node.plaintext(), Plaintext::Refuse);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn set_keys(&mut self, keyring: Option<Keyring>, plaintext: Plaintext, now: Time) {
+        self.enter(now);
+        step!(self.keys.set(keyring, plaintext));
+    }
+
+    /// This node's keyring. See the example of [`Node::set_keys`].
+    pub fn keyring(&self) -> Option<&Keyring> {
+        self.shared.crypto.keyring()
+    }
+
+    /// How this node treats unencrypted traffic. See the example of [`Node::set_keys`].
+    pub fn plaintext(&self) -> Plaintext {
+        self.shared.crypto.plaintext()
+    }
+
+    /// Changes the keys on all members that are present or in the view. Answered by
+    /// [`Action::Answered`](super::Action) with an [`Answer::Keys`]. See the example of
+    /// [`KeyReport`].
+    pub fn change_keys(&mut self, change: KeyChange, now: Time) -> Ticket {
+        self.enter(now);
+        step!(self.keys.change(change))
+    }
+
+    /// Reports whether the keyring of an [`Action::KeepKeys`] was stored.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// # use muster_swim::{Action, Key, KeyChange, Keyring, Plaintext};
+    /// # let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)])?;
+    /// # node.set_keys(Some(ring), Plaintext::Refuse, now);
+    /// # drain(&mut node);
+    /// node.change_keys(KeyChange::Add(Key::new([2; 32])), now);
+    /// let Some(Action::KeepKeys { ticket, ring }) = node.poll_action() else { panic!() };
+    /// // A real program writes the keyring to its key file first.
+    /// node.handle_keys_kept(ticket, true, now);
+    /// assert_eq!(node.keyring(), Some(&ring));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn handle_keys_kept(&mut self, ticket: KeyTicket, done: bool, now: Time) {
+        self.enter(now);
+        step!(self.keys.handle_stored(ticket, done));
+    }
+
+    /// The newest protocol version that this node supports. See the example of [`Speaker`].
+    pub fn protocol(&self) -> u8 {
+        versions::own(&self.shared.config)
+    }
+
+    /// The protocol version of each voter, as far as it is known. See the example of [`Speaker`].
+    pub fn speakers(&self) -> Vec<Speaker> {
+        self.versions
+            .list(&self.replica, &self.around(self.shared.now))
+    }
+
+    /// Whether the current instance of some voter has never been queried. See the example of
+    /// [`Node::ask_protocols`].
+    pub fn has_new_voters(&self) -> bool {
+        self.versions
+            .has_new_voters(&self.replica, &self.around(self.shared.now))
+    }
+
+    /// Queries each voter's protocol version, once per instance. Answered by
+    /// [`Action::Answered`](super::Action) with an [`Answer::Protocols`].
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{Action, Answer};
+    ///
+    /// assert!(!node.has_new_voters(), "it votes alone");
+    /// let ticket = node.ask_protocols(now);
+    /// let answer = Answer::Protocols(node.speakers());
+    /// assert_eq!(node.poll_action(), Some(Action::Answered { ticket, answer }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn ask_protocols(&mut self, now: Time) -> Ticket {
+        self.enter(now);
+        step!(self.versions.ask())
+    }
+}

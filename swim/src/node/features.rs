@@ -1,0 +1,689 @@
+//! The public methods of calls, and of the features that are built on them.
+
+use super::Node;
+use crate::call_outcome::OfferId;
+use crate::calls::{self, Calls};
+use crate::calls::{CallError, CallId, CallNews, ConsumerId, NewCall, OfferError};
+use crate::feature::{self, Feature};
+use crate::ledgers::{
+    LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
+};
+use crate::locks::LockContext;
+use crate::locks::{
+    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
+};
+use crate::members::{AppError, AppHealth, Attachment, Name};
+use crate::time::Time;
+use crate::token::Token;
+use std::time::Duration;
+
+impl Node {
+    fn on_calls<T>(
+        &mut self,
+        now: Time,
+        command: impl FnOnce(&mut Calls, &mut calls::Context<'_>) -> T,
+    ) -> T {
+        self.enter(now);
+        step!(self.features.calls(command))
+    }
+
+    fn on_locks<T>(
+        &mut self,
+        now: Time,
+        command: impl FnOnce(&mut Locks, &mut LockContext<'_>) -> T,
+    ) -> T {
+        self.on_feature(now, |locks, cx| command(locks, &mut LockContext::new(cx)))
+    }
+
+    fn on_feature<F: Feature, T>(
+        &mut self,
+        now: Time,
+        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+    ) -> T {
+        self.enter(now);
+        step!(self.features.command(command, &self.versions))
+    }
+}
+
+/// Calls.
+impl Node {
+    /// Calls one or more members. [`Node::poll_call`] returns the outcome, at the latest at the
+    /// deadline.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{CallNews, CallOutcome, NewCall, NotDone, Target};
+    ///
+    /// let call = NewCall {
+    ///     target: Target::Coordinator,
+    ///     topic: Name::new("greet")?,
+    ///     body: b"hello".to_vec(),
+    ///     deadline: std::time::Duration::from_secs(5),
+    ///     instance: None,
+    ///     key: None,
+    ///     redeliver: false,
+    ///     answers: true,
+    /// };
+    /// let id = node.call(call, now)?;
+    /// drain(&mut node);
+    /// // The topic has no consumer.
+    /// let Some(CallNews::Told { call, outcome, .. }) = node.poll_call() else { panic!() };
+    /// assert_eq!((call, outcome), (id, CallOutcome::NotDone(NotDone::NoConsumer)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn call(&mut self, call: NewCall, now: Time) -> Result<CallId, CallError> {
+        self.on_calls(now, |calls, cx| calls.call(call, cx))
+    }
+
+    /// Cancels a call. Where it has not begun yet, it never will.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// # use muster_swim::{NewCall, Target};
+    /// # let topic = Name::new("greet")?;
+    /// # let call = NewCall {
+    /// #     target: Target::Coordinator,
+    /// #     topic: topic.clone(),
+    /// #     body: b"hello".to_vec(),
+    /// #     deadline: std::time::Duration::from_secs(5),
+    /// #     instance: None,
+    /// #     key: None,
+    /// #     redeliver: false,
+    /// #     answers: true,
+    /// # };
+    /// use muster_swim::{CallNews, OfferError};
+    ///
+    /// node.attend(&topic, 1, now);
+    /// drain(&mut node);
+    /// let id = node.call(call, now)?;
+    /// drain(&mut node);
+    /// let Some(CallNews::Offered { offer, .. }) = node.poll_call() else { panic!() };
+    /// node.give_up_call(id, now);
+    /// drain(&mut node);
+    /// assert_eq!(node.begin_call(offer.id, now), Err(OfferError::Gone));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn give_up_call(&mut self, call: CallId, now: Time) {
+        self.on_calls(now, |calls, cx| calls.give_up(call, cx));
+    }
+
+    /// Registers a local consumer for a topic, which handles up to `room` calls at a time.
+    ///
+    /// In this example a member calls itself, so it sees both sides:
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// # use muster_swim::{CallNews, CallOutcome, NewCall, Target};
+    /// # let topic = Name::new("greet")?;
+    /// node.attend(&topic, 1, now);
+    /// drain(&mut node);
+    /// # let call = NewCall {
+    /// #     target: Target::Coordinator,
+    /// #     topic,
+    /// #     body: b"hello".to_vec(),
+    /// #     deadline: std::time::Duration::from_secs(5),
+    /// #     instance: None,
+    /// #     key: None,
+    /// #     redeliver: false,
+    /// #     answers: true,
+    /// # };
+    /// node.call(call, now)?;
+    /// drain(&mut node);
+    /// # let mut told = None;
+    /// while let Some(news) = node.poll_call() {
+    ///     match news {
+    ///         CallNews::Offered { offer, .. } => node.begin_call(offer.id, now)?,
+    ///         CallNews::Begun { offer, may: true } => node.answer_call(offer, 0, vec![], now)?,
+    ///         CallNews::Told { outcome, .. } => told = Some(outcome),
+    ///         CallNews::Begun { .. } | CallNews::Over { .. } => {}
+    ///     }
+    ///     drain(&mut node);
+    /// }
+    /// assert_eq!(told, Some(CallOutcome::Answered { status: 0, body: vec![] }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn attend(&mut self, topic: &Name, room: usize, now: Time) -> ConsumerId {
+        self.on_calls(now, |calls, cx| calls.attend(topic, room, cx))
+    }
+
+    /// Removes a consumer. The calls that it had begun get an unknown outcome.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// # use muster_swim::{NewCall, Target};
+    /// # let topic = Name::new("greet")?;
+    /// # let call = NewCall {
+    /// #     target: Target::Coordinator,
+    /// #     topic: topic.clone(),
+    /// #     body: b"hello".to_vec(),
+    /// #     deadline: std::time::Duration::from_secs(5),
+    /// #     instance: None,
+    /// #     key: None,
+    /// #     redeliver: false,
+    /// #     answers: true,
+    /// # };
+    /// use muster_swim::{CallNews, CallOutcome, Unknown};
+    ///
+    /// let consumer = node.attend(&topic, 1, now);
+    /// drain(&mut node);
+    /// node.call(call, now)?;
+    /// drain(&mut node);
+    /// let mut told = None;
+    /// while let Some(news) = node.poll_call() {
+    ///     match news {
+    ///         CallNews::Offered { offer, .. } => node.begin_call(offer.id, now)?,
+    ///         // The consumer dies before it answers.
+    ///         CallNews::Begun { .. } => node.dismiss(consumer, now),
+    ///         CallNews::Told { outcome, .. } => told = Some(outcome),
+    ///         CallNews::Over { .. } => {}
+    ///     }
+    ///     drain(&mut node);
+    /// }
+    /// assert_eq!(told, Some(CallOutcome::Unknown(Unknown::ConsumerGone)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn dismiss(&mut self, consumer: ConsumerId, now: Time) {
+        self.on_calls(now, |calls, cx| calls.dismiss(consumer, cx));
+    }
+
+    /// Asks to begin an offered call. The consumer may act once [`CallNews::Begun`] allows it. See
+    /// the example of [`Node::attend`].
+    pub fn begin_call(&mut self, offer: OfferId, now: Time) -> Result<(), OfferError> {
+        self.on_calls(now, |calls, cx| calls.begin_offer(offer, cx))
+    }
+
+    /// Answers a call that has begun. Status 0 means success. See the example of [`Node::attend`].
+    pub fn answer_call(
+        &mut self,
+        offer: OfferId,
+        status: u8,
+        body: Vec<u8>,
+        now: Time,
+    ) -> Result<(), OfferError> {
+        self.on_calls(now, |calls, cx| calls.answer_offer(offer, status, body, cx))
+    }
+
+    /// The next notification for local callers and consumers. There are none unless calls are used.
+    /// See the example of [`Node::attend`].
+    #[must_use]
+    pub fn poll_call(&mut self) -> Option<CallNews> {
+        deliver!(self.features.poll_call())
+    }
+}
+
+/// Ledgers.
+impl Node {
+    /// Writes a local program's work in progress, so that it can be read after the program dies.
+    /// The write is complete when [`Node::poll_ledger`] answers it: the requested number of other
+    /// members then hold a copy.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{LedgerAnswer, NewLedger};
+    ///
+    /// let ledger = NewLedger {
+    ///     name: Name::new("web")?,
+    ///     body: b"jobs 4711 4712".to_vec(),
+    ///     copies: 2,
+    ///     instance: None,
+    ///     attachment: None,
+    /// };
+    /// let ticket = node.write_ledger(ledger, now)?;
+    /// drain(&mut node);
+    /// // There is no other member to hold a copy.
+    /// let (answered, answer) = node.poll_ledger().ok_or("no answer")?;
+    /// assert_eq!(answered, ticket);
+    /// assert!(matches!(answer?, LedgerAnswer::Written { copies: 0, .. }));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn write_ledger(
+        &mut self,
+        ledger: NewLedger,
+        now: Time,
+    ) -> Result<LedgerTicket, LedgerError> {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.write(ledger, cx))
+    }
+
+    /// Lists all orphaned ledgers.
+    pub fn list_ledgers(&mut self, now: Time) -> LedgerTicket {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.list(cx))
+    }
+
+    /// Reads a member's last write. If the writer is gone, this closes the ledger.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{LedgerError, LedgerPick};
+    ///
+    /// let (member, name) = (Name::new("anna")?, Name::new("web")?);
+    /// let pick = LedgerPick { member, name, instance: None, attachment: None };
+    /// node.read_ledger(pick, now);
+    /// drain(&mut node);
+    /// let (_, answer) = node.poll_ledger().ok_or("no answer")?;
+    /// assert!(matches!(answer, Err(LedgerError::None { .. })));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn read_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.read(pick, cx))
+    }
+
+    /// Deletes a ledger from all its holders, after its work has been taken over.
+    pub fn drop_ledger(&mut self, pick: LedgerPick, now: Time) -> LedgerTicket {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| ledgers.delete(pick, cx))
+    }
+
+    /// Attaches an app that was attached before the agent restarted, with the health that it had.
+    /// It keeps its ledger unless a taker was first; then its writes fail with
+    /// [`LedgerError::Closed`]. `history` is the last one from [`Node::ledger_history`].
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{AppHealth, LedgerHistory};
+    ///
+    /// let mut history = LedgerHistory::default();
+    /// history.is_closed = true;
+    /// node.resume_app("web", AppHealth::Failing, "no database", history, now)?;
+    /// drain(&mut node);
+    /// assert!(node.ledger_history("web").is_some_and(|history| history.is_closed));
+    /// node.reserve_ledgers(std::time::Duration::from_secs(10), now);
+    /// drain(&mut node);
+    /// node.leave(now);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn resume_app(
+        &mut self,
+        app: &str,
+        health: AppHealth,
+        note: &str,
+        history: LedgerHistory,
+        now: Time,
+    ) -> Result<Attachment, AppError> {
+        self.enter(now);
+        let attachment = step!(self.membership.attach(app, health, note))?;
+        let resume =
+            |ledgers: &mut Ledgers, cx: &mut feature::Context<'_>| ledgers.resume(app, history, cx);
+        step!(self.features.command(resume, &self.versions));
+        Ok(attachment)
+    }
+
+    /// What an attached app must present to [`Node::resume_app`], which has an example. It changes
+    /// while the app runs.
+    pub fn ledger_history(&self, app: &str) -> Option<LedgerHistory> {
+        self.features
+            .get::<Ledgers>()
+            .history(self.membership.me(), app)
+    }
+
+    /// Withholds the ledgers of the attached apps from takers until `grace` after this instance has
+    /// ended. Call it before [`Node::leave`]; see the example of [`Node::resume_app`].
+    pub fn reserve_ledgers(&mut self, grace: Duration, now: Time) {
+        self.on_feature(now, |ledgers: &mut Ledgers, cx| {
+            ledgers.reserve_own(grace, cx)
+        });
+    }
+
+    /// The next answer to a ledger request. There are none unless ledgers are used.
+    #[must_use]
+    pub fn poll_ledger(&mut self) -> Option<(LedgerTicket, Result<LedgerAnswer, LedgerError>)> {
+        self.features
+            .get_mut::<Ledgers>()
+            .poll_answer(&mut self.shared.stats)
+    }
+}
+
+/// Locks.
+impl Node {
+    /// Requests an exclusive lock for a local program. [`Node::poll_lock`] reports the progress.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{LockNews, NewLock};
+    ///
+    /// let name = Name::new("scheduler")?;
+    /// let (app, value, timeout) = (None, "10.0.0.1:80".to_owned(), None);
+    /// let lock = node.lock(NewLock { name, app, value, timeout }, now)?;
+    /// drain(&mut node);
+    /// let Some(LockNews::Held { until, .. }) = node.poll_lock() else { panic!() };
+    /// assert!(until > now);
+    /// // The lock is renewed only while the program reads its notifications.
+    /// node.note_lock_read(lock);
+    /// node.unlock(lock, now);
+    /// # drain(&mut node);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn lock(&mut self, lock: NewLock, now: Time) -> Result<LockId, LockError> {
+        self.on_locks(now, |locks, cx| locks.want(lock, None, cx))
+    }
+
+    /// Like [`Node::lock`], for a program that will [resume](Node::resume_lock) the lock if this
+    /// node restarts. [`Node::leave`] does not release it. `nonce` must be unpredictable.
+    pub fn lock_resumably(
+        &mut self,
+        lock: NewLock,
+        nonce: u64,
+        now: Time,
+    ) -> Result<LockId, LockError> {
+        self.on_locks(now, |locks, cx| locks.want(lock, Some(nonce), cx))
+    }
+
+    /// The secret of a [resumable](Node::lock_resumably) lock while it is held. It changes when the
+    /// published value does.
+    pub fn lock_secret(&self, lock: LockId) -> Option<LockSecret> {
+        self.features
+            .get::<Locks>()
+            .secret(lock, &self.membership.me().name)
+    }
+
+    /// Resumes a lock that was held through an earlier node of the same name, with a lease that
+    /// expires at `until`. The first notification is [`LockNews::Held`] with the same token, or
+    /// [`LockNews::Lost`].
+    ///
+    /// The program must not have released the lock, or read that it was lost.
+    pub fn resume_lock(
+        &mut self,
+        lock: NewLock,
+        secret: LockSecret,
+        until: Time,
+        now: Time,
+    ) -> Result<LockId, LockError> {
+        self.on_locks(now, |locks, cx| locks.resume(lock, secret, until, cx))
+    }
+
+    /// Records that the program has read the latest notification about its lock. See the example of
+    /// [`Node::lock`].
+    pub fn note_lock_read(&mut self, lock: LockId) {
+        self.features.get_mut::<Locks>().note_read(lock);
+    }
+
+    /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].
+    pub fn unlock(&mut self, lock: LockId, now: Time) {
+        self.on_locks(now, |locks, cx| locks.free(lock, cx));
+    }
+
+    /// The next notification for programs that request or watch locks. There are none unless locks
+    /// are used. See the example of [`Node::lock`].
+    #[must_use]
+    pub fn poll_lock(&mut self) -> Option<LockNews> {
+        self.features
+            .get_mut::<Locks>()
+            .poll_news(&mut self.shared.stats)
+    }
+
+    /// Looks up the holder of one lock, or of all known locks. Answered by
+    /// [`Node::poll_lock_answer`].
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{LockAnswer, LockError, Token};
+    ///
+    /// let name = Name::new("scheduler")?;
+    /// node.list_locks(Some(name.clone()), now);
+    /// drain(&mut node);
+    /// let (_, answer) = node.poll_lock_answer().ok_or("no answer")?;
+    /// let LockAnswer::Locks(locks) = answer? else { panic!() };
+    /// assert_eq!(locks[0].holder, None);
+    ///
+    /// node.publish_lock(name.clone(), Token(7), "10.0.0.1:80".to_owned(), now)?;
+    /// drain(&mut node);
+    /// let (_, answer) = node.poll_lock_answer().ok_or("no answer")?;
+    /// assert_eq!(answer, Err(LockError::Stale(name.clone())));
+    ///
+    /// node.take_lock(name.clone(), None, now);
+    /// drain(&mut node);
+    /// let (_, answer) = node.poll_lock_answer().ok_or("no answer")?;
+    /// assert_eq!(answer, Err(LockError::Free(name)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn list_locks(&mut self, name: Option<Name>, now: Time) -> LockTicket {
+        self.on_locks(now, |locks, cx| locks.list(name, cx))
+    }
+
+    /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].
+    pub fn publish_lock(
+        &mut self,
+        name: Name,
+        token: Token,
+        value: String,
+        now: Time,
+    ) -> Result<LockTicket, LockError> {
+        self.on_locks(now, |locks, cx| locks.publish(name, token, value, cx))
+    }
+
+    /// Revokes a lock; with `token`, only from that holder. The next waiter acquires the lock once
+    /// the holder has closed its request. See the example of [`Node::list_locks`].
+    pub fn take_lock(&mut self, name: Name, token: Option<Token>, now: Time) -> LockTicket {
+        self.on_locks(now, |locks, cx| locks.take(name, token, cx))
+    }
+
+    /// The next answer to a list, publish or revoke request. See the example of
+    /// [`Node::list_locks`].
+    #[must_use]
+    pub fn poll_lock_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
+        self.features.get_mut::<Locks>().poll_answer()
+    }
+
+    /// Enables or disables notifications about changes of lock holders.
+    ///
+    /// ```
+    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
+    /// # fn drain(node: &mut Node) {
+    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+    /// #     while node.poll_action().is_some() {}
+    /// #     while node.poll_event().is_some() {}
+    /// # }
+    /// # let identity = Identity {
+    /// #     cluster: Name::new("example")?,
+    /// #     name: Name::new("anna")?,
+    /// #     addr: "10.0.0.1:7946".parse()?,
+    /// #     instance: Instance(1),
+    /// #     tags: Tags::default(),
+    /// # };
+    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # let mut now = Time::ZERO;
+    /// # while node.mark().is_none() {
+    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+    /// #     node.handle_timeout(now);
+    /// #     drain(&mut node);
+    /// # }
+    /// use muster_swim::{LockNews, NewLock};
+    ///
+    /// node.watch_locks(true, now);
+    /// drain(&mut node);
+    /// let (name, value) = (Name::new("scheduler")?, String::new());
+    /// node.lock(NewLock { name, app: None, value, timeout: None }, now)?;
+    /// drain(&mut node);
+    /// let mut changes = Vec::new();
+    /// while let Some(news) = node.poll_lock() {
+    ///     if let LockNews::Changed(change) = news {
+    ///         changes.push(change);
+    ///     }
+    /// }
+    /// assert!(changes[0].is_held);
+    /// assert_eq!(changes[0].member.as_str(), "anna");
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn watch_locks(&mut self, is_wanted: bool, now: Time) {
+        self.on_locks(now, |locks, cx| locks.watch(is_wanted, cx));
+    }
+}

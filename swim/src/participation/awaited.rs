@@ -1,0 +1,110 @@
+//! What a member that cannot proceed alone is waiting for.
+
+use crate::agreement::{Quorum, Replica, Surroundings};
+use crate::members::Name;
+use std::fmt;
+use std::net::SocketAddr;
+
+use super::Participation;
+use super::name::Claim;
+
+/// What a member is waiting for when it cannot make progress alone.
+///
+/// ```
+/// use muster_swim::{Awaited, Name};
+///
+/// let awaited = Awaited::Voters(vec![Name::new("bert")?]);
+/// assert!(awaited.to_string().starts_with("for voter bert"));
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Awaited {
+    /// A running cluster, or other members to form one with.
+    Members {
+        /// How many more members are needed to form a cluster. `None` if this member will not form
+        /// one.
+        more: Option<usize>,
+        /// Seeds that do not answer.
+        silent: Vec<String>,
+    },
+    /// Members with the same seed list. The members found so far have a different one.
+    SameSeeds,
+    /// The `expect` setting, because one of the seeds resolves to several hosts.
+    Expected,
+    /// These unreachable voters, without which there is no quorum.
+    Voters(Vec<Name>),
+    /// Its own name, which a live member at this address is using.
+    Name(SocketAddr),
+}
+
+impl fmt::Display for Awaited {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Awaited::Members { more, silent } => {
+                formatter.write_str("for a running cluster")?;
+                match more {
+                    Some(1) => formatter.write_str(", or 1 more member to form one with")?,
+                    Some(more) => write!(formatter, ", or {more} more members to form one with")?,
+                    None => {}
+                }
+                if !silent.is_empty() {
+                    write!(formatter, "; no answer from {}", silent.join(", "))?;
+                }
+                Ok(())
+            }
+            Awaited::SameSeeds => formatter.write_str(
+                "for members with the same seed list to form a cluster with: the members found so \
+                 far have a different list, or cannot resolve all of its names. Give all members \
+                 the same list, or set --expect to the number of members that form the cluster",
+            ),
+            Awaited::Expected => formatter.write_str(
+                "for the size of the new cluster: one of the seeds resolves to several hosts. \
+                 Start all members with --expect set to their number",
+            ),
+            Awaited::Name(holder) => {
+                write!(
+                    formatter,
+                    "for its name to become free: another member is using it at {holder}"
+                )
+            }
+            Awaited::Voters(names) => {
+                let names: Vec<&str> = names.iter().map(Name::as_str).collect();
+                let voters = if names.len() == 1 { "voter" } else { "voters" };
+                write!(
+                    formatter,
+                    "for {voters} {}: too few voters are reachable for a quorum",
+                    names.join(", ")
+                )
+            }
+        }
+    }
+}
+
+impl Participation {
+    /// Cheap while the quorum is held.
+    pub(crate) fn awaited(&self, agreed: &Replica, around: &Surroundings<'_>) -> Option<Awaited> {
+        if let Claim::Lost(holder) = self.claim {
+            return Some(Awaited::Name(holder.addr));
+        }
+        let quorum = agreed.quorum(around);
+        if quorum == Quorum::Held || !self.lifecycle.stays() || !around.config.parts.verdicts {
+            return None;
+        }
+        if quorum == Quorum::Lost {
+            let mut names = agreed.missing_voters(around);
+            names.sort();
+            return (!names.is_empty()).then_some(Awaited::Voters(names));
+        }
+        let silent: Vec<String> = self.seeds.silent().map(str::to_owned).collect();
+        match agreed.founders_missing(around, &self.seeds) {
+            Some(0) => agreed
+                .formation_timed_out(around)
+                .then_some(Awaited::SameSeeds),
+            None if silent.is_empty() => agreed
+                .lacks_quota(around, &self.seeds)
+                .then_some(Awaited::Expected),
+            more => Some(Awaited::Members { more, silent }),
+        }
+    }
+}
