@@ -1,12 +1,12 @@
-//! One node among puppets, and a few nodes wired together by hand; larger clusters live in `sim`.
+//! Tests of one node among scripted peers, and of a few nodes that are connected directly. Tests of
+//! larger clusters are in `sim`.
 
-mod agreed;
 mod apps;
-mod beating;
+mod catch_up;
 mod contacts;
-mod driven;
-mod forgetting;
-mod hearsay;
+mod encryption;
+mod harness;
+mod heartbeats;
 mod hostile;
 mod isolation;
 mod joining;
@@ -15,17 +15,18 @@ mod limits;
 mod links;
 mod long_messages;
 mod monkey;
-mod namesake;
+mod name_conflicts;
+mod peers;
 mod probing;
-mod puppets;
-mod releases;
-mod sealed;
-mod signed;
+mod retention;
+mod routes;
+mod signatures;
 mod streams;
-mod suspecting;
-mod syncing;
-mod thrift;
-mod ways;
+mod suspicion;
+mod sync;
+mod traffic;
+mod versions;
+mod views;
 
 use std::time::Duration;
 
@@ -55,7 +56,7 @@ fn claim(of: &str, instance: u64, incarnation: u32, status: Status, by: &str) ->
     }
 }
 
-/// As many and as long tags as a member may have: their record fits into no datagram.
+/// The largest tags that a member may have. A record with them does not fit in a datagram.
 fn fullest_tags() -> Tags {
     let each = crate::limits::TAGS_BYTES / crate::limits::TAGS;
     let value = "v".repeat(each - 2);

@@ -1,9 +1,9 @@
-//! Apps of this node and of others: what is published, and what is told of every end.
+//! Apps on this node and on others: what is published, and which events are reported.
 
 use std::sync::Arc;
 
-use super::driven::Driven;
-use super::puppets::{Puppet, puppet};
+use super::harness::TestNode;
+use super::peers::{Peer, peer};
 use super::{claim, ms, name, secs};
 use crate::history::{Change, Cut, Evidence, Reason};
 use crate::limits;
@@ -12,7 +12,7 @@ use crate::members::{
 };
 use crate::wire::{Message, Update};
 
-impl Driven {
+impl TestNode {
     fn attach(&mut self, app: &str) -> Result<Attachment, AppError> {
         self.call(|node, now| node.attach(app, now))
     }
@@ -25,24 +25,24 @@ impl Driven {
         self.call(|node, now| node.report_app(app, health, note, now))
     }
 
-    /// `puppet` says of itself that it has these apps.
-    fn hear_apps(&mut self, puppet: &Puppet, apps: Apps) {
+    /// Receives the peer's own record with these apps.
+    fn receive_apps(&mut self, peer: &Peer, apps: Apps) {
         let record = Record {
             apps,
-            ..puppet.record()
+            ..peer.record()
         };
-        self.hear(puppet, Message::Gossip, &[Update::Record(record)]);
+        self.receive(peer, Message::Gossip, &[Update::Record(record)]);
     }
 
-    /// What was told of apps since the last look.
-    fn told(&mut self) -> Vec<String> {
+    /// Takes the events, and returns those about apps.
+    fn app_events(&mut self) -> Vec<String> {
         let mut events = self.events();
         events.retain(|event| event.contains(" app "));
         events
     }
 }
 
-fn grounds() -> Arc<Evidence> {
+fn evidence() -> Arc<Evidence> {
     Arc::new(Evidence {
         reason: Reason::Unreached,
         testimonies: vec![],
@@ -53,36 +53,36 @@ fn grounds() -> Arc<Evidence> {
 const EXITED: Ending = Ending::Exited { status: 3 };
 
 #[test]
-fn an_own_app_is_told_and_published_with_each_change() {
-    let mut node = Driven::new();
-    node.meet(&[&puppet("a", 11)]);
-    let incarnation = |node: &Driven| node.node.me().incarnation.0;
+fn each_change_of_a_local_app_is_reported_and_published() {
+    let mut node = TestNode::new();
+    node.meet(&[&peer("a", 11)]);
+    let incarnation = |node: &TestNode| node.node.me().incarnation.0;
     assert_eq!(node.attach("web"), Ok(Attachment(1)));
     assert_eq!(
-        (incarnation(&node), node.told()),
+        (incarnation(&node), node.app_events()),
         (1, vec!["me app web up".to_owned()])
     );
     assert_eq!(node.report("web", AppHealth::Warning, "queue long"), Ok(()));
     assert_eq!(incarnation(&node), 2);
-    let told = node.told().concat();
+    let app_events = node.app_events().concat();
     assert!(
-        told.contains("Warning") && told.contains("queue long"),
-        "{told}"
+        app_events.contains("Warning") && app_events.contains("queue long"),
+        "{app_events}"
     );
     assert_eq!(node.report("web", AppHealth::Warning, "queue long"), Ok(()));
     assert_eq!(
-        (incarnation(&node), node.told().len()),
+        (incarnation(&node), node.app_events().len()),
         (2, 0),
-        "nothing new is said"
+        "nothing has changed"
     );
     assert_eq!(node.end("web", Some(Attachment(1)), EXITED), Ok(()));
     assert_eq!(incarnation(&node), 3);
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["me app web down, Ended(Exited { status: 3 })"]
     );
     assert_eq!(node.attach("web"), Ok(Attachment(2)));
-    let sent = |node: &mut Driven| {
+    let sent = |node: &mut TestNode| {
         node.wait(ms(1));
         let updates = node.sent().into_iter().flat_map(|sent| sent.updates);
         let records = updates.filter_map(|update| match update {
@@ -95,8 +95,8 @@ fn an_own_app_is_told_and_published_with_each_change() {
 }
 
 #[test]
-fn what_does_not_fit_is_refused_and_changes_nothing() {
-    let mut node = Driven::new();
+fn an_invalid_request_is_refused_and_changes_nothing() {
+    let mut node = TestNode::new();
     node.attach("web").expect("it fits");
     let before = node.node.me();
     node.events();
@@ -128,8 +128,8 @@ fn what_does_not_fit_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn what_ended_first_makes_room_first_and_what_runs_never_does() {
-    let mut node = Driven::new();
+fn ended_apps_are_evicted_oldest_first_and_running_ones_never() {
+    let mut node = TestNode::new();
     let names: Vec<String> = (0..limits::APPS).map(|n| format!("app{n}")).collect();
     for name in &names {
         node.attach(name).expect("there is room");
@@ -138,53 +138,53 @@ fn what_ended_first_makes_room_first_and_what_runs_never_does() {
     node.end("app5", None, EXITED).expect("it runs");
     node.end("app2", None, Ending::Lost).expect("it runs");
     node.events();
-    let has = |node: &Driven, app: &str| node.node.apps().get(app).is_some();
+    let has = |node: &TestNode, app: &str| node.node.apps().get(app).is_some();
     node.attach("new").expect("there is room");
     assert!(!has(&node, "app5") && has(&node, "app2"));
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["me app new up"],
-        "the end of the other one was told"
+        "the end of the evicted app was already reported"
     );
-    // Attached again it does not count as ended, so that nothing is left to make room.
+    // The app is running again, so there is no ended app left to evict.
     node.attach("app2").expect("it ended");
     assert_eq!(node.attach("one-more"), Err(AppError::TooMany));
     assert_eq!(node.node.apps().len(), limits::APPS);
 }
 
 #[test]
-fn who_leaves_takes_its_apps_along_and_attaches_no_more() {
-    let mut node = Driven::new();
-    node.meet(&[&puppet("a", 11)]);
+fn leaving_ends_all_apps_and_refuses_new_ones() {
+    let mut node = TestNode::new();
+    node.meet(&[&peer("a", 11)]);
     node.attach("web").expect("it fits");
     node.attach("db").expect("it fits");
     node.events();
     node.wait(ms(100));
     node.call(|node, now| node.leave(now));
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["me app db down, MemberLeft", "me app web down, MemberLeft"]
     );
     assert_eq!(node.attach("late"), Err(AppError::Leaving));
     assert_eq!(
         node.end("web", None, Ending::Lost),
         Ok(()),
-        "its last word stands"
+        "its record is final"
     );
-    assert_eq!(node.told(), Vec::<String>::new());
+    assert_eq!(node.app_events(), Vec::<String>::new());
 }
 
 #[test]
-fn a_goodbye_waits_until_the_end_of_an_app_is_on_its_way() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+fn the_leave_message_waits_until_the_end_of_an_app_is_sent() {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     node.meet(&[&a]);
     node.attach("web").expect("it fits");
     node.wait(secs(1));
     node.sent();
     node.end("web", None, EXITED).expect("it runs");
     node.call(|node, now| node.leave(now));
-    let said = |node: &mut Driven| {
+    let announced = |node: &mut TestNode| {
         let updates = node.sent().into_iter().flat_map(|sent| sent.updates);
         let mine = updates.filter_map(|update| match update {
             Update::Record(record) => record.apps.get("web")?.ending().map(|_| "ended"),
@@ -193,107 +193,114 @@ fn a_goodbye_waits_until_the_end_of_an_app_is_on_its_way() {
         mine.collect::<Vec<_>>()
     };
     node.wait(ms(99));
-    let early = said(&mut node);
+    let early = announced(&mut node);
     assert!(!early.is_empty() && !early.contains(&"left"), "{early:?}");
     assert_eq!(node.attach("late"), Err(AppError::Leaving));
     node.wait(ms(2));
-    assert!(said(&mut node).contains(&"left"));
-    assert_eq!(node.stop, None, "its buddy is to ack that");
+    assert!(announced(&mut node).contains(&"left"));
+    assert_eq!(node.stop, None, "it waits for its buddy's ack");
 }
 
 #[test]
-fn of_a_member_that_is_new_here_only_what_runs_is_told() {
-    let mut node = Driven::new();
-    let mut a = puppet("a", 11);
-    node.hear_apps(&a, some_apps(3));
-    assert_eq!(node.told(), ["a app web up"]);
+fn only_the_running_apps_of_a_new_member_are_reported() {
+    let mut node = TestNode::new();
+    let mut a = peer("a", 11);
+    node.receive_apps(&a, some_apps(3));
+    assert_eq!(node.app_events(), ["a app web up"]);
     a.incarnation += 1;
-    node.hear_apps(&a, some_apps(5));
-    let told = node.told();
-    assert!(told.contains(&"a app new up".to_owned()), "{told:?}");
+    node.receive_apps(&a, some_apps(5));
+    let app_events = node.app_events();
     assert!(
-        told.contains(&"a app gone down, Ended(Lost)".to_owned()),
-        "{told:?}"
+        app_events.contains(&"a app new up".to_owned()),
+        "{app_events:?}"
+    );
+    assert!(
+        app_events.contains(&"a app gone down, Ended(Lost)".to_owned()),
+        "{app_events:?}"
     );
     assert_eq!(
-        told.len(),
+        app_events.len(),
         3,
-        "and that the one that ended was up: {told:?}"
+        "the ended app is also reported as up: {app_events:?}"
     );
 }
 
 #[test]
-fn a_newer_life_or_a_goodbye_ends_what_ran_beside_the_one_before() {
-    let mut node = Driven::new();
-    let mut a = puppet("a", 11);
-    let b = puppet("b", 12);
+fn a_newer_instance_or_a_leave_message_ends_the_apps() {
+    let mut node = TestNode::new();
+    let mut a = peer("a", 11);
+    let b = peer("b", 12);
     node.meet(&[&b]);
-    node.hear_apps(&a, some_apps(2));
+    node.receive_apps(&a, some_apps(2));
     node.events();
     a.instance += 1;
-    node.hear_apps(&a, Apps::default());
+    node.receive_apps(&a, Apps::default());
     let replaced = |by| format!("a app web down, MemberReplaced {{ instance: Instance({by}) }}");
-    assert_eq!(node.told(), [replaced(a.instance)]);
+    assert_eq!(node.app_events(), [replaced(a.instance)]);
     a.instance += 1;
-    node.hear_apps(&a, some_apps(2));
+    node.receive_apps(&a, some_apps(2));
     a.instance += 1;
-    node.hear_apps(&a, some_apps(2));
+    node.receive_apps(&a, some_apps(2));
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["a app web up", &replaced(a.instance), "a app web up"]
     );
-    let goodbye = claim("a", a.instance, a.incarnation, Status::Left, "b");
-    node.hear(&b, Message::Gossip, &[goodbye]);
-    assert_eq!(node.told(), ["a app web down, MemberLeft"]);
+    let leave = claim("a", a.instance, a.incarnation, Status::Left, "b");
+    node.receive(&b, Message::Gossip, &[leave]);
+    assert_eq!(node.app_events(), ["a app web down, MemberLeft"]);
     a.instance += 1;
-    node.hear_apps(&a, Apps::default());
-    assert_eq!(node.told(), Vec::<String>::new(), "it was told already");
+    node.receive_apps(&a, Apps::default());
+    assert_eq!(
+        node.app_events(),
+        Vec::<String>::new(),
+        "it was already reported"
+    );
 }
 
 #[test]
-fn a_verdict_ends_what_ran_and_only_once() {
-    let mut node = super::agreed::founder();
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
-    node.hear_apps(&a, some_apps(2));
-    node.hear_apps(&b, some_apps(1));
+fn a_verdict_ends_the_apps_once() {
+    let mut node = super::views::founder();
+    let (a, b) = (peer("a", 11), peer("b", 12));
+    node.receive_apps(&a, some_apps(2));
+    node.receive_apps(&b, some_apps(1));
     node.wait(ms(300));
     node.events();
     let dead = Change::Dead {
         name: name("a"),
         instance: Instance(a.instance),
         removals: 1,
-        evidence: grounds(),
+        evidence: evidence(),
     };
     let left = Change::Left {
         name: name("b"),
         instance: Instance(b.instance),
     };
-    let goodbye = claim("b", b.instance, b.incarnation, Status::Left, "a");
-    node.hear(&a, Message::Gossip, &[goodbye]);
+    let leave = claim("b", b.instance, b.incarnation, Status::Left, "a");
+    node.receive(&a, Message::Gossip, &[leave]);
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["b app web down, MemberLeft"],
-        "by its own word"
+        "from its leave message"
     );
     node.decide(Cut {
         changes: vec![dead, left],
         ..Cut::default()
     });
-    assert_eq!(node.told(), ["a app web down, MemberDead"]);
+    assert_eq!(node.app_events(), ["a app web down, MemberDead"]);
 }
 
 #[test]
 fn a_cut_that_names_a_member_twice_ends_its_apps_once() {
-    let mut node = super::agreed::founder();
-    let a = puppet("a", 11);
-    node.hear_apps(&a, some_apps(2));
+    let mut node = super::views::founder();
+    let a = peer("a", 11);
+    node.receive_apps(&a, some_apps(2));
     node.wait(ms(300));
     node.events();
     let dead = Change::Dead {
         name: name("a"),
         instance: Instance(a.instance),
         removals: 1,
-        evidence: grounds(),
+        evidence: evidence(),
     };
     let up = Change::Up {
         name: name("a"),
@@ -304,40 +311,40 @@ fn a_cut_that_names_a_member_twice_ends_its_apps_once() {
         changes: vec![dead, up],
         ..Cut::default()
     });
-    let told = node.told();
-    assert_eq!(told.len(), 1, "{told:?}");
+    let app_events = node.app_events();
+    assert_eq!(app_events.len(), 1, "{app_events:?}");
     assert!(
-        told[0].starts_with("a app web down, MemberReplaced"),
-        "{told:?}"
+        app_events[0].starts_with("a app web down, MemberReplaced"),
+        "{app_events:?}"
     );
 }
 
 #[test]
-fn what_ran_here_ends_with_a_life_that_was_removed_and_runs_in_the_next() {
-    let mut node = super::agreed::founder();
-    node.meet(&[&puppet("a", 11)]);
+fn local_apps_end_with_a_removed_instance_and_run_in_the_next() {
+    let mut node = super::views::founder();
+    node.meet(&[&peer("a", 11)]);
     node.attach("web").expect("it fits");
     node.events();
     let dead = Change::Dead {
         name: name("me"),
         instance: Instance(100),
         removals: 1,
-        evidence: grounds(),
+        evidence: evidence(),
     };
     let cut = Cut {
         changes: vec![dead],
         ..Cut::default()
     };
-    node.agree(|replica, cx| replica.apply_unsigned(cut, cx));
+    node.with_replica(|replica, cx| replica.apply_unsigned(cut, cx));
     assert!(node.node.me().instance > Instance(100));
     assert_eq!(
-        node.told(),
+        node.app_events(),
         ["me app web down, MemberDead", "me app web up"]
     );
 }
 
-/// How often news went out while an app changed each millisecond.
-fn pushes(node: &mut Driven, changes: usize) -> usize {
+/// Changes an app once per millisecond, and returns how many of the changes were pushed.
+fn pushes(node: &mut TestNode, changes: usize) -> usize {
     let mut pushes = 0;
     for _ in 0..changes {
         node.attach("web").expect("it does not run");
@@ -350,24 +357,20 @@ fn pushes(node: &mut Driven, changes: usize) -> usize {
 }
 
 #[test]
-fn changes_of_apps_go_out_at_once_but_not_too_often() {
-    let mut node = Driven::new();
-    node.meet(&[&puppet("a", 11)]);
+fn app_changes_are_pushed_immediately_up_to_a_rate_limit() {
+    let mut node = TestNode::new();
+    node.meet(&[&peer("a", 11)]);
     node.wait(secs(2));
     node.call(|node, now| node.set_tag("k", "v", now))
         .expect("a tag");
     node.wait(ms(1));
     node.sent();
-    let at_once = limits::HURRIED_PUSHES as usize;
-    assert_eq!(
-        pushes(&mut node, at_once),
-        at_once,
-        "right after another push"
-    );
-    let with_the_beat = pushes(&mut node, 200);
+    let burst = limits::HURRIED_PUSHES as usize;
+    assert_eq!(pushes(&mut node, burst), burst, "right after another push");
+    let throttled = pushes(&mut node, 200);
     assert!(
-        with_the_beat <= 6,
-        "{with_the_beat} in 200 ms, the beat has 50"
+        throttled <= 6,
+        "{throttled} in 200 ms, with a gossip interval of 50 ms"
     );
     node.wait(secs(1));
     node.sent();

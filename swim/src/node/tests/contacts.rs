@@ -1,7 +1,7 @@
-//! What came of datagrams from and to each buddy.
+//! The record of the datagrams exchanged with each buddy.
 
-use super::driven::{Driven, identity};
-use super::puppets::puppet;
+use super::harness::{TestNode, identity};
+use super::peers::peer;
 use super::{ms, name};
 use crate::config::Config;
 use crate::effect::ToDetection;
@@ -11,7 +11,7 @@ use crate::node::ContactInfo;
 use crate::time::Time;
 use crate::wire::Message;
 
-fn kept(node: &Driven) -> [Option<Time>; 3] {
+fn contacts(node: &TestNode) -> [Option<Time>; 3] {
     match &node.node.contacts()[..] {
         [
             ContactInfo {
@@ -25,27 +25,27 @@ fn kept(node: &Driven) -> [Option<Time>; 3] {
     }
 }
 
-fn ping(node: &mut Driven) -> u32 {
+fn ping(node: &mut TestNode) -> u32 {
     node.sent();
     node.send(ToDetection::Probe(name("a")));
-    match node.messages_to(puppet("a", 11).addr)[..] {
+    match node.messages_to(peer("a", 11).addr)[..] {
         [Message::Ping { seq, .. }] => seq,
         ref other => panic!("one ping, not {other:?}"),
     }
 }
 
 #[test]
-fn each_way_of_datagrams_is_known_by_what_came_and_what_was_not_answered() {
-    let (mut node, a, relay) = (Driven::new(), puppet("a", 11), puppet("b", 12));
+fn both_directions_of_traffic_are_tracked() {
+    let (mut node, a, relay) = (TestNode::new(), peer("a", 11), peer("b", 12));
     node.meet(&[&a]);
-    node.calm();
-    let before = kept(&node);
+    node.discard_pending();
+    let before = contacts(&node);
     node.sleep(ms(5));
     let seq = ping(&mut node);
     let asked = node.now;
-    assert_eq!(kept(&node), [before[0], before[1], Some(asked)]);
+    assert_eq!(contacts(&node), [before[0], before[1], Some(asked)]);
     node.sleep(ms(5));
-    node.hear(
+    node.receive(
         &a,
         Message::Ping {
             seq: 1,
@@ -55,57 +55,57 @@ fn each_way_of_datagrams_is_known_by_what_came_and_what_was_not_answered() {
     );
     let heard = node.now;
     assert_eq!(
-        kept(&node),
+        contacts(&node),
         [Some(heard), before[1], Some(asked)],
-        "one way is open"
+        "the inbound direction works"
     );
     node.sleep(ms(5));
-    node.hear(&relay, Message::Ack { seq }, &[]);
+    node.receive(&relay, Message::Ack { seq }, &[]);
     assert_eq!(
-        kept(&node),
+        contacts(&node),
         [Some(heard), before[1], Some(asked)],
-        "that was another"
+        "the ack came from another member"
     );
-    node.hear(&a, Message::Ack { seq }, &[]);
-    assert_eq!(kept(&node), [Some(node.now), Some(node.now), None]);
+    node.receive(&a, Message::Ack { seq }, &[]);
+    assert_eq!(contacts(&node), [Some(node.now), Some(node.now), None]);
 }
 
 #[test]
-fn of_a_second_ping_without_an_answer_the_first_one_counts() {
-    let (mut node, a) = (Driven::new(), puppet("a", 11));
+fn the_first_unanswered_ping_is_kept() {
+    let (mut node, a) = (TestNode::new(), peer("a", 11));
     node.meet(&[&a]);
-    node.calm();
+    node.discard_pending();
     ping(&mut node);
     let first = node.now;
     node.call(|node, _| node.detection.void_probes());
     node.sleep(ms(700));
     ping(&mut node);
-    assert_eq!(kept(&node)[2], Some(first));
+    assert_eq!(contacts(&node)[2], Some(first));
 }
 
 #[test]
-fn nothing_is_kept_of_others_and_little_of_those_who_were_buddies() {
+fn contacts_are_kept_only_for_buddies_and_are_bounded() {
     let config = Config {
         rings: limits::RINGS,
         ..Config::lan()
     };
-    let mut node = Driven::with(config, identity("me", 1, 100));
+    let mut node = TestNode::with(config, identity("me", 1, 100));
     node.call(|node, _| step!(node.detection.note_traffic(Some("stranger"))));
     assert_eq!(node.node.contacts(), []);
-    // A crowd comes, and each newcomer may push another one from its place: more do than are kept.
+    // Each new member may displace a buddy. More are displaced than the list can hold.
     for host in 0..300 {
         let name: &'static str = Box::leak(format!("m{host}").into_boxed_str());
-        node.meet(&[&puppet(name, 11 + host)]);
-        // Each call checks the invariants, and with them the limit of the list.
+        node.meet(&[&peer(name, 11 + host)]);
+        // Each call checks the invariants, which include the limit of the list.
         node.call(|node, _| step!(node.detection.note_traffic(Some(name))));
     }
-    let kept = node.node.contacts();
+    let contacts = node.node.contacts();
     assert_eq!(
-        kept.len(),
+        contacts.len(),
         node.node.membership.table().rings().buddies().len()
     );
     assert!(
-        kept.iter().all(|contact| contact.heard.is_some()),
-        "{kept:?}"
+        contacts.iter().all(|contact| contact.heard.is_some()),
+        "{contacts:?}"
     );
 }

@@ -1,10 +1,11 @@
-//! A member that has the key and lies, or asks without end: it costs little and moves nobody.
+//! A member that has the cluster key, and lies or floods the node with requests, costs little and
+//! changes no other member's state.
 
 use std::net::SocketAddr;
 
-use super::agreed::{VIEW, outlook, voting};
-use super::driven::{Driven, address, identity};
-use super::puppets::{Puppet, puppet};
+use super::harness::{TestNode, address, identity};
+use super::peers::{Peer, peer};
+use super::views::{VIEW, outlook, voting};
 use super::{claim, ms, secs};
 use crate::config::Config;
 use crate::history::View;
@@ -14,13 +15,13 @@ use crate::node::{Memory, Node, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::{CoordinatorMessage, Frame, Message, Question, Refusal, Update};
 
-fn open(node: &mut Driven, from: SocketAddr) -> StreamId {
+fn open(node: &mut TestNode, from: SocketAddr) -> StreamId {
     let stream = node.call(|node, now| node.handle_stream_accepted(from, now));
     stream.expect("there is room")
 }
 
-/// How `from` is answered when it sends this on a new stream, and whether that stream was ended.
-fn asked(node: &mut Driven, from: SocketAddr, frame: &Frame) -> (Vec<Frame>, bool) {
+/// Receives this frame on a new stream. Returns the response, and whether the stream was closed.
+fn response_to(node: &mut TestNode, from: SocketAddr, frame: &Frame) -> (Vec<Frame>, bool) {
     node.actions();
     let stream = open(node, from);
     node.read(stream, frame);
@@ -28,11 +29,11 @@ fn asked(node: &mut Driven, from: SocketAddr, frame: &Frame) -> (Vec<Frame>, boo
     if !answer.1 {
         node.closed(stream, StreamEnd::Closed);
     }
-    node.calm();
+    node.discard_pending();
     answer
 }
 
-fn pull(by: &Puppet) -> Frame {
+fn pull(by: &Peer) -> Frame {
     Frame::Pull {
         cluster: super::name("test"),
         record: by.record(),
@@ -42,21 +43,18 @@ fn pull(by: &Puppet) -> Frame {
 
 fn is_refused(answer: &(Vec<Frame>, bool)) -> bool {
     let refused = matches!(answer.0[..], [Frame::Refuse(Refusal::Full)]);
-    assert_eq!(
-        refused, answer.1,
-        "who is refused is not waited for: {answer:?}"
-    );
+    assert_eq!(refused, answer.1, "a refusal closes the stream: {answer:?}");
     refused
 }
 
 #[test]
-fn one_that_pulls_without_end_is_refused_and_nobody_else_is() {
-    let (liar, other) = (puppet("liar", 11), puppet("other", 12));
-    let mut node = Driven::new();
+fn pulls_are_rate_limited_per_peer() {
+    let (liar, other) = (peer("liar", 11), peer("other", 12));
+    let mut node = TestNode::new();
     node.meet(&[&liar, &other]);
     let (burst, per_second) = limits::PULLS;
     for n in 0..burst + 100 {
-        let answer = asked(&mut node, liar.addr, &pull(&liar));
+        let answer = response_to(&mut node, liar.addr, &pull(&liar));
         assert_eq!(is_refused(&answer), n >= burst, "{n}");
     }
     assert_eq!(node.node.stats().dropped.rate, 100);
@@ -65,58 +63,61 @@ fn one_that_pulls_without_end_is_refused_and_nobody_else_is() {
         (liar.addr, &other),
         (other.addr, &liar),
     ] {
-        let answer = asked(&mut node, from, &pull(by));
+        let answer = response_to(&mut node, from, &pull(by));
         assert!(!is_refused(&answer), "{by:?} from {from}");
     }
     node.sleep(secs(1));
     for n in 0..per_second + 5 {
-        let answer = asked(&mut node, liar.addr, &pull(&liar));
+        let answer = response_to(&mut node, liar.addr, &pull(&liar));
         assert_eq!(is_refused(&answer), n >= per_second, "{n}, a second later");
     }
 }
 
-/// Under a new name each time, and it answers at once that it has nothing.
+/// The liar uses a new name each time, and immediately refuses each catch-up stream.
 #[test]
-fn one_that_shows_views_it_does_not_have_is_asked_so_often_and_no_more() {
-    let liar = puppet("a", 11);
+fn catch_ups_for_falsely_advertised_views_are_rate_limited() {
+    let liar = peer("a", 11);
     let mut node = voting(&[&liar]);
     let (burst, per_second) = limits::SHOWN_VIEWS;
-    let mut asked = 0;
+    let mut requests = 0;
     for n in 0..10 * burst {
         let name: &'static str = Box::leak(format!("a{n}").into_boxed_str());
-        let alias = Puppet {
+        let alias = Peer {
             name,
             ..liar.clone()
         };
-        node.show(&alias, VIEW.0 + 1000);
-        for (stream, to) in node.asks() {
+        node.advertise(&alias, VIEW.0 + 1000);
+        for (stream, to) in node.catch_ups() {
             assert_eq!(to, liar.addr);
-            asked += 1;
+            requests += 1;
             node.closed(stream, StreamEnd::Refused);
         }
         node.sleep(ms(1));
     }
-    assert!((burst..=burst + per_second).contains(&asked), "{asked}");
+    assert!(
+        (burst..=burst + per_second).contains(&requests),
+        "{requests}"
+    );
     assert!(node.node.stats().dropped.rate > 8 * u64::from(burst));
 }
 
 /// Each answer of a coordinator costs a datagram.
 #[test]
-fn one_that_asks_the_coordinator_without_end_gets_so_many_answers() {
-    let (liar, other) = (puppet("a", 11), puppet("b", 12));
+fn requests_to_the_coordinator_are_rate_limited_per_peer() {
+    let (liar, other) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&liar, &other]);
-    let ask = |node: &mut Driven, by: &Puppet, seq| {
+    let ask = |node: &mut TestNode, by: &Peer, seq| {
         let question = Question::Current;
         let message = Message::Coordinator(CoordinatorMessage::Ask { seq, question });
-        let bytes = by.datagram_showing(outlook(VIEW.0), node.node.digest(), &message, &[]);
+        let bytes = by.datagram_with_outlook(outlook(VIEW.0), node.node.digest(), &message, &[]);
         node.call(|node, now| node.handle_datagram(by.addr, &bytes, now));
-        let told = |message: &Message| {
+        let is_reply = |message: &Message| {
             matches!(
                 message,
                 Message::Coordinator(CoordinatorMessage::Told { .. })
             )
         };
-        node.messages_to(by.addr).iter().any(told)
+        node.messages_to(by.addr).iter().any(is_reply)
     };
     let (burst, _) = limits::CALLS;
     for seq in 0..burst {
@@ -127,11 +128,11 @@ fn one_that_asks_the_coordinator_without_end_gets_so_many_answers() {
     assert!(ask(&mut node, &other, 1), "others have their own share");
 }
 
-/// Names cost nothing: what an address asks for is bounded beside what each name does.
+/// Names are free to invent, so requests are limited per address as well as per name.
 #[test]
 fn an_address_that_asks_under_many_names_is_refused() {
-    let liar = puppet("liar", 11);
-    let mut node = Driven::new();
+    let liar = peer("liar", 11);
+    let mut node = TestNode::new();
     let catch = Frame::Catch {
         cluster: super::name("test"),
         lineage: None,
@@ -139,17 +140,17 @@ fn an_address_that_asks_under_many_names_is_refused() {
     };
     let (burst, _) = limits::REQUESTS;
     for _ in 0..burst {
-        let (frames, _) = asked(&mut node, liar.addr, &catch);
+        let (frames, _) = response_to(&mut node, liar.addr, &catch);
         assert_eq!(
             frames,
             [Frame::Refuse(Refusal::Instance)],
             "it has no views"
         );
     }
-    assert!(is_refused(&asked(&mut node, liar.addr, &catch)));
-    assert!(is_refused(&asked(&mut node, liar.addr, &pull(&liar))));
-    let elsewhere = puppet("liar", 12);
-    assert!(!is_refused(&asked(
+    assert!(is_refused(&response_to(&mut node, liar.addr, &catch)));
+    assert!(is_refused(&response_to(&mut node, liar.addr, &pull(&liar))));
+    let elsewhere = peer("liar", 12);
+    assert!(!is_refused(&response_to(
         &mut node,
         elsewhere.addr,
         &pull(&elsewhere)
@@ -157,14 +158,14 @@ fn an_address_that_asks_under_many_names_is_refused() {
     assert_eq!(node.node.stats().dropped.rate, 2);
 }
 
-/// Nobody answers for them, so they are gone within seconds, and make room.
+/// Invented members answer no probe, so they are gone within seconds and can be evicted.
 #[test]
-fn names_that_are_invented_keep_nobody_out() {
-    let (liar, honest) = (puppet("liar", 11), puppet("honest", 12));
-    let mut node = Driven::new();
+fn invented_names_do_not_keep_a_real_member_out() {
+    let (liar, honest) = (peer("liar", 11), peer("honest", 12));
+    let mut node = TestNode::new();
     node.meet(&[&liar]);
-    // Not looked at after each of them: that takes its time.
-    let hear = |node: &mut Node, now: Time, numbers: std::ops::Range<usize>| {
+    // This bypasses the harness, because checking the invariants after every datagram is slow.
+    let receive = |node: &mut Node, now: Time, numbers: std::ops::Range<usize>| {
         let invented = numbers.map(|n| {
             let name = format!("invented-{n}");
             claim_of_record(&liar, &name, 1 + (n % 60_000) as u16)
@@ -178,17 +179,17 @@ fn names_that_are_invented_keep_nobody_out() {
         while node.poll_event().is_some() {}
     };
     for n in (0..limits::MEMBERS).step_by(10) {
-        hear(&mut node.node, node.now, n..n + 10);
+        receive(&mut node.node, node.now, n..n + 10);
     }
     node.node.check_invariants();
     let gone = claim("invented-5", liar.instance, 0, Status::Left, "liar");
-    node.hear(&liar, Message::Gossip, &[gone]);
+    node.receive(&liar, Message::Gossip, &[gone]);
     node.meet(&[&honest]);
     assert_eq!(node.state("honest"), "alive");
     assert_eq!(node.node.member("invented-5"), None, "it made room");
 }
 
-fn claim_of_record(liar: &Puppet, name: &str, port: u16) -> Update {
+fn claim_of_record(liar: &Peer, name: &str, port: u16) -> Update {
     let mut record = liar.record();
     record.name = super::name(name);
     record.addr.set_port(port);
@@ -196,7 +197,7 @@ fn claim_of_record(liar: &Puppet, name: &str, port: u16) -> Update {
 }
 
 #[test]
-fn what_is_absurd_of_another_is_counted_and_not_believed() {
+fn implausible_claims_about_another_member_are_counted_and_ignored() {
     let ahead = limits::INCARNATIONS_AHEAD;
     let cases = [
         (1012, ahead + 1),
@@ -206,23 +207,23 @@ fn what_is_absurd_of_another_is_counted_and_not_believed() {
         (u64::MAX, u32::MAX),
     ];
     for (instance, incarnation) in cases {
-        let (liar, victim) = (puppet("liar", 11), puppet("victim", 12));
-        let mut node = Driven::new();
+        let (liar, victim) = (peer("liar", 11), peer("victim", 12));
+        let mut node = TestNode::new();
         node.meet(&[&liar, &victim]);
         let of = |status| claim("victim", instance, incarnation, status, "liar");
-        let moved = Puppet {
+        let moved = Peer {
             instance,
             incarnation,
-            ..puppet("victim", 66)
+            ..peer("victim", 66)
         };
-        let said = [
+        let claimed = [
             Update::Record(moved.record()),
             of(Status::Alive),
             of(Status::Suspect),
             of(Status::Unreachable),
             of(Status::Left),
         ];
-        node.hear(&liar, Message::Gossip, &said);
+        node.receive(&liar, Message::Gossip, &claimed);
         let held = node.node.member("victim").expect("it is known");
         let about = format!("{instance}.{incarnation}: {held:?}");
         assert_eq!(
@@ -232,7 +233,7 @@ fn what_is_absurd_of_another_is_counted_and_not_believed() {
         );
         assert_eq!(
             node.node.stats().dropped.absurd,
-            said.len() as u64,
+            claimed.len() as u64,
             "{about}"
         );
         assert_eq!(node.connects(), [], "nothing is pulled for it: {about}");
@@ -240,13 +241,13 @@ fn what_is_absurd_of_another_is_counted_and_not_believed() {
 }
 
 #[test]
-fn a_sender_that_shows_an_absurd_instance_is_not_heard() {
-    let mut node = Driven::new();
-    let liar = Puppet {
+fn a_sender_with_an_implausible_instance_is_ignored() {
+    let mut node = TestNode::new();
+    let liar = Peer {
         instance: limits::INSTANCES + 1,
-        ..puppet("liar", 11)
+        ..peer("liar", 11)
     };
-    node.hear(
+    node.receive(
         &liar,
         Message::Ping {
             seq: 1,
@@ -257,120 +258,120 @@ fn a_sender_that_shows_an_absurd_instance_is_not_heard() {
     assert_eq!((node.sent(), node.node.stats().dropped.absurd), (vec![], 1));
 }
 
-/// One that was lied to first believes it, until it hears the member itself.
+/// A node that receives the lie first believes it until the member itself sends a datagram.
 #[test]
-fn a_first_word_that_is_absurd_gives_way_to_the_member_itself() {
-    let (liar, victim) = (puppet("liar", 11), puppet("victim", 12));
-    let forged = Puppet {
+fn an_implausible_first_record_is_corrected_by_the_member_itself() {
+    let (liar, victim) = (peer("liar", 11), peer("victim", 12));
+    let forged = Peer {
         incarnation: u32::MAX,
-        ..puppet("victim", 66)
+        ..peer("victim", 66)
     };
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     node.meet(&[&liar]);
-    node.hear(&liar, Message::Gossip, &[Update::Record(forged.record())]);
-    let held = |node: &Driven| node.node.member("victim").map(|held| held.addr);
+    node.receive(&liar, Message::Gossip, &[Update::Record(forged.record())]);
+    let held = |node: &TestNode| node.node.member("victim").map(|held| held.addr);
     assert_eq!(held(&node), Some(forged.addr), "nothing better is known");
     node.actions();
-    node.hear(&victim, Message::Gossip, &[]);
+    node.receive(&victim, Message::Gossip, &[]);
     assert_eq!(held(&node), None);
     let pulls: Vec<SocketAddr> = node.connects().into_iter().map(|(_, to)| to).collect();
     assert_eq!(pulls, [victim.addr]);
-    node.hear(&victim, Message::Gossip, &[Update::Record(victim.record())]);
+    node.receive(&victim, Message::Gossip, &[Update::Record(victim.record())]);
     assert_eq!(held(&node), Some(victim.addr));
 }
 
-/// To those that are no coordinator a goodbye by hearsay is a hint, which its subject takes back.
+/// Except on the coordinator, a gossiped leave message is only a hint, which the member can refute.
 #[test]
-fn a_forged_goodbye_is_taken_back_by_one_word_of_its_subject() {
-    let (liar, victim) = (puppet("liar", 11), puppet("victim", 12));
-    let mut node = Driven::new();
+fn a_member_can_refute_a_forged_leave_message() {
+    let (liar, victim) = (peer("liar", 11), peer("victim", 12));
+    let mut node = TestNode::new();
     node.meet(&[&liar, &victim]);
-    for said in [0, 9] {
-        let forged = claim("victim", 1012, said, Status::Left, "victim");
-        node.hear(&liar, Message::Gossip, &[forged]);
+    for claimed in [0, 9] {
+        let forged = claim("victim", 1012, claimed, Status::Left, "victim");
+        node.receive(&liar, Message::Gossip, &[forged]);
         assert_eq!(node.state("victim"), "left");
-        let again = Puppet {
-            incarnation: said + 1,
+        let again = Peer {
+            incarnation: claimed + 1,
             ..victim.clone()
         };
-        node.hear(&again, Message::Gossip, &[Update::Record(again.record())]);
+        node.receive(&again, Message::Gossip, &[Update::Record(again.record())]);
         assert_eq!(node.state("victim"), "alive");
         let held = node.node.member("victim").expect("it is known");
-        let life = (held.instance, held.incarnation);
-        assert_eq!(life, (Instance(1012), Incarnation(said + 1)));
+        let version = (held.instance, held.incarnation);
+        assert_eq!(version, (Instance(1012), Incarnation(claimed + 1)));
     }
-    let told = [
+    let expected = [
         "victim unreachable, goodbye",
         "victim reachable",
         "victim unreachable, goodbye",
         "victim reachable",
     ];
-    assert_eq!(node.events(), told);
+    assert_eq!(node.events(), expected);
 }
 
-/// It said goodbye at a version that is not known here; its older record comes late.
+/// The leave message has an incarnation that is unknown here, and older records arrive after it.
 #[test]
-fn a_goodbye_is_not_undone_by_what_was_said_before_it() {
-    let (a, leaver) = (puppet("a", 11), puppet("leaver", 12));
-    let mut node = Driven::new();
+fn an_older_record_does_not_undo_a_leave_message() {
+    let (a, leaver) = (peer("a", 11), peer("leaver", 12));
+    let mut node = TestNode::new();
     node.meet(&[&a, &leaver]);
-    let goodbye = claim("leaver", 1012, 5, Status::Left, "leaver");
-    node.hear(&a, Message::Gossip, &[goodbye]);
+    let leave = claim("leaver", 1012, 5, Status::Left, "leaver");
+    node.receive(&a, Message::Gossip, &[leave]);
     for incarnation in 0..=5 {
-        let late = Puppet {
+        let late = Peer {
             incarnation,
             ..leaver.clone()
         };
-        node.hear(&a, Message::Gossip, &[Update::Record(late.record())]);
+        node.receive(&a, Message::Gossip, &[Update::Record(late.record())]);
         assert_eq!(node.state("leaver"), "left", "{incarnation}");
     }
     assert_eq!(node.events(), ["leaver unreachable, goodbye"]);
 }
 
-/// Whose word a goodbye is: of the member itself only in its own datagram, from where it is.
+/// A leave message is first-hand only in the member's own datagram, sent from its own address.
 #[test]
-fn only_a_goodbye_from_its_own_address_is_its_own() {
-    let (liar, victim) = (puppet("liar", 11), puppet("victim", 12));
+fn a_leave_message_is_first_hand_only_from_the_members_own_address() {
+    let (liar, victim) = (peer("liar", 11), peer("victim", 12));
     let name = super::name("victim");
     let forged = claim("victim", 1012, 0, Status::Left, "victim");
-    let elsewhere = Puppet {
+    let elsewhere = Peer {
         addr: liar.addr,
         ..victim.clone()
     };
-    let other_life = Puppet {
+    let other_instance = Peer {
         instance: 1011,
         ..victim.clone()
     };
     for (from, own) in [
         (&liar, false),
         (&elsewhere, false),
-        (&other_life, false),
+        (&other_instance, false),
         (&victim, true),
     ] {
-        let mut node = Driven::new();
+        let mut node = TestNode::new();
         node.meet(&[&liar, &victim]);
-        node.hear(from, Message::Gossip, std::slice::from_ref(&forged));
+        node.receive(from, Message::Gossip, std::slice::from_ref(&forged));
         assert_eq!(node.state("victim"), "left");
         assert_eq!(
             node.node.around(node.now).left_directly(&name),
             own,
             "{from:?}"
         );
-        // And that is over when it speaks again.
-        let again = Puppet {
+        // That no longer applies once the member has refuted it.
+        let again = Peer {
             incarnation: 1,
             ..victim.clone()
         };
-        node.hear(&again, Message::Gossip, &[Update::Record(again.record())]);
+        node.receive(&again, Message::Gossip, &[Update::Record(again.record())]);
         assert!(!node.node.around(node.now).left_directly(&name));
-        let anew = claim("victim", 1012, 1, Status::Left, "victim");
-        node.hear(&liar, Message::Gossip, &[anew]);
+        let repeated = claim("victim", 1012, 1, Status::Left, "victim");
+        node.receive(&liar, Message::Gossip, &[repeated]);
         assert!(!node.node.around(node.now).left_directly(&name), "{from:?}");
     }
 }
 
 #[test]
-fn a_member_whose_clock_shows_more_than_there_may_be_does_not_start() {
+fn a_node_whose_clock_is_beyond_the_last_instance_does_not_start() {
     let start = |instance| {
         let identity = identity("me", 1, instance);
         Node::new(
@@ -386,13 +387,13 @@ fn a_member_whose_clock_shows_more_than_there_may_be_does_not_start() {
     assert!(error.to_string().contains("set the clock"), "{error}");
 }
 
-/// The next life of one whose clock is at the end is no later than the last.
+/// A new instance number never exceeds the maximum.
 #[test]
-fn no_life_is_later_than_the_last() {
-    let (mut node, a) = (Driven::new(), puppet("a", 11));
+fn no_instance_exceeds_the_maximum() {
+    let (mut node, a) = (TestNode::new(), peer("a", 11));
     node.meet(&[&a]);
-    let goodbye = claim("me", limits::INSTANCES - 1, 0, Status::Left, "me");
-    node.hear(&a, Message::Gossip, &[goodbye]);
+    let leave = claim("me", limits::INSTANCES - 1, 0, Status::Left, "me");
+    node.receive(&a, Message::Gossip, &[leave]);
     assert_eq!(node.node.identity().instance, Instance(limits::INSTANCES));
     node.wait(ms(100));
     assert_eq!(address(1), node.node.identity().addr);

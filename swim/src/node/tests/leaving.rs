@@ -1,7 +1,7 @@
-//! Leaving, and what a node that left still does: nothing.
+//! Leaving the cluster. A node that has left does nothing.
 
-use super::driven::{Driven, address, identity};
-use super::puppets::{Puppet, Wired, pinged, puppet};
+use super::harness::{TestNode, address, identity};
+use super::peers::{Network, Peer, peer, pinged};
 use super::{claim, ms, secs};
 use crate::config::Config;
 use crate::effect::ToSync;
@@ -9,32 +9,32 @@ use crate::members::{Instance, Status, Tags};
 use crate::node::{Lifecycle, Node, SeedError, Stop};
 use crate::wire::{Message, Update};
 
-/// The number of the pings that say goodbye, and to whom they went, since the last look.
-fn goodbyes(node: &mut Driven) -> (Vec<u32>, Vec<std::net::SocketAddr>) {
-    let goodbye = claim("me", 100, 0, Status::Left, "me");
+/// Takes the pings, which must carry the leave message. Returns their numbers and destinations.
+fn leave_pings(node: &mut TestNode) -> (Vec<u32>, Vec<std::net::SocketAddr>) {
+    let leave = claim("me", 100, 0, Status::Left, "me");
     let sent = node.sent();
     let pings = sent.iter().filter_map(|sent| {
         let (seq, _) = pinged(&sent.message)?;
         assert_eq!(
             sent.updates.first(),
-            Some(&goodbye),
-            "the goodbye comes first"
+            Some(&leave),
+            "the leave message comes first"
         );
         Some((seq, sent.to))
     });
     pings.unzip()
 }
 
-fn among_two() -> (Driven, Puppet, Puppet) {
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
-    let mut node = Driven::new();
+fn among_two() -> (TestNode, Peer, Peer) {
+    let (a, b) = (peer("a", 11), peer("b", 12));
+    let mut node = TestNode::new();
     node.meet(&[&a, &b]);
     (node, a, b)
 }
 
 #[test]
-fn a_node_alone_leaves_at_once() {
-    let mut node = Driven::new();
+fn a_single_node_leaves_immediately() {
+    let mut node = TestNode::new();
     node.call(Node::leave);
     assert_eq!(
         (node.node.lifecycle(), &node.stop),
@@ -43,21 +43,21 @@ fn a_node_alone_leaves_at_once() {
     assert_eq!(node.deadline(), None);
 }
 
-/// Found by fuzzing: the datagram that ended a goodbye also showed a table that differed.
+/// The datagram that completes the leave may also have a digest that differs.
 #[test]
 fn a_node_that_left_opens_no_stream_and_waits_for_nothing() {
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     node.call(Node::leave);
     node.actions();
     node.send(ToSync::Pull(address(11)));
     assert_eq!((node.actions(), node.deadline()), (vec![], None));
 }
 
-/// A stalled buddy finds the goodbye when it goes on; nobody waits for it.
+/// A stalled buddy finds the leave message when it resumes, so the node does not wait for it.
 #[test]
-fn a_suspected_buddy_is_told_and_not_waited_for() {
+fn a_suspected_buddy_is_notified_but_not_waited_for() {
     let (mut node, a, b) = among_two();
-    node.hear(
+    node.receive(
         &a,
         Message::Gossip,
         &[claim("b", 1012, 0, Status::Suspect, "a")],
@@ -65,10 +65,10 @@ fn a_suspected_buddy_is_told_and_not_waited_for() {
     assert_eq!(node.state("b"), "suspect");
     node.sent();
     node.call(Node::leave);
-    let (seqs, mut to) = goodbyes(&mut node);
+    let (seqs, mut to) = leave_pings(&mut node);
     to.sort();
     assert_eq!(to, [a.addr, b.addr]);
-    node.hear(&a, Message::Ack { seq: seqs[0] }, &[]);
+    node.receive(&a, Message::Ack { seq: seqs[0] }, &[]);
     assert_eq!(node.stop, Some(Stop::Left));
 }
 
@@ -77,12 +77,12 @@ fn leaving_ends_when_every_buddy_has_acked() {
     let (mut node, a, b) = among_two();
     node.call(Node::leave);
     assert_eq!(node.node.lifecycle(), Lifecycle::Leaving);
-    let (seqs, mut to) = goodbyes(&mut node);
+    let (seqs, mut to) = leave_pings(&mut node);
     to.sort();
     assert_eq!(to, [a.addr, b.addr]);
-    node.hear(&a, Message::Ack { seq: seqs[0] }, &[]);
+    node.receive(&a, Message::Ack { seq: seqs[0] }, &[]);
     assert_eq!(node.stop, None);
-    node.hear(&b, Message::Ack { seq: seqs[0] }, &[]);
+    node.receive(&b, Message::Ack { seq: seqs[0] }, &[]);
     assert_eq!(node.stop, Some(Stop::Left));
     assert_eq!(
         (node.node.lifecycle(), node.state("me")),
@@ -92,14 +92,14 @@ fn leaving_ends_when_every_buddy_has_acked() {
 }
 
 #[test]
-fn leaving_ends_at_its_timeout_and_says_goodbye_again_until_then() {
+fn the_leave_message_is_repeated_until_the_timeout() {
     let (mut node, a, b) = among_two();
     node.call(Node::leave);
-    let (seqs, _) = goodbyes(&mut node);
-    node.hear(&a, Message::Ack { seq: seqs[0] }, &[]);
+    let (seqs, _) = leave_pings(&mut node);
+    node.receive(&a, Message::Ack { seq: seqs[0] }, &[]);
     let timeout = node.node.config().leave_timeout;
     node.wait(timeout - ms(1));
-    let (_, to) = goodbyes(&mut node);
+    let (_, to) = leave_pings(&mut node);
     assert!(to.len() > 5 && to.iter().all(|to| *to == b.addr), "{to:?}");
     assert_eq!(node.stop, None);
     node.wait(ms(1));
@@ -107,39 +107,42 @@ fn leaving_ends_at_its_timeout_and_says_goodbye_again_until_then() {
 }
 
 #[test]
-fn an_ack_of_something_else_is_no_ack_of_the_goodbye() {
+fn an_unrelated_ack_does_not_complete_the_leave() {
     let (mut node, a, b) = among_two();
     node.call(Node::leave);
-    let (seqs, _) = goodbyes(&mut node);
-    for other in [&a, &b, &puppet("stranger", 77)] {
-        node.hear(other, Message::Ack { seq: seqs[0] + 1 }, &[]);
+    let (seqs, _) = leave_pings(&mut node);
+    for other in [&a, &b, &peer("stranger", 77)] {
+        node.receive(other, Message::Ack { seq: seqs[0] + 1 }, &[]);
     }
-    node.hear(&puppet("stranger", 77), Message::Ack { seq: seqs[0] }, &[]);
+    node.receive(&peer("stranger", 77), Message::Ack { seq: seqs[0] }, &[]);
     assert_eq!(node.stop, None);
 }
 
 #[test]
-fn others_hear_that_it_left_and_do_not_accuse_it() {
-    let mut wired = Wired::default();
+fn others_learn_of_the_leave_and_do_not_accuse_the_member() {
+    let mut network = Network::default();
     for (host, of) in [(1, "a"), (2, "b"), (3, "c")] {
-        let node = Driven::with(Config::lan(), identity(of, host, 100));
-        wired.add(node, (host > 1).then_some(1));
+        let node = TestNode::with(Config::lan(), identity(of, host, 100));
+        network.add(node, (host > 1).then_some(1));
     }
-    wired.wait(secs(5));
-    wired.nodes.iter_mut().for_each(|node| node.events.clear());
-    wired.nodes[2].call(Node::leave);
-    wired.carry();
-    assert_eq!(wired.nodes[2].stop, Some(Stop::Left), "no time passed");
-    wired.wait(secs(60));
+    network.wait(secs(5));
+    network
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.events.clear());
+    network.nodes[2].call(Node::leave);
+    network.deliver();
+    assert_eq!(network.nodes[2].stop, Some(Stop::Left), "no time passed");
+    network.wait(secs(60));
     for at in [0, 1] {
-        assert_eq!(wired.nodes[at].events(), ["c unreachable, goodbye"]);
-        assert_eq!(wired.nodes[at].node.stats().probes_failed, 0);
+        assert_eq!(network.nodes[at].events(), ["c unreachable, goodbye"]);
+        assert_eq!(network.nodes[at].node.stats().probes_failed, 0);
     }
 }
 
-/// What a member set last before it left is not its business any more: its goodbye stands.
+/// The leave message is final: neither tag changes nor claims publish a newer record.
 #[test]
-fn nothing_said_while_leaving_takes_the_goodbye_back() {
+fn nothing_revokes_the_leave_message() {
     let (mut node, a, b) = among_two();
     node.call(Node::leave);
     let tags = Tags::new([("zone", "b")]).expect("a valid tag");
@@ -148,12 +151,12 @@ fn nothing_said_while_leaving_takes_the_goodbye_back() {
         node.call(|node, now| node.set_tag("zone", "c", now)),
         Ok(())
     );
-    node.hear(
+    node.receive(
         &a,
         Message::Gossip,
         &[claim("me", 100, 5, Status::Suspect, "b")],
     );
-    node.hear(
+    node.receive(
         &b,
         Message::Gossip,
         &[claim("me", 300, 0, Status::Alive, "b")],
@@ -165,7 +168,7 @@ fn nothing_said_while_leaving_takes_the_goodbye_back() {
     );
     assert_eq!(node.node.identity().instance, Instance(100));
     node.wait(secs(1));
-    let of_me = |sent: &super::driven::Sent| {
+    let of_me = |sent: &super::harness::Sent| {
         sent.updates.iter().any(|update| match update {
             Update::Record(record) => record.name.as_str() == "me",
             Update::Claim { name, status, .. } => name.as_str() == "me" && *status != Status::Left,
@@ -176,21 +179,21 @@ fn nothing_said_while_leaving_takes_the_goodbye_back() {
     assert_eq!(refused, Err(SeedError::Stopped));
 }
 
-/// A namesake was being asked whether it lives: whoever leaves need not know.
+/// A leaving node no longer needs to know whether another process with its name is alive.
 #[test]
-fn leaving_ends_the_question_for_a_namesake() {
+fn leaving_cancels_the_check_of_a_duplicate_name() {
     let (mut node, a, _) = among_two();
-    let namesake = Puppet {
+    let namesake = Peer {
         instance: 900,
-        ..puppet("me", 44)
+        ..peer("me", 44)
     };
-    node.hear(&a, Message::Gossip, &[Update::Record(namesake.record())]);
+    node.receive(&a, Message::Gossip, &[Update::Record(namesake.record())]);
     let asked = node.sent().into_iter().find(|sent| sent.to == address(44));
     let Some(Message::Ping { seq, .. }) = asked.map(|sent| sent.message) else {
         panic!("the namesake is asked")
     };
     node.call(Node::leave);
-    node.hear(&namesake, Message::Ack { seq }, &[]);
+    node.receive(&namesake, Message::Ack { seq }, &[]);
     node.wait(secs(4));
     assert_eq!(
         (node.state("me"), node.node.lifecycle()),
@@ -207,8 +210,8 @@ fn a_node_that_left_answers_nothing_and_no_call_harms_it() {
     node.wait(secs(6));
     assert_eq!(node.stop, Some(Stop::Left));
     let me = node.node.me();
-    node.calm();
-    node.hear(
+    node.discard_pending();
+    node.receive(
         &a,
         Message::Ping {
             seq: 1,
@@ -216,10 +219,10 @@ fn a_node_that_left_answers_nothing_and_no_call_harms_it() {
         },
         &[],
     );
-    node.hear(
+    node.receive(
         &a,
         Message::Gossip,
-        &[Update::Record(puppet("new", 66).record())],
+        &[Update::Record(peer("new", 66).record())],
     );
     assert_eq!(
         node.call(|node, now| node.handle_stream_accepted(a.addr, now)),
@@ -242,21 +245,17 @@ fn a_node_that_left_answers_nothing_and_no_call_harms_it() {
     assert_eq!((node.node.me(), node.deadline()), (me, None));
 }
 
-/// Mass leave: the goodbye of each is part of its own pings, however many others wait to be told.
+/// In a mass leave, a node's own leave message is in its pings however many updates are queued.
 #[test]
-fn a_goodbye_among_hundreds_is_in_its_own_ping() {
+fn the_leave_message_precedes_hundreds_of_queued_updates() {
     let (mut node, a, _) = among_two();
     for n in 0..300 {
-        let gone = puppet(Box::leak(format!("p{n}").into_boxed_str()), 100 + n);
-        let goodbye = claim(gone.name, gone.instance, 0, Status::Left, gone.name);
-        node.hear(
-            &a,
-            Message::Gossip,
-            &[Update::Record(gone.record()), goodbye],
-        );
+        let gone = peer(Box::leak(format!("p{n}").into_boxed_str()), 100 + n);
+        let leave = claim(gone.name, gone.instance, 0, Status::Left, gone.name);
+        node.receive(&a, Message::Gossip, &[Update::Record(gone.record()), leave]);
     }
     node.sent();
     node.call(Node::leave);
-    let (_, to) = goodbyes(&mut node);
-    assert_eq!(to.len(), 2, "each ping was seen to begin with the goodbye");
+    let (_, to) = leave_pings(&mut node);
+    assert_eq!(to.len(), 2, "each ping began with the leave message");
 }

@@ -1,9 +1,9 @@
-//! Every maximum, when it is reached: counted, and everything else goes on.
+//! When a limit is reached, that is counted, and everything else keeps working.
 
 use std::net::SocketAddr;
 
-use super::driven::{Driven, Sent, address, identity};
-use super::puppets::{Puppet, puppet};
+use super::harness::{Sent, TestNode, address, identity};
+use super::peers::{Peer, peer};
 use super::{claim, fullest_tags, ms, name, secs};
 use crate::config::Config;
 use crate::effect::ToDetection;
@@ -11,19 +11,19 @@ use crate::limits;
 use crate::members::{Instance, NameHash, Status};
 use crate::wire::{Frame, Message, RelayTarget, Update};
 
-fn crowd(count: usize) -> Vec<Puppet> {
+fn crowd(count: usize) -> Vec<Peer> {
     let named = |n: usize| {
         let of = Box::leak(format!("p{n}").into_boxed_str());
-        puppet(of, u16::try_from(10 + n).expect("a host number"))
+        peer(of, u16::try_from(10 + n).expect("a host number"))
     };
     (0..count).map(named).collect()
 }
 
-/// The node still answers pings and learns.
-fn is_well(node: &mut Driven) {
-    let probe = puppet("well", 9);
-    node.calm();
-    node.hear(
+/// Asserts that the node still answers pings.
+fn assert_responsive(node: &mut TestNode) {
+    let probe = peer("well", 9);
+    node.discard_pending();
+    node.receive(
         &probe,
         Message::Ping {
             seq: 77,
@@ -35,9 +35,9 @@ fn is_well(node: &mut Driven) {
 }
 
 #[test]
-fn streams_beyond_the_limit_are_not_taken() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+fn streams_beyond_the_limit_are_refused() {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     node.meet(&[&a]);
     let ping = Frame::Ping {
         cluster: name("test"),
@@ -50,11 +50,11 @@ fn streams_beyond_the_limit_are_not_taken() {
         stream
     };
     let streams: Vec<_> = (0..limits::STREAMS).map(|_| known()).collect();
-    node.calm();
+    node.discard_pending();
     let one_more = node.call(|node, now| node.handle_stream_accepted(address(5), now));
     assert_eq!((one_more, node.node.stats().dropped.busy), (None, 1));
-    is_well(&mut node);
-    // Its own stream probe fails; relays and the timeout decide the round.
+    assert_responsive(&mut node);
+    // Its own stream probe fails, so the relays and the timeout decide the round.
     node.send(ToDetection::Probe(name("a")));
     node.wait(ms(500));
     assert_eq!(node.connects(), []);
@@ -66,19 +66,19 @@ fn streams_beyond_the_limit_are_not_taken() {
 }
 
 #[test]
-fn of_streams_that_show_nothing_the_oldest_gives_way() {
-    let mut node = Driven::new();
+fn the_oldest_unauthenticated_stream_is_evicted() {
+    let mut node = TestNode::new();
     let streams: Vec<_> = (0..=limits::STRANGERS).map(|_| node.accept()).collect();
     assert_eq!(node.frames(streams[0]), (vec![], true));
     assert_eq!(node.frames(streams[1]), (vec![], false));
     assert_eq!(node.node.stats().dropped.busy, 1);
-    is_well(&mut node);
+    assert_responsive(&mut node);
 }
 
 #[test]
-fn relays_beyond_the_limit_are_not_taken() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+fn relay_requests_beyond_the_limit_are_dropped() {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     node.meet(&[&a]);
     let target = RelayTarget {
         patience_ms: 60_000,
@@ -87,10 +87,10 @@ fn relays_beyond_the_limit_are_not_taken() {
         name: NameHash::of("b"),
     };
     for seq in 0..limits::RELAYS as u32 {
-        node.hear(&a, Message::PingRequest { seq, target }, &[]);
+        node.receive(&a, Message::PingRequest { seq, target }, &[]);
     }
     assert_eq!(node.sent().len(), limits::RELAYS);
-    node.hear(
+    node.receive(
         &a,
         Message::PingRequest {
             seq: u32::MAX,
@@ -99,25 +99,25 @@ fn relays_beyond_the_limit_are_not_taken() {
         &[],
     );
     assert_eq!((node.sent().len(), node.node.stats().dropped.busy), (0, 1));
-    is_well(&mut node);
+    assert_responsive(&mut node);
     node.wait_among(&[&a], secs(50));
     node.sent();
-    node.hear(&a, Message::PingRequest { seq: 5, target }, &[]);
+    node.receive(&a, Message::PingRequest { seq: 5, target }, &[]);
     assert_eq!(
         node.messages_to(address(12)).len(),
         1,
-        "their time makes room"
+        "expired relays free their slots"
     );
 }
 
 #[test]
-fn rounds_beyond_the_limit_are_not_begun() {
-    let mut node = Driven::new();
+fn rounds_beyond_the_limit_are_not_started() {
+    let mut node = TestNode::new();
     let crowd = crowd(limits::PROBES + 1);
     node.meet(&crowd.iter().collect::<Vec<_>>());
-    for puppet in &crowd {
-        let target = name(puppet.name);
-        // At once for all, as nothing but a test does.
+    for peer in &crowd {
+        let target = name(peer.name);
+        // Only a test starts all of these rounds at the same time.
         node.node.send(ToDetection::Probe(target));
     }
     node.call(|_, _| {});
@@ -127,12 +127,12 @@ fn rounds_beyond_the_limit_are_not_begun() {
         .filter(|s| matches!(s.message, Message::Ping { .. }))
         .count();
     assert_eq!((pings, node.node.stats().dropped.busy), (limits::PROBES, 1));
-    is_well(&mut node);
+    assert_responsive(&mut node);
 }
 
 #[test]
 fn datagrams_beyond_the_limit_are_not_queued() {
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     for seq in 0..=limits::TRANSMITS as u32 {
         let to = (NameHash::of("a"), address(9));
         let node = &mut node.node;
@@ -141,19 +141,19 @@ fn datagrams_beyond_the_limit_are_not_queued() {
     node.call(|_, _| {});
     assert_eq!(node.sent().len(), limits::TRANSMITS);
     assert_eq!(node.node.stats().dropped.busy, 1);
-    is_well(&mut node);
+    assert_responsive(&mut node);
 }
 
-/// Names, numbers and addresses as long as they get, and more to say than fits: `Driven` holds
-/// every datagram against the limit.
+/// Names, numbers and addresses have their maximum length, and more updates are queued than fit.
+/// `TestNode` checks the size of every datagram.
 #[test]
-fn the_longest_of_everything_fits_into_every_datagram() {
+fn datagrams_stay_within_the_limit_with_the_longest_fields() {
     let ipv6 = |host: u16| {
         let segments = [0x2001, 0xdb8, 0, 0, 0xffff, 0xffff, 0xffff, host];
         SocketAddr::from((segments, 65_535))
     };
     let long = |n: u16| -> &'static str { Box::leak(format!("{n:0>128}").into_boxed_str()) };
-    let longest = |n: u16| Puppet {
+    let longest = |n: u16| Peer {
         name: long(n),
         addr: ipv6(n),
         instance: limits::INSTANCES - u64::from(n),
@@ -161,22 +161,22 @@ fn the_longest_of_everything_fits_into_every_datagram() {
     };
     let mut identity = identity(long(999), 1, limits::INSTANCES - 1);
     (identity.addr, identity.tags) = (ipv6(999), fullest_tags());
-    let mut node = Driven::with(Config::lan(), identity);
-    let crowd: Vec<Puppet> = (0..40).map(longest).collect();
-    for puppet in &crowd {
-        node.hear(puppet, Message::Gossip, &[Update::Record(puppet.record())]);
+    let mut node = TestNode::with(Config::lan(), identity);
+    let crowd: Vec<Peer> = (0..40).map(longest).collect();
+    for peer in &crowd {
+        node.receive(peer, Message::Gossip, &[Update::Record(peer.record())]);
     }
-    let teller = &crowd[0];
+    let sender = &crowd[0];
     for of in &crowd[1..20] {
-        let said = claim(
+        let suspicion = claim(
             of.name,
             of.instance,
             of.incarnation,
             Status::Suspect,
-            teller.name,
+            sender.name,
         );
-        node.hear(teller, Message::Gossip, &[said]);
-        node.hear(
+        node.receive(sender, Message::Gossip, &[suspicion]);
+        node.receive(
             of,
             Message::Ping {
                 seq: u32::MAX,
@@ -184,7 +184,7 @@ fn the_longest_of_everything_fits_into_every_datagram() {
             },
             &[],
         );
-        node.hear(
+        node.receive(
             of,
             Message::Ping {
                 seq: u32::MAX,
@@ -199,10 +199,10 @@ fn the_longest_of_everything_fits_into_every_datagram() {
         limits::INSTANCES - 1,
         5,
         Status::Suspect,
-        teller.name,
+        sender.name,
     );
-    node.hear(
-        teller,
+    node.receive(
+        sender,
         Message::Ping {
             seq: 1,
             target: Instance(0),
@@ -215,8 +215,8 @@ fn the_longest_of_everything_fits_into_every_datagram() {
         instance: Instance(crowd[1].instance),
         name: NameHash::of(crowd[1].name),
     };
-    node.hear(
-        teller,
+    node.receive(
+        sender,
         Message::PingRequest {
             seq: u32::MAX,
             target,
@@ -244,16 +244,16 @@ fn the_longest_of_everything_fits_into_every_datagram() {
         .expect("something was sent");
     assert!(
         fullest + 278 > limits::PLAIN_DATAGRAM_BYTES,
-        "{fullest} bytes: there was more to say"
+        "{fullest} bytes, although more updates were queued"
     );
 }
 
 #[test]
 fn calls_that_come_early_late_or_twice_are_harmless() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     node.meet(&[&a]);
-    // The push that was due is over: what comes next is a probe.
+    // Let the pending push happen, so that the next deadline is a probe.
     node.wait(ms(1));
     let due = node.deadline().expect("a node has a next tick");
     for _ in 0..3 {
@@ -270,7 +270,7 @@ fn calls_that_come_early_late_or_twice_are_harmless() {
     }
     assert_eq!(node.messages_to(a.addr).len(), 1, "once");
     assert_eq!(node.actions().len(), 1, "one link is opened");
-    // Streams that do not exist, or no more.
+    // Streams that do not exist.
     for end in [
         crate::StreamEnd::Closed,
         crate::StreamEnd::Refused,
@@ -284,13 +284,13 @@ fn calls_that_come_early_late_or_twice_are_harmless() {
     assert_eq!((node.sent(), node.actions()), (vec![], vec![]));
 }
 
-/// The draining rule: what one call gave out is taken before the next.
+/// The draining rule: the outputs of one call must be taken before the next call.
 #[test]
 #[cfg(debug_assertions)]
 #[should_panic(expected = "the draining rule")]
-fn a_call_before_the_last_one_was_drained_is_a_mistake_of_the_caller() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+fn a_call_before_draining_panics_in_debug_builds() {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     let ping = a.datagram(
         0,
         &Message::Ping {

@@ -1,9 +1,9 @@
-//! Links: opened to successors, silent, and what their end leads to.
+//! Links: idle streams to the successors, and what happens when one is closed.
 
 use std::time::Duration;
 
-use super::driven::{Driven, identity, rarely_probing};
-use super::puppets::{Puppet, puppet};
+use super::harness::{TestNode, identity, rarely_probing};
+use super::peers::{Peer, peer};
 use super::{ms, name, secs};
 use crate::config::Config;
 use crate::effect::ToDetection;
@@ -12,7 +12,7 @@ use crate::members::Instance;
 use crate::node::{LinkState, StreamEnd, StreamId};
 use crate::wire::{Frame, Message, Refusal};
 
-fn link_frame(from: &Puppet) -> Frame {
+fn link_frame(from: &Peer) -> Frame {
     Frame::Link {
         cluster: name("test"),
         from: name(from.name),
@@ -21,22 +21,22 @@ fn link_frame(from: &Puppet) -> Frame {
     }
 }
 
-/// A node with one other member, to which its link stands.
-fn linked(with: &Puppet) -> (Driven, StreamId) {
+/// A node with an established link to its only peer.
+fn linked(with: &Peer) -> (TestNode, StreamId) {
     linked_with(Config::lan(), with)
 }
 
-fn linked_with(config: Config, with: &Puppet) -> (Driven, StreamId) {
-    let mut node = Driven::with(config, identity("me", 1, 100));
+fn linked_with(config: Config, with: &Peer) -> (TestNode, StreamId) {
+    let mut node = TestNode::with(config, identity("me", 1, 100));
     node.meet(&[with]);
-    node.calm();
+    node.discard_pending();
     let stream = link_to(&mut node, with);
     node.sent();
     (node, stream)
 }
 
-/// Waits until a link is asked for, and lets it stand.
-fn link_to(node: &mut Driven, with: &Puppet) -> StreamId {
+/// Waits until the node opens a link, and accepts it.
+fn link_to(node: &mut TestNode, with: &Peer) -> StreamId {
     let (stream, to) = next_link(node, with);
     assert_eq!(to, with.addr);
     node.connected(stream);
@@ -53,7 +53,7 @@ fn link_to(node: &mut Driven, with: &Puppet) -> StreamId {
     stream
 }
 
-fn next_link(node: &mut Driven, with: &Puppet) -> (StreamId, std::net::SocketAddr) {
+fn next_link(node: &mut TestNode, with: &Peer) -> (StreamId, std::net::SocketAddr) {
     for _ in 0..400 * 4 {
         node.wait_among(&[with], ms(250));
         if let Some(link) = node.connects().first() {
@@ -63,7 +63,7 @@ fn next_link(node: &mut Driven, with: &Puppet) -> (StreamId, std::net::SocketAdd
     panic!("no link is opened");
 }
 
-fn states(node: &Driven) -> Vec<(bool, LinkState)> {
+fn states(node: &TestNode) -> Vec<(bool, LinkState)> {
     let links = node.node.links();
     links.iter().map(|link| (link.ours, link.state)).collect()
 }
@@ -79,8 +79,8 @@ fn pings(sent: &[Message]) -> Vec<u32> {
 }
 
 #[test]
-fn a_link_stands_for_a_day_without_a_word() {
-    let a = puppet("a", 11);
+fn an_idle_link_stays_up_for_a_day() {
+    let a = peer("a", 11);
     let (mut node, stream) = linked_with(rarely_probing(Config::lan()), &a);
     for _ in 0..24 {
         node.wait_among(&[&a], secs(3600));
@@ -90,8 +90,8 @@ fn a_link_stands_for_a_day_without_a_word() {
 }
 
 #[test]
-fn when_a_link_ends_its_member_is_asked_at_once_by_datagram_and_stream() {
-    let a = puppet("a", 11);
+fn a_closed_link_triggers_a_probe_by_datagram_and_stream() {
+    let a = peer("a", 11);
     let (mut node, stream) = linked(&a);
     node.closed(stream, StreamEnd::Closed);
     let asked = pings(&node.messages_to(a.addr));
@@ -102,7 +102,7 @@ fn when_a_link_ends_its_member_is_asked_at_once_by_datagram_and_stream() {
         [a.addr]
     );
     assert_eq!(node.events(), [""; 0], "nobody is suspected yet");
-    node.hear(&a, Message::Ack { seq: asked[0] }, &[]);
+    node.receive(&a, Message::Ack { seq: asked[0] }, &[]);
     assert_eq!(node.state("a"), "alive");
     assert!(node.frames(probe[0].0).1, "it has answered");
     assert!(matches!(
@@ -112,8 +112,8 @@ fn when_a_link_ends_its_member_is_asked_at_once_by_datagram_and_stream() {
 }
 
 #[test]
-fn who_is_refused_by_stream_and_datagram_is_suspected_without_waiting() {
-    let a = puppet("a", 11);
+fn a_member_that_refuses_stream_and_datagram_is_suspected_immediately() {
+    let a = peer("a", 11);
     for datagram_first in [true, false] {
         let (mut node, stream) = linked(&a);
         node.closed(stream, StreamEnd::Closed);
@@ -132,8 +132,8 @@ fn who_is_refused_by_stream_and_datagram_is_suspected_without_waiting() {
 }
 
 #[test]
-fn where_only_streams_are_refused_the_ping_has_its_time() {
-    let a = puppet("a", 11);
+fn the_ping_is_waited_for_if_only_the_stream_is_refused() {
+    let a = peer("a", 11);
     for answers in [true, false] {
         let (mut node, stream) = linked(&a);
         node.closed(stream, StreamEnd::Closed);
@@ -142,7 +142,7 @@ fn where_only_streams_are_refused_the_ping_has_its_time() {
         node.closed(probe, StreamEnd::Refused);
         node.wait(ms(10));
         if answers {
-            node.hear(&a, Message::Ack { seq: asked[0] }, &[]);
+            node.receive(&a, Message::Ack { seq: asked[0] }, &[]);
         }
         node.wait(ms(500));
         let suspected = ["a suspect by me, refused"];
@@ -156,11 +156,11 @@ fn where_only_streams_are_refused_the_ping_has_its_time() {
 }
 
 #[test]
-fn a_refused_ping_tries_a_stream_at_once_and_its_answer_counts() {
-    let a = puppet("a", 11);
-    let mut node = Driven::new();
+fn a_refused_ping_triggers_a_stream_probe_whose_answer_counts() {
+    let a = peer("a", 11);
+    let mut node = TestNode::new();
     node.meet(&[&a]);
-    node.calm();
+    node.discard_pending();
     node.send(ToDetection::Probe(name("a")));
     let asked = pings(&node.messages_to(a.addr));
     assert_eq!(asked.len(), 1);
@@ -168,27 +168,27 @@ fn a_refused_ping_tries_a_stream_at_once_and_its_answer_counts() {
     node.call(|node, now| node.handle_refused(a.addr, now));
     let (probe, to) = node.connects()[0];
     assert_eq!(to, a.addr);
-    // Something between refuses datagrams; the process lives.
+    // A middlebox rejects datagrams, but the process is alive.
     node.connected(probe);
     let digest = node.node.digest();
-    node.read(probe, &super::puppets::stream_ack(asked[0], digest));
+    node.read(probe, &super::peers::stream_ack(asked[0], digest));
     assert_eq!(node.events(), [""; 0]);
     assert_eq!(node.node.stats().refusals, 1);
-    // A word about nobody.
-    node.call(|node, now| node.handle_refused(super::driven::address(77), now));
+    // A refusal from an address that belongs to no member.
+    node.call(|node, now| node.handle_refused(super::harness::address(77), now));
     assert_eq!(node.connects(), []);
 }
 
 #[test]
-fn a_link_that_breaks_again_and_again_is_opened_more_and_more_seldom() {
-    let a = puppet("a", 11);
+fn a_link_that_keeps_breaking_is_reopened_with_backoff() {
+    let a = peer("a", 11);
     let (mut node, mut stream) = linked(&a);
     let mut pauses: Vec<Duration> = Vec::new();
     for _ in 0..12 {
         let broke = node.now;
         node.closed(stream, StreamEnd::Closed);
         let asked = pings(&node.messages_to(a.addr));
-        node.hear(&a, Message::Ack { seq: asked[0] }, &[]);
+        node.receive(&a, Message::Ack { seq: asked[0] }, &[]);
         node.actions();
         stream = link_to(&mut node, &a);
         pauses.push(node.now.since(broke));
@@ -197,7 +197,7 @@ fn a_link_that_breaks_again_and_again_is_opened_more_and_more_seldom() {
     assert!(pauses[0] < secs(4), "{pauses:?}");
     assert!(pauses[5] > secs(20), "{pauses:?}");
     assert!(pauses.iter().all(|pause| *pause < secs(400)), "{pauses:?}");
-    // One that stood for long had nothing against it.
+    // A link that stayed up for long resets the backoff.
     for _ in 0..11 * 60 {
         node.wait_among(&[&a], secs(1));
     }
@@ -206,7 +206,7 @@ fn a_link_that_breaks_again_and_again_is_opened_more_and_more_seldom() {
     let broke = node.now;
     node.closed(stream, StreamEnd::Closed);
     let asked = pings(&node.messages_to(a.addr));
-    node.hear(&a, Message::Ack { seq: asked[0] }, &[]);
+    node.receive(&a, Message::Ack { seq: asked[0] }, &[]);
     node.actions();
     link_to(&mut node, &a);
     assert!(node.now.since(broke) < secs(4));
@@ -215,8 +215,8 @@ fn a_link_that_breaks_again_and_again_is_opened_more_and_more_seldom() {
 }
 
 #[test]
-fn a_link_that_others_open_stands_and_its_end_makes_us_ask() {
-    let a = puppet("a", 11);
+fn an_inbound_link_stays_up_and_its_closing_triggers_a_probe() {
+    let a = peer("a", 11);
     let (mut node, _) = linked(&a);
     let stream = node.accept();
     node.read(stream, &link_frame(&a));
@@ -231,8 +231,8 @@ fn a_link_that_others_open_stands_and_its_end_makes_us_ask() {
 }
 
 #[test]
-fn a_link_that_ends_in_peace_makes_nobody_ask() {
-    let a = puppet("a", 11);
+fn a_gracefully_closed_link_triggers_no_probe() {
+    let a = peer("a", 11);
     let (mut node, ours) = linked(&a);
     let theirs = node.accept();
     node.read(theirs, &link_frame(&a));
@@ -246,8 +246,8 @@ fn a_link_that_ends_in_peace_makes_nobody_ask() {
 }
 
 #[test]
-fn links_are_taken_of_this_cluster_to_this_life_only() {
-    let a = puppet("a", 11);
+fn links_are_accepted_only_for_this_cluster_and_instance() {
+    let a = peer("a", 11);
     let (cluster, from) = (name("test"), name("a"));
     let (instance, target) = (Instance(a.instance), Instance(100));
     let other = |cluster: &str, from: &str, target| Frame::Link {
@@ -268,20 +268,20 @@ fn links_are_taken_of_this_cluster_to_this_life_only() {
     }
     let (mut node, _) = linked(&a);
     let first = node.accept();
-    let life = |instance: u64| Frame::Link {
+    let link_from = |instance: u64| Frame::Link {
         cluster: cluster.clone(),
         from: from.clone(),
         instance: Instance(instance),
         target,
     };
-    node.read(first, &life(instance.0));
+    node.read(first, &link_from(instance.0));
     node.actions();
-    // The same again takes the place of the first; an older life does not.
+    // A new link from the same instance replaces the first. One from an older instance is refused.
     let second = node.accept();
-    node.read(second, &life(instance.0));
+    node.read(second, &link_from(instance.0));
     assert!(node.frames(first).1);
     let third = node.accept();
-    node.read(third, &life(instance.0 - 1));
+    node.read(third, &link_from(instance.0 - 1));
     let refused = Frame::Refuse(Refusal::Instance);
     assert_eq!(node.frames(third), (vec![refused], true));
     assert_eq!(states(&node).len(), 2);
@@ -289,8 +289,8 @@ fn links_are_taken_of_this_cluster_to_this_life_only() {
 }
 
 #[test]
-fn links_of_strangers_are_few_and_end() {
-    let a = puppet("a", 11);
+fn links_from_unknown_peers_are_limited_and_expire() {
+    let a = peer("a", 11);
     let (mut node, _) = linked(&a);
     let mut last = None;
     for at in 0..=limits::LINKS {
@@ -312,11 +312,11 @@ fn links_of_strangers_are_few_and_end() {
 }
 
 #[test]
-fn where_no_stream_passes_probes_watch_alone() {
-    let a = puppet("a", 11);
-    let mut node = Driven::new();
+fn probes_suffice_where_streams_are_blocked() {
+    let a = peer("a", 11);
+    let mut node = TestNode::new();
     node.meet(&[&a]);
-    node.calm();
+    node.discard_pending();
     for _ in 0..5 {
         let (stream, _) = next_link(&mut node, &a);
         node.closed(stream, StreamEnd::Failed);
@@ -324,15 +324,19 @@ fn where_no_stream_passes_probes_watch_alone() {
             states(&node)[..],
             [(true, LinkState::Down { .. })]
         ));
-        assert_eq!(node.connects(), [], "nothing speaks against it");
+        assert_eq!(
+            node.connects(),
+            [],
+            "a link that never opened triggers no probe"
+        );
     }
     assert_eq!(node.events(), [""; 0]);
     assert_eq!(node.state("a"), "alive");
 }
 
 #[test]
-fn a_node_that_leaves_ends_its_links_in_peace() {
-    let a = puppet("a", 11);
+fn a_leaving_node_closes_its_links_gracefully() {
+    let a = peer("a", 11);
     let (mut node, stream) = linked(&a);
     node.call(|node, now| node.leave(now));
     node.actions.retain(|_| false);

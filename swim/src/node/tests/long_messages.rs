@@ -1,9 +1,10 @@
-//! LongMessages of voters that come by stream: large ones from voters only, and few at a time.
+//! Consensus messages on streams. Large ones are accepted only from voters, and only a few at a
+//! time.
 
-use super::agreed::{LINEAGE, voting};
-use super::driven::Driven;
+use super::harness::TestNode;
 use super::name;
-use super::puppets::puppet;
+use super::peers::peer;
+use super::views::{LINEAGE, voting};
 use crate::history::{MessageId, SignedHash, key_of};
 use crate::limits;
 use crate::members::Instance;
@@ -16,7 +17,7 @@ const MESSAGE_ID: MessageId = MessageId {
     by_stream: true,
 };
 
-/// The frame of a message of this length, which says nothing that a voter would.
+/// A signed frame with an invalid consensus message of this length.
 fn message(from: &str, configuration: u32, bytes: usize) -> Vec<u8> {
     let frame: Frame = Frame::Consensus {
         cluster: name("test"),
@@ -36,9 +37,9 @@ fn message(from: &str, configuration: u32, bytes: usize) -> Vec<u8> {
     encode_frame(&frame).into_plain()
 }
 
-impl Driven {
-    /// Somebody opens a stream and sends this. Whether it is still open.
-    fn receives(&mut self, bytes: &[u8]) -> (StreamId, bool) {
+impl TestNode {
+    /// Receives these bytes on a new stream. Returns the stream and whether it is still open.
+    fn receive_on_new_stream(&mut self, bytes: &[u8]) -> (StreamId, bool) {
         let stream = self.accept();
         self.call(|node, now| node.handle_stream_data(stream, bytes, now));
         let closed =
@@ -49,23 +50,23 @@ impl Driven {
 }
 
 #[test]
-fn only_voters_messages_may_be_large() {
-    let (a, b, stranger) = (puppet("a", 11), puppet("b", 12), puppet("c", 13));
+fn only_voters_may_send_large_messages() {
+    let (a, b, non_voter) = (peer("a", 11), peer("b", 12), peer("c", 13));
     let mut node = voting(&[&a, &b]);
-    node.meet(&[&stranger]);
+    node.meet(&[&non_voter]);
     let most = limits::CONSENSUS_BYTES;
     let begun = |frame: &[u8]| frame[..1000].to_vec();
-    assert!(node.receives(&begun(&message("a", 3, most))).1);
+    assert!(node.receive_on_new_stream(&begun(&message("a", 3, most))).1);
     for wrong in [
         message("c", 3, most),
         message("me", 3, most),
         message("a", 2, most),
     ] {
         let before = node.node.stats().dropped.unexpected;
-        assert!(!node.receives(&begun(&wrong)).1);
+        assert!(!node.receive_on_new_stream(&begun(&wrong)).1);
         assert_eq!(node.node.stats().dropped.unexpected, before + 1);
     }
-    // What nobody who opens a stream may send is not waited for either.
+    // Nor does the node wait for the rest of a frame that is not allowed on an inbound stream.
     let roster = message("a", 3, most);
     for kind in [2, 4, 7, 8] {
         let mut begun = begun(&roster);
@@ -74,27 +75,27 @@ fn only_voters_messages_may_be_large() {
         let length = if kind == 2 { 900u32 } else { 60_000 };
         begun[..4].copy_from_slice(&length.to_le_bytes());
         begun.truncate(600);
-        assert!(!node.receives(&begun).1, "kind {kind}");
+        assert!(!node.receive_on_new_stream(&begun).1, "kind {kind}");
     }
-    // A whole one is read, and found to be no message.
+    // A complete message is read, and found to be malformed.
     let malformed = node.node.stats().dropped.malformed;
     assert!(
-        !node.receives(&message("b", 3, most)).1,
-        "it was the only one"
+        !node.receive_on_new_stream(&message("b", 3, most)).1,
+        "a stream carries only one message"
     );
     assert_eq!(node.node.stats().dropped.malformed, malformed + 1);
 }
 
 #[test]
-fn messages_under_way_are_held_of_a_few_at_a_time() {
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+fn only_a_few_partial_messages_per_voter_are_buffered() {
+    let (a, b) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&a, &b]);
     let part = 64 * 1024;
     let frames = ["a", "b"].map(|from| message(from, 3, limits::CONSENSUS_BYTES));
     let mut open = Vec::new();
     for count in 0..200 {
-        let (stream, stays) = node.receives(&frames[count % 2][..part]);
-        assert!(stays, "the newest is let in");
+        let (stream, stays) = node.receive_on_new_stream(&frames[count % 2][..part]);
+        assert!(stays, "the newest is accepted");
         open.push(stream);
     }
     let held: usize = node.node.shared.transport.buffered();
@@ -106,19 +107,19 @@ fn messages_under_way_are_held_of_a_few_at_a_time() {
     }
     let busy = node.node.stats().dropped.busy;
     assert_eq!(busy, 200 - 2 * limits::LONG_MESSAGES_OF_ONE as u64);
-    // One that is whole makes room.
+    // Closing a stream frees its slot.
     let last = open[199];
     node.call(|node, now| node.handle_stream_closed(last, StreamEnd::Closed, now));
-    node.receives(&frames[1][..part]);
+    node.receive_on_new_stream(&frames[1][..part]);
     assert_eq!(node.node.stats().dropped.busy, busy);
 }
 
 #[test]
-fn a_message_whose_sender_is_not_told_yet_is_waited_for() {
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+fn a_message_is_buffered_until_its_sender_is_known() {
+    let (a, b) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&a, &b]);
     let frame = message("a", 3, limits::CONSENSUS_BYTES);
-    let (stream, _) = node.receives(&frame[..7]);
+    let (stream, _) = node.receive_on_new_stream(&frame[..7]);
     for at in 7..40 {
         let byte = &frame[at..=at];
         node.call(|node, now| node.handle_stream_data(stream, byte, now));
@@ -127,5 +128,8 @@ fn a_message_whose_sender_is_not_told_yet_is_waited_for() {
     let endless = message("x", 3, limits::CONSENSUS_BYTES);
     let mut garbage = endless[..6].to_vec();
     garbage.resize(600, 0xff);
-    assert!(!node.receives(&garbage).1, "it never names anybody");
+    assert!(
+        !node.receive_on_new_stream(&garbage).1,
+        "it never names anybody"
+    );
 }

@@ -1,15 +1,16 @@
-//! Anything in any order: whatever others send and the caller does, the node keeps its invariants.
+//! Random input in random order. Whatever the peers send and the caller does, the node keeps its
+//! invariants.
 
-mod agreed;
+mod agreement;
 mod steps;
 
 use crate::history::key_of;
 use proptest::prelude::*;
 
-use self::agreed::Shows;
+use self::agreement::Advertised;
 use self::steps::{Answer, LAST_OPENED, NAMES, Step, any_step, member};
-use super::driven::{Driven, address, identity};
-use super::puppets::Puppet;
+use super::harness::{TestNode, address, identity};
+use super::peers::Peer;
 use super::{fullest_tags, ms};
 use crate::config::Config;
 use crate::event::State;
@@ -18,37 +19,37 @@ use crate::members::{Incarnation, Instance, Name};
 use crate::node::{Action, Lifecycle, Memory, Node, StreamId};
 use crate::wire::{self, Frame, Message, Update};
 
-/// The node with what it sent last, which others may answer.
+/// The node and its recent outputs, which later steps may answer.
 struct Monkey {
-    driven: Driven,
+    harness: TestNode,
     resolving: Vec<String>,
-    /// Streams that the node asked for.
+    /// The streams that the node has opened.
     opened: Vec<StreamId>,
 }
 
 impl Monkey {
     fn take(&mut self, step: &Step) {
         match step {
-            Step::Hear {
+            Step::Receive {
                 from,
                 message,
                 updates,
                 digest,
-                shows,
+                advertised,
                 fits,
                 damage,
             } => {
                 let from = member(*from);
-                let (mut message, mut shows) = (message.clone(), *shows);
+                let (mut message, mut advertised) = (message.clone(), *advertised);
                 if *fits && let Message::Coordinator(message) = &mut message {
-                    agreed::fit_message(message, from.name, &self.driven.node);
-                    shows = Shows::OURS;
+                    agreement::fit_message(message, from.name, &self.harness.node);
+                    advertised = Advertised::OURS;
                 }
-                let shows = shows.outlook(&self.driven.node);
-                let digest = digest.unwrap_or(self.driven.node.digest());
-                let mut bytes = from.datagram_showing(shows, digest, &message, updates);
+                let advertised = advertised.outlook(&self.harness.node);
+                let digest = digest.unwrap_or(self.harness.node.digest());
+                let mut bytes = from.datagram_with_outlook(advertised, digest, &message, updates);
                 damage.apply(&mut bytes);
-                self.driven
+                self.harness
                     .call(|node, now| node.handle_datagram(from.addr, &bytes, now));
             }
             Step::Answer {
@@ -59,31 +60,31 @@ impl Monkey {
             Step::Accept => {
                 let from = address(99);
                 let _ = self
-                    .driven
+                    .harness
                     .call(|node, now| node.handle_stream_accepted(from, now));
             }
             Step::Read {
                 stream,
                 frame,
-                shows,
+                advertised,
                 fits,
                 damage,
             } => {
                 let mut frame = frame.clone();
                 if let Frame::Ack { outlook, .. } = &mut frame {
-                    *outlook = shows.outlook(&self.driven.node);
+                    *outlook = advertised.outlook(&self.harness.node);
                 }
                 if *fits {
-                    agreed::fit_frame(&mut frame, &self.driven.node);
+                    agreement::fit_frame(&mut frame, &self.harness.node);
                 }
                 let mut bytes = wire::encode_frame(&frame).into_plain();
                 damage.apply(&mut bytes);
                 let stream = self.stream(*stream);
-                self.driven
+                self.harness
                     .call(|node, now| node.handle_stream_data(stream, &bytes, now));
             }
-            Step::Connected { stream } => self.driven.connected(self.stream(*stream)),
-            Step::Closed { stream, end } => self.driven.closed(self.stream(*stream), *end),
+            Step::Connected { stream } => self.harness.connected(self.stream(*stream)),
+            Step::Closed { stream, end } => self.harness.closed(self.stream(*stream), *end),
             Step::Resolved { addresses } => self.resolve(addresses),
             Step::Join { .. }
             | Step::Leave
@@ -95,10 +96,10 @@ impl Monkey {
             | Step::Recover => self.command(step),
             Step::Live { millis } => {
                 let members = [1, 2, 3, 4, 5].map(member);
-                self.driven.wait_among(&members.each_ref(), ms(*millis));
+                self.harness.wait_among(&members.each_ref(), ms(*millis));
             }
-            Step::Wait { millis } => self.driven.wait(ms(*millis)),
-            Step::Sleep { millis } => self.driven.sleep(ms(*millis)),
+            Step::Wait { millis } => self.harness.wait(ms(*millis)),
+            Step::Sleep { millis } => self.harness.sleep(ms(*millis)),
         }
     }
 
@@ -110,7 +111,7 @@ impl Monkey {
     }
 
     fn command(&mut self, step: &Step) {
-        self.driven.call(|node, now| match step {
+        self.harness.call(|node, now| match step {
             Step::Join { seed } => drop(node.join(&[(*seed).to_owned()], now)),
             Step::Leave => node.leave(now),
             Step::SetTag { key, value } => drop(node.set_tag(key, value, now)),
@@ -123,7 +124,7 @@ impl Monkey {
                 let survivors: Vec<Name> = alive.map(|held| held.name).collect();
                 drop(node.recover(&survivors, now));
             }
-            Step::Hear { .. }
+            Step::Receive { .. }
             | Step::Answer { .. }
             | Step::Accept
             | Step::Read { .. }
@@ -136,10 +137,10 @@ impl Monkey {
         });
     }
 
-    /// Whoever listens where the ping went answers it, as the life that was pinged.
+    /// Answers a ping from the address that it went to, as the instance that was pinged.
     fn answer(&mut self, back: usize, with: Answer, updates: &[Update]) {
         let pings = self
-            .driven
+            .harness
             .sent
             .iter()
             .rev()
@@ -158,11 +159,11 @@ impl Monkey {
         let Some((to, seq, target)) = pings.clone().nth(back) else {
             return;
         };
-        let known = self.driven.node.members().find(|member| member.addr == to);
+        let known = self.harness.node.members().find(|member| member.addr == to);
         let Some(known) = known else { return };
         let of = NAMES.into_iter().find(|of| *of == known.name.as_str());
         let Some(of) = of else { return };
-        let from = Puppet {
+        let from = Peer {
             name: of,
             addr: to,
             instance: target.0,
@@ -174,7 +175,7 @@ impl Monkey {
             Answer::Nack => Message::Nack { seq },
             Answer::Wrong => Message::Wrong { seq },
         };
-        self.driven.hear(&from, message, updates);
+        self.harness.receive(&from, message, updates);
     }
 
     fn resolve(&mut self, addresses: &[u16]) {
@@ -182,40 +183,40 @@ impl Monkey {
             return;
         };
         let addresses: Vec<_> = addresses.iter().map(|host| address(*host)).collect();
-        self.driven
+        self.harness
             .call(|node, now| node.handle_resolved(&seed, &addresses, now));
     }
 
-    /// What must hold after every step, beside the node's own invariants.
+    /// Checks what must hold after every step, in addition to the node's own invariants.
     fn check(&mut self, before: &Before) {
-        let node = &self.driven.node;
+        let node = &self.harness.node;
         let me = node.me();
         let version = (me.instance, me.incarnation);
         assert!(
             version >= before.version,
-            "a member's own version never runs back"
+            "a member's own version never decreases"
         );
         let (lineage, view) = history_of(node);
         assert!(
             lineage != before.history.0 || view >= before.history.1,
-            "the views of one history never run back"
+            "the view never decreases within a history"
         );
         assert!(
             order(node.lifecycle()) >= before.lifecycle,
-            "a life never runs back"
+            "the lifecycle never goes back"
         );
-        let stopped = self.driven.stop.is_some();
+        let stopped = self.harness.stop.is_some();
         assert_eq!(
             stopped,
             order(node.lifecycle()) == 2 && !node.lost_name(),
-            "it stops when it is at its end"
+            "it stops exactly when it has finished"
         );
         assert_eq!(
-            self.driven.deadline().is_none(),
+            self.harness.deadline().is_none(),
             stopped,
             "a live node has a deadline"
         );
-        for action in self.driven.actions() {
+        for action in self.harness.actions() {
             match action {
                 Action::Resolve { seed } => self.resolving.push(seed),
                 Action::Connect { stream, .. } => self.opened.push(stream),
@@ -224,11 +225,11 @@ impl Monkey {
                 | Action::Save { .. }
                 | Action::KeepKeys { .. }
                 | Action::Answered { .. } => {}
-                Action::Stopped(_) => unreachable!("it is kept apart"),
+                Action::Stopped(_) => unreachable!("the harness stores it separately"),
             }
         }
-        if self.driven.sent.len() > 100 {
-            self.driven.sent.drain(..50);
+        if self.harness.sent.len() > 100 {
+            self.harness.sent.drain(..50);
         }
     }
 }
@@ -256,7 +257,7 @@ fn history_of(node: &Node) -> (Option<Lineage>, View) {
     (lineage, node.replica.view())
 }
 
-/// Whether a node takes part, is leaving, or is at its end.
+/// The rank of a lifecycle state: active, leaving or finished.
 fn order(lifecycle: Lifecycle) -> u8 {
     match lifecycle {
         Lifecycle::Joining | Lifecycle::Member => 0,
@@ -273,7 +274,7 @@ proptest! {
     })]
 
     #[test]
-    fn nothing_that_happens_breaks_a_node(
+    fn no_sequence_of_inputs_breaks_a_node(
         steps in prop::collection::vec(any_step(), 1..150),
         known in 0u16..6,
         votes in any::<bool>(),
@@ -284,13 +285,13 @@ proptest! {
         } else {
             Memory::never_votes()
         };
-        let driven = Driven::with_memory(Config::local(), me, memory);
-        let mut monkey = Monkey { driven, resolving: Vec::new(), opened: Vec::new() };
+        let harness = TestNode::with_memory(Config::local(), me, memory);
+        let mut monkey = Monkey { harness, resolving: Vec::new(), opened: Vec::new() };
         for at in 1..=known {
-            monkey.driven.meet(&[&member(at)]);
+            monkey.harness.meet(&[&member(at)]);
         }
         for step in &steps {
-            let before = Before::of(&monkey.driven.node);
+            let before = Before::of(&monkey.harness.node);
             monkey.take(step);
             monkey.check(&before);
         }

@@ -1,9 +1,9 @@
-//! Pings, relays, stream probes; what each kind of silence leads to.
+//! Pings, relays and stream probes, and the result of each kind of failure.
 
 use std::collections::BTreeSet;
 
-use super::driven::{Driven, address};
-use super::puppets::{Puppet, pinged, puppet, stream_ack};
+use super::harness::{TestNode, address};
+use super::peers::{Peer, peer, pinged, stream_ack};
 use super::{ms, name, secs};
 use crate::config::Config;
 use crate::effect::ToDetection;
@@ -13,13 +13,18 @@ use crate::members::{Instance, NameHash};
 use crate::node::{Action, StreamEnd, StreamId};
 use crate::wire::{CoordinatorMessage, Frame, Message, Refusal, RelayTarget};
 
-/// The node pings `target` and hears nothing for as long as it waits. Gives the number of the round
-/// and its stream.
-fn unanswered(node: &mut Driven, target: &Puppet) -> (u32, StreamId) {
+/// Makes the node ping `target` and lets the ping time out. Returns the number of the round and its
+/// stream.
+fn unanswered(node: &mut TestNode, target: &Peer) -> (u32, StreamId) {
     let target_name = name(target.name);
     node.send(ToDetection::Probe(target_name.clone()));
     let seq = match node.messages_to(target.addr)[..] {
-        [Message::Ping { seq, target: life }] if life == Instance(target.instance) => seq,
+        [
+            Message::Ping {
+                seq,
+                target: instance,
+            },
+        ] if instance == Instance(target.instance) => seq,
         ref other => panic!("one ping to the target, not {other:?}"),
     };
     node.actions();
@@ -33,45 +38,46 @@ fn unanswered(node: &mut Driven, target: &Puppet) -> (u32, StreamId) {
     (seq, stream)
 }
 
-/// A node that has met five others of which nobody answers.
-fn among_five() -> (Driven, [Puppet; 5]) {
-    let puppets = [
-        puppet("a", 11),
-        puppet("b", 12),
-        puppet("c", 13),
-        puppet("d", 14),
-        puppet("e", 15),
+/// A node with five peers, none of which answers.
+fn among_five() -> (TestNode, [Peer; 5]) {
+    let peers = [
+        peer("a", 11),
+        peer("b", 12),
+        peer("c", 13),
+        peer("d", 14),
+        peer("e", 15),
     ];
-    let mut node = Driven::new();
-    node.meet(&puppets.each_ref());
-    (node, puppets)
+    let mut node = TestNode::new();
+    node.meet(&peers.each_ref());
+    (node, peers)
 }
 
-/// What was told of the target; others that the node pings meanwhile do not answer either.
-fn told_of_a(node: &mut Driven) -> Vec<String> {
-    let told = node.events().into_iter();
-    told.filter(|event| event.starts_with("a ")).collect()
+/// Takes the events about `a`. The other members that the node pings meanwhile do not answer
+/// either.
+fn events_about_a(node: &mut TestNode) -> Vec<String> {
+    let reported = node.events().into_iter();
+    reported.filter(|event| event.starts_with("a ")).collect()
 }
 
-/// Lets all relays that were asked in `seq` say that the target is silent.
-fn nack_all(node: &mut Driven, puppets: &[Puppet], seq: u32) -> usize {
+/// Sends a nack from every relay of the round `seq`. Returns the number of relays.
+fn nack_all(node: &mut TestNode, peers: &[Peer], seq: u32) -> usize {
     let asked: Vec<_> = node
         .sent()
         .into_iter()
         .filter(|sent| matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq))
-        .filter_map(|sent| puppets.iter().find(|puppet| puppet.addr == sent.to))
+        .filter_map(|sent| peers.iter().find(|peer| peer.addr == sent.to))
         .collect();
     for relay in &asked {
-        node.hear(relay, Message::Nack { seq }, &[]);
+        node.receive(relay, Message::Nack { seq }, &[]);
     }
     asked.len()
 }
 
 #[test]
 fn a_ping_is_acked_to_where_it_came_from() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
-    node.hear(
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
+    node.receive(
         &a,
         Message::Ping {
             seq: 9,
@@ -83,30 +89,30 @@ fn a_ping_is_acked_to_where_it_came_from() {
 }
 
 #[test]
-fn a_ping_for_another_life_is_answered_wrong() {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
-    for life in [99, 101] {
-        node.hear(
+fn a_ping_for_another_instance_is_answered_with_wrong() {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
+    for instance in [99, 101] {
+        node.receive(
             &a,
             Message::Ping {
                 seq: 9,
-                target: Instance(life),
+                target: Instance(instance),
             },
             &[],
         );
         assert_eq!(
             node.messages_to(a.addr),
             [Message::Wrong { seq: 9 }],
-            "life {life}"
+            "instance {instance}"
         );
     }
 }
 
 #[test]
-fn no_ack_in_time_asks_three_others_and_opens_a_stream() {
-    let (mut node, puppets) = among_five();
-    let target = &puppets[0];
+fn a_ping_timeout_asks_three_relays_and_opens_a_stream() {
+    let (mut node, peers) = among_five();
+    let target = &peers[0];
     let (seq, _) = unanswered(&mut node, target);
     let mut asked = BTreeSet::new();
     for sent in node.sent() {
@@ -126,14 +132,14 @@ fn no_ack_in_time_asks_three_others_and_opens_a_stream() {
 }
 
 #[test]
-fn a_refused_stream_and_nacks_end_the_round_at_once() {
-    let (mut node, puppets) = among_five();
-    let (seq, stream) = unanswered(&mut node, &puppets[0]);
+fn a_refused_stream_and_nacks_end_the_round_immediately() {
+    let (mut node, peers) = among_five();
+    let (seq, stream) = unanswered(&mut node, &peers[0]);
     let before = node.now;
-    node.close_link(&name("a"), Instance(puppets[0].instance));
+    node.close_link(&name("a"), Instance(peers[0].instance));
     node.closed(stream, StreamEnd::Refused);
     assert_eq!(node.state("a"), "alive");
-    assert_eq!(nack_all(&mut node, &puppets, seq), 3);
+    assert_eq!(nack_all(&mut node, &peers, seq), 3);
     assert_eq!(node.now, before, "no timeout was needed");
     assert_eq!(node.events(), ["a suspect by me, refused"]);
     assert_eq!(node.node.stats().probes_failed, 1);
@@ -141,23 +147,23 @@ fn a_refused_stream_and_nacks_end_the_round_at_once() {
 }
 
 #[test]
-fn nobody_answers_and_no_stream_opens_cut_off() {
-    let (mut node, puppets) = among_five();
-    let (_, stream) = unanswered(&mut node, &puppets[0]);
+fn no_answer_and_no_stream_means_cut_off() {
+    let (mut node, peers) = among_five();
+    let (_, stream) = unanswered(&mut node, &peers[0]);
     node.closed(stream, StreamEnd::Failed);
     node.wait(ms(500));
-    assert_eq!(told_of_a(&mut node), ["a suspect by me, cut-off"]);
+    assert_eq!(events_about_a(&mut node), ["a suspect by me, cut-off"]);
     assert_eq!(
         node.node.health(),
         3,
-        "three relays that do not even nack speak against ourselves"
+        "three missing nacks worsen the local health"
     );
 }
 
 #[test]
 fn an_open_stream_without_an_answer_is_a_stall() {
-    let (mut node, puppets) = among_five();
-    let (seq, stream) = unanswered(&mut node, &puppets[0]);
+    let (mut node, peers) = among_five();
+    let (seq, stream) = unanswered(&mut node, &peers[0]);
     node.connected(stream);
     let ping = Frame::Ping {
         cluster: name("test"),
@@ -166,7 +172,7 @@ fn an_open_stream_without_an_answer_is_a_stall() {
     };
     assert_eq!(node.frames(stream), (vec![ping], false));
     node.wait(ms(1000));
-    assert_eq!(told_of_a(&mut node), ["a suspect by me, stalled"]);
+    assert_eq!(events_about_a(&mut node), ["a suspect by me, stalled"]);
     assert!(
         node.actions().contains(&Action::Close { stream }),
         "the round's stream ends with it"
@@ -175,25 +181,25 @@ fn an_open_stream_without_an_answer_is_a_stall() {
 
 #[test]
 fn an_answer_on_the_stream_clears_the_target() {
-    let (mut node, puppets) = among_five();
-    let (seq, stream) = unanswered(&mut node, &puppets[0]);
+    let (mut node, peers) = among_five();
+    let (seq, stream) = unanswered(&mut node, &peers[0]);
     node.connected(stream);
     node.read(stream, &stream_ack(seq, 0));
     assert_eq!(node.node.stats().probes_answered, 1);
     assert!(node.actions().contains(&Action::Close { stream }));
-    node.calm();
+    node.discard_pending();
     node.wait(ms(1000));
     assert!(!node.events().iter().any(|event| event.starts_with("a ")));
 }
 
-/// Where datagrams do not pass, streams alone must bring the news.
+/// Where datagrams are blocked, updates must spread by streams alone.
 #[test]
 fn an_answer_on_the_stream_shows_whether_tables_differ() {
     for differs in [false, true] {
-        let (mut node, puppets) = among_five();
-        let (seq, stream) = unanswered(&mut node, &puppets[0]);
+        let (mut node, peers) = among_five();
+        let (seq, stream) = unanswered(&mut node, &peers[0]);
         node.connected(stream);
-        // Long enough for the table to have settled.
+        // Long enough for the table to settle.
         node.wait(ms(100));
         node.connects();
         let digest = node.node.digest() ^ u64::from(differs);
@@ -203,9 +209,9 @@ fn an_answer_on_the_stream_shows_whether_tables_differ() {
 }
 
 #[test]
-fn another_life_on_the_stream_has_replaced_the_target() {
-    let (mut node, puppets) = among_five();
-    let (_, stream) = unanswered(&mut node, &puppets[0]);
+fn another_instance_on_the_stream_has_replaced_the_target() {
+    let (mut node, peers) = among_five();
+    let (_, stream) = unanswered(&mut node, &peers[0]);
     node.connected(stream);
     node.read(stream, &Frame::Refuse(Refusal::Instance));
     assert_eq!(node.events(), ["a suspect by me, replaced"]);
@@ -213,87 +219,85 @@ fn another_life_on_the_stream_has_replaced_the_target() {
 
 #[test]
 fn an_ack_through_a_relay_clears_the_target_but_measures_nothing() {
-    let (mut node, puppets) = among_five();
-    let (seq, stream) = unanswered(&mut node, &puppets[0]);
+    let (mut node, peers) = among_five();
+    let (seq, stream) = unanswered(&mut node, &peers[0]);
     let relay = node.sent().into_iter().find_map(|sent| {
         let asked = matches!(sent.message, Message::PingRequest { seq: of, .. } if of == seq);
-        puppets
-            .iter()
-            .find(|puppet| asked && puppet.addr == sent.to)
+        peers.iter().find(|peer| asked && peer.addr == sent.to)
     });
     let relay = relay.expect("somebody was asked");
-    // Its nack first: the answer of the target may come late.
-    node.hear(relay, Message::Nack { seq }, &[]);
-    node.hear(relay, Message::Ack { seq }, &[]);
+    // The nack comes first, because the target's answer may be late.
+    node.receive(relay, Message::Nack { seq }, &[]);
+    node.receive(relay, Message::Ack { seq }, &[]);
     assert_eq!(node.node.stats().probes_answered, 1);
     assert!(node.actions().contains(&Action::Close { stream }));
     assert_eq!(node.node.member("a").and_then(|member| member.rtt), None);
 }
 
-/// An asker may claim any patience; a slot is held no longer than one in the worst health waits.
+/// A requester may ask for any timeout. The relay caps it at that of a member in the worst health.
 #[test]
-fn a_relay_waits_no_longer_than_any_honest_asker() {
-    let (mut node, puppets) = among_five();
+fn a_relay_caps_the_requested_timeout() {
+    let (mut node, peers) = among_five();
     let target = RelayTarget {
         patience_ms: u16::MAX,
         addr: address(99),
         instance: Instance(1),
         name: NameHash::of("z"),
     };
-    node.hear(&puppets[0], Message::PingRequest { seq: 77, target }, &[]);
+    node.receive(&peers[0], Message::PingRequest { seq: 77, target }, &[]);
     let longest = Config::lan().probe_timeout_max * 2 * (u32::from(limits::HEALTH) + 1);
     node.sent();
     node.sleep(longest * 4 / 5);
     node.call(|node, now| node.handle_timeout(now));
-    let sent = node.messages_to(puppets[0].addr);
+    let sent = node.messages_to(peers[0].addr);
     assert!(sent.contains(&Message::Nack { seq: 77 }), "{sent:?}");
 }
 
 #[test]
 fn a_direct_ack_measures_the_round_trip() {
-    let (mut node, puppets) = among_five();
-    let target = &puppets[0];
+    let (mut node, peers) = among_five();
+    let target = &peers[0];
     node.send(ToDetection::Probe(name("a")));
     let [Message::Ping { seq, .. }] = node.messages_to(target.addr)[..] else {
         panic!("one ping to the target")
     };
     node.sleep(ms(3));
-    node.hear(target, Message::Ack { seq }, &[]);
+    node.receive(target, Message::Ack { seq }, &[]);
     assert_eq!(
         node.node.member("a").and_then(|member| member.rtt),
         Some(ms(3))
     );
 }
 
-/// An answer of somebody else at the target's address: the process is gone.
+/// If another member answers at the target's address, the target's process is gone.
 #[test]
 fn another_member_at_the_address_has_replaced_the_target() {
-    let (mut node, puppets) = among_five();
+    let (mut node, peers) = among_five();
     node.send(ToDetection::Probe(name("a")));
-    let [Message::Ping { seq, .. }] = node.messages_to(puppets[0].addr)[..] else {
+    let [Message::Ping { seq, .. }] = node.messages_to(peers[0].addr)[..] else {
         panic!("one ping to the target")
     };
-    let stranger = Puppet {
-        addr: puppets[0].addr,
-        ..puppet("stranger", 77)
+    let stranger = Peer {
+        addr: peers[0].addr,
+        ..peer("stranger", 77)
     };
-    node.hear(&stranger, Message::Wrong { seq }, &[]);
+    node.receive(&stranger, Message::Wrong { seq }, &[]);
     assert_eq!(node.events(), ["a suspect by me, replaced"]);
 }
 
-/// A restarted member answers for its new life: that is no failure, but news.
+/// A restarted member answers as its new instance. That is an update, not a failure.
 #[test]
-fn a_new_life_of_the_target_accuses_nobody_and_is_pulled() {
-    let (mut node, puppets) = among_five();
+fn a_new_instance_of_the_target_is_pulled_and_not_accused() {
+    let (mut node, peers) = among_five();
     node.send(ToDetection::Probe(name("a")));
-    let [Message::Ping { seq, .. }] = node.messages_to(puppets[0].addr)[..] else {
+    let [Message::Ping { seq, .. }] = node.messages_to(peers[0].addr)[..] else {
         panic!("one ping to the target")
     };
-    let restarted = Puppet {
+    let restarted = Peer {
         instance: 5000,
-        ..puppets[0].clone()
+        ..peers[0].clone()
     };
-    node.hear(&restarted, Message::Wrong { seq }, &[]);
+    node.receive(&restarted, Message::Wrong { seq }, &[]);
     assert_eq!(node.connects().len(), 1);
     node.wait(secs(2));
     assert!(
@@ -304,31 +308,31 @@ fn a_new_life_of_the_target_accuses_nobody_and_is_pulled() {
     );
 }
 
-/// A new life may listen elsewhere: the old address answers nothing any more.
+/// A new instance may have another address, and the old one no longer answers.
 #[test]
-fn a_new_life_elsewhere_is_pulled_from_where_it_is() {
-    let (mut node, puppets) = among_five();
-    let moved = Puppet {
+fn a_new_instance_is_pulled_from_its_new_address() {
+    let (mut node, peers) = among_five();
+    let moved = Peer {
         instance: 5000,
         addr: address(66),
-        ..puppets[0].clone()
+        ..peers[0].clone()
     };
-    node.hear(&moved, Message::Gossip, &[]);
+    node.receive(&moved, Message::Gossip, &[]);
     let to: Vec<_> = node.connects().into_iter().map(|(_, to)| to).collect();
     assert_eq!(to, [address(66)]);
 }
 
 #[test]
 fn a_relay_passes_the_answer_on_under_the_askers_number() {
-    let mut node = Driven::new();
-    let (asker, target) = (puppet("a", 11), puppet("b", 12));
+    let mut node = TestNode::new();
+    let (asker, target) = (peer("a", 11), peer("b", 12));
     let request = RelayTarget {
         patience_ms: 1000,
         addr: target.addr,
         instance: Instance(target.instance),
         name: NameHash::of(target.name),
     };
-    node.hear(
+    node.receive(
         &asker,
         Message::PingRequest {
             seq: 70,
@@ -336,11 +340,17 @@ fn a_relay_passes_the_answer_on_under_the_askers_number() {
         },
         &[],
     );
-    let [Message::Ping { seq, target: life }] = node.messages_to(target.addr)[..] else {
+    let [
+        Message::Ping {
+            seq,
+            target: instance,
+        },
+    ] = node.messages_to(target.addr)[..]
+    else {
         panic!("one ping to the target")
     };
-    assert_eq!(life, Instance(target.instance));
-    node.hear(&target, Message::Ack { seq }, &[]);
+    assert_eq!(instance, Instance(target.instance));
+    node.receive(&target, Message::Ack { seq }, &[]);
     assert_eq!(node.messages_to(asker.addr), [Message::Ack { seq: 70 }]);
     node.wait(secs(2));
     assert!(
@@ -350,18 +360,18 @@ fn a_relay_passes_the_answer_on_under_the_askers_number() {
     );
 }
 
-/// Lifeguard section IV-A: at 80 % of the time in which the asker waits.
+/// The nack is sent after 80% of the requester's timeout (Lifeguard, section IV-A).
 #[test]
 fn a_relay_nacks_before_the_asker_gives_up_and_passes_on_a_late_answer() {
-    let mut node = Driven::new();
-    let (asker, target) = (puppet("a", 11), puppet("b", 12));
+    let mut node = TestNode::new();
+    let (asker, target) = (peer("a", 11), peer("b", 12));
     let request = RelayTarget {
         patience_ms: 1000,
         addr: target.addr,
         instance: Instance(target.instance),
         name: NameHash::of(target.name),
     };
-    node.hear(
+    node.receive(
         &asker,
         Message::PingRequest {
             seq: 70,
@@ -376,29 +386,28 @@ fn a_relay_nacks_before_the_asker_gives_up_and_passes_on_a_late_answer() {
     assert_eq!(node.messages_to(asker.addr), []);
     node.wait(ms(1));
     assert_eq!(node.messages_to(asker.addr), [Message::Nack { seq: 70 }]);
-    node.hear(&target, Message::Ack { seq }, &[]);
+    node.receive(&target, Message::Ack { seq }, &[]);
     assert_eq!(node.messages_to(asker.addr), [Message::Ack { seq: 70 }]);
 }
 
-pub(super) fn crowd(count: u16) -> Vec<Puppet> {
+pub(super) fn crowd(count: u16) -> Vec<Peer> {
     (0..count)
-        .map(|n| puppet(Box::leak(format!("p{n}").into_boxed_str()), 10 + n))
+        .map(|n| peer(Box::leak(format!("p{n}").into_boxed_str()), 10 + n))
         .collect()
 }
 
-/// Of the design (Watching): K successors and one random member each period, however many there
-/// are.
+/// Each period has K successors and one random member, at any cluster size (design: Watching).
 #[test]
 fn pings_of_a_period_do_not_grow_with_the_cluster() {
     for count in [5, 50, 400] {
         let crowd = crowd(count);
-        let crowd: Vec<&Puppet> = crowd.iter().collect();
-        let mut node = Driven::new();
+        let crowd: Vec<&Peer> = crowd.iter().collect();
+        let mut node = TestNode::new();
         node.meet(&crowd);
         let period = node.node.config().period;
         let mut pings = 0;
         for _ in 0..10 {
-            // Nobody is missed for so long.
+            // No heartbeat becomes overdue during this period.
             node.node.detection.postpone_heartbeats(period);
             node.wait_among(&crowd, period);
             let sent = node.sent();
@@ -412,10 +421,10 @@ fn pings_of_a_period_do_not_grow_with_the_cluster() {
 }
 
 #[test]
-fn every_successor_is_pinged_once_a_period_and_in_time_everybody() {
+fn successors_are_pinged_every_period_and_all_members_eventually() {
     let crowd = crowd(20);
-    let crowd: Vec<&Puppet> = crowd.iter().collect();
-    let mut node = Driven::new();
+    let crowd: Vec<&Peer> = crowd.iter().collect();
+    let mut node = TestNode::new();
     node.meet(&crowd);
     let rings = node.node.rings();
     let successors: Vec<_> = rings
@@ -423,7 +432,7 @@ fn every_successor_is_pinged_once_a_period_and_in_time_everybody() {
         .filter_map(|ring| ring.successor.as_ref())
         .map(|member| member.addr)
         .collect();
-    let pinged = |node: &mut Driven| -> BTreeSet<_> {
+    let pinged = |node: &mut TestNode| -> BTreeSet<_> {
         let sent = node.sent();
         let pings = sent.iter().filter(|sent| pinged(&sent.message).is_some());
         pings.map(|sent| sent.to).collect()
@@ -434,15 +443,19 @@ fn every_successor_is_pinged_once_a_period_and_in_time_everybody() {
     assert!(successors.iter().all(|successor| all.contains(successor)));
     node.wait_among(&crowd, period * 22);
     all.extend(pinged(&mut node));
-    assert_eq!(all.len(), crowd.len(), "a round of random ones visits each");
+    assert_eq!(
+        all.len(),
+        crowd.len(),
+        "the random probes visit every member"
+    );
 }
 
-/// Pausing the process is our own fault: rounds, suspicions and expectations wait with it.
+/// A pause of this process is no evidence against others, so its rounds and timeouts do not count.
 #[test]
 fn a_node_that_ran_late_accuses_nobody() {
-    let (mut node, puppets) = among_five();
-    let (_, stream) = unanswered(&mut node, &puppets[0]);
-    // Not for so long that the stream would end by itself.
+    let (mut node, peers) = among_five();
+    let (_, stream) = unanswered(&mut node, &peers[0]);
+    // Shorter than the stream's own timeout.
     node.sleep(secs(3));
     node.call(|node, now| node.handle_timeout(now));
     assert_eq!(node.node.stats().late, 1);
@@ -457,12 +470,12 @@ fn a_node_that_ran_late_accuses_nobody() {
 
 #[test]
 fn a_suspicion_does_not_run_while_this_node_sleeps() {
-    let (mut node, puppets) = among_five();
-    let (seq, stream) = unanswered(&mut node, &puppets[0]);
+    let (mut node, peers) = among_five();
+    let (seq, stream) = unanswered(&mut node, &peers[0]);
     node.closed(stream, StreamEnd::Failed);
-    nack_all(&mut node, &puppets, seq);
+    nack_all(&mut node, &peers, seq);
     assert_eq!(node.state("a"), "suspect");
-    let left = |node: &Driven| {
+    let left = |node: &TestNode| {
         let member = node
             .node
             .membership
@@ -478,7 +491,7 @@ fn a_suspicion_does_not_run_while_this_node_sleeps() {
     };
     let before = left(&node);
     node.sleep(secs(60));
-    node.hear(&puppets[1], Message::Gossip, &[]);
+    node.receive(&peers[1], Message::Gossip, &[]);
     assert_eq!(node.state("a"), "suspect");
     assert!(
         left(&node) + secs(2) > before,
@@ -489,13 +502,13 @@ fn a_suspicion_does_not_run_while_this_node_sleeps() {
     assert!(node.node.health() > 0);
 }
 
-/// Of the design (Verdicts): corroboration at once. A kernel answers a stream however busy its
-/// processes are.
+/// A witness tries both immediately, because a kernel accepts a stream however busy its processes
+/// are (design: Verdicts).
 #[test]
-fn a_witness_pings_and_opens_a_stream_at_once() {
-    let (mut node, puppets) = among_five();
-    let subject = &puppets[0];
-    let asker = (NameHash::of(puppets[1].name), puppets[1].addr);
+fn a_witness_pings_and_opens_a_stream_immediately() {
+    let (mut node, peers) = among_five();
+    let subject = &peers[0];
+    let asker = (NameHash::of(peers[1].name), peers[1].addr);
     let instance = Instance(subject.instance);
     node.witness(name("a"), instance, Some(asker));
     let to: Vec<_> = node.connects().into_iter().map(|(_, to)| to).collect();
@@ -503,73 +516,73 @@ fn a_witness_pings_and_opens_a_stream_at_once() {
     assert_eq!(node.messages_to(subject.addr).len(), 1);
 }
 
-/// Where every fourth packet is lost a single ping often is.
+/// With 25% packet loss, a single ping is often lost.
 #[test]
-fn a_witness_without_an_answer_pings_once_more_before_it_tells() {
+fn a_witness_repeats_an_unanswered_ping_before_it_reports() {
     for answered in [false, true] {
-        let (mut node, puppets) = among_five();
-        let (subject, asker) = (&puppets[0], &puppets[1]);
+        let (mut node, peers) = among_five();
+        let (subject, asker) = (&peers[0], &peers[1]);
         let instance = Instance(subject.instance);
         let to = Some((NameHash::of(asker.name), asker.addr));
         node.witness(name("a"), instance, to);
         let asked = node.messages_to(subject.addr);
         let (seq, _) = pinged(&asked[0]).expect("a ping");
         if answered {
-            node.hear(subject, Message::Ack { seq }, &[]);
+            node.receive(subject, Message::Ack { seq }, &[]);
         }
         node.wait(ms(600));
-        let (mut again, mut told) = (0, Vec::new());
+        let (mut again, mut reported) = (0, Vec::new());
         for sent in node.sent() {
             again += usize::from(pinged(&sent.message).is_some_and(|(of, _)| of == seq));
             if let Message::Coordinator(CoordinatorMessage::ProbeReport { finding, .. }) =
                 sent.message
             {
-                told.push((sent.to, finding == Finding::Reached));
+                reported.push((sent.to, finding == Finding::Reached));
             }
         }
-        assert_eq!(told, [(asker.addr, answered)]);
+        assert_eq!(reported, [(asker.addr, answered)]);
         assert_eq!(again, usize::from(!answered), "answered: {answered}");
     }
 }
 
-/// A network whose round trips are known needs no half second for a member that nobody measured.
+/// If other round-trip times are known, an unmeasured member does not need the maximum timeout.
 #[test]
-fn one_that_was_never_measured_has_the_time_of_the_slowest_successor() {
+fn an_unmeasured_member_gets_the_round_trip_of_the_slowest_successor() {
     let crowd = crowd(20);
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     node.meet(&crowd.iter().collect::<Vec<_>>());
     let places = node.node.rings();
     let successors = places.iter().filter_map(|place| place.successor.as_ref());
     let successors: BTreeSet<_> = successors.map(|member| member.addr).collect();
     let (near, far): (Vec<_>, Vec<_>) = crowd
         .iter()
-        .partition(|puppet| successors.contains(&puppet.addr));
-    let round_trip = |node: &Driven| {
+        .partition(|peer| successors.contains(&peer.addr));
+    let round_trip = |node: &TestNode| {
         node.node
             .membership
             .table()
             .round_trip_of(far[0].name, node.node.config())
     };
     assert_eq!(round_trip(&node).estimate(), None, "nothing is known yet");
-    for (at, puppet) in near.iter().enumerate() {
-        let of = name(puppet.name);
+    for (at, peer) in near.iter().enumerate() {
+        let of = name(peer.name);
         node.sent();
         node.send(ToDetection::Probe(of.clone()));
-        let pings = node.messages_to(puppet.addr);
+        let pings = node.messages_to(peer.addr);
         let (seq, _) = pings.iter().find_map(pinged).expect("a ping");
         node.sleep(ms(20 + at as u64));
-        node.hear(puppet, Message::Ack { seq }, &[]);
+        node.receive(peer, Message::Ack { seq }, &[]);
     }
     let slowest = ms(20 + near.len() as u64 - 1);
     assert_eq!(round_trip(&node).estimate(), Some(slowest));
 }
 
-/// A firewall that is being reloaded refuses for a moment what is meant for a process that lives.
+/// A firewall that is being reloaded may briefly reject traffic to a live process.
 #[test]
-fn a_refusal_ends_a_round_only_after_the_end_of_a_link() {
+fn a_refusal_ends_a_round_only_after_a_link_has_closed() {
     for ended in [false, true] {
-        let (mut node, puppets) = among_five();
-        let a = &puppets[0];
+        let (mut node, peers) = among_five();
+        let a = &peers[0];
         if ended {
             node.close_link(&name("a"), Instance(a.instance));
         }
@@ -578,7 +591,7 @@ fn a_refusal_ends_a_round_only_after_the_end_of_a_link() {
         let stream = node
             .connects()
             .first()
-            .expect("a stream is tried at once")
+            .expect("a stream is tried immediately")
             .0;
         node.closed(stream, StreamEnd::Refused);
         let expected = if ended { "suspect" } else { "alive" };

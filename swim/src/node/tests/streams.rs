@@ -1,16 +1,16 @@
-//! Streams: what does not belong, what is damaged, what makes no progress.
+//! Streams with unexpected frames, with damaged frames, and without progress.
 
-use super::driven::Driven;
-use super::puppets::{puppet, stream_ack};
-use super::syncing::{held, pulling, settled_among, state};
+use super::harness::TestNode;
+use super::peers::{peer, stream_ack};
+use super::sync::{held, pulling, settled_among, state};
 use super::{ms, name};
 use crate::limits;
 use crate::members::{Instance, Status};
 use crate::wire::{Frame, Refusal};
 
 #[test]
-fn frames_that_do_not_belong_end_their_stream() {
-    let members = || vec![held(puppet("stranger", 77).record(), Status::Alive)];
+fn unexpected_frames_close_their_stream() {
+    let members = || vec![held(peer("stranger", 77).record(), Status::Alive)];
     let wrong_on_serve = [
         stream_ack(1, 0),
         Frame::Refuse(Refusal::Full),
@@ -24,21 +24,21 @@ fn frames_that_do_not_belong_end_their_stream() {
         assert_eq!(node.node.stats().dropped.unexpected, 1);
         assert_eq!(node.state("stranger"), "none");
     }
-    let (mut node, puppets) = settled_among(1);
-    let (stream, _) = pulling(&mut node, &puppets[0]);
+    let (mut node, peers) = settled_among(1);
+    let (stream, _) = pulling(&mut node, &peers[0]);
     node.read(stream, &stream_ack(1, 0));
     assert_eq!(node.frames(stream), (vec![], true));
 }
 
 #[test]
-fn damaged_frames_end_their_stream_and_are_counted() {
+fn damaged_frames_close_their_stream_and_are_counted() {
     let heads: [(&[u8], [u64; 3]); 3] = [
         (&[0, 0, 0, 0, 9, 2], [0, 1, 0]),
         (&[0, 0, 0, 0, 1, 99], [1, 0, 0]),
         (&[255, 255, 255, 0, 1, 2], [0, 0, 1]),
     ];
     for (bytes, counted) in heads {
-        let mut node = Driven::new();
+        let mut node = TestNode::new();
         let stream = node.accept();
         node.call(|node, now| node.handle_stream_data(stream, bytes, now));
         assert_eq!(node.frames(stream), (vec![], true));
@@ -52,9 +52,9 @@ fn damaged_frames_end_their_stream_and_are_counted() {
 
 #[test]
 fn another_cluster_is_refused_on_streams() {
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     let stream = node.accept();
-    let record = puppet("a", 11).record();
+    let record = peer("a", 11).record();
     node.read(
         stream,
         &Frame::Pull {
@@ -79,8 +79,8 @@ fn another_cluster_is_refused_on_streams() {
 }
 
 #[test]
-fn a_stream_ping_is_answered_for_this_life_only() {
-    let mut node = Driven::new();
+fn a_stream_ping_is_answered_for_this_instance_only() {
+    let mut node = TestNode::new();
     let stream = node.accept();
     let digest = node.node.digest();
     for (target, answer) in [
@@ -102,7 +102,7 @@ fn a_stream_ping_is_answered_for_this_life_only() {
 
 #[test]
 fn a_stream_without_progress_is_closed() {
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     let stranger = node.accept();
     node.wait(limits::STRANGER - ms(1));
     node.call(|node, now| node.handle_stream_data(stranger, &[0], now));
@@ -111,7 +111,7 @@ fn a_stream_without_progress_is_closed() {
     assert_eq!(
         node.frames(stranger),
         (vec![], true),
-        "a byte shows nothing"
+        "one byte does not authenticate the peer"
     );
     let stream = node.accept();
     let (cluster, target) = (name("test"), Instance(100));

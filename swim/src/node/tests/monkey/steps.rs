@@ -1,50 +1,50 @@
-//! What can happen to a node: the steps, and how they are drawn.
+//! The steps that can happen to a node, and their generators.
 
 use proptest::prelude::*;
 
-use super::super::driven::address;
-use super::super::puppets::{Puppet, puppet, stream_ack};
+use super::super::harness::address;
+use super::super::peers::{Peer, peer, stream_ack};
 use super::super::{claim, fullest_tags, name};
-use super::agreed::{self, Shows, any_shows};
+use super::agreement::{self, Advertised, any_advertised};
 use crate::history::VoterId;
 use crate::limits;
 use crate::members::{Incarnation, Instance, NameHash, Record, Status, Tags, some_apps};
 use crate::node::StreamEnd;
 use crate::wire::{Entry, Frame, Message, Refusal, RelayTarget, Update};
 
-/// Stands for the stream that the node asked for last; one more for the one before it.
+/// Stands for the stream that the node opened last. One more stands for the stream before that.
 pub(super) const LAST_OPENED: u64 = 100;
 
 /// One thing that happens to the node.
 #[derive(Clone, Debug)]
 pub(super) enum Step {
-    /// A datagram of a member, perhaps damaged.
-    Hear {
+    /// A datagram from a member, possibly damaged.
+    Receive {
         from: u16,
         message: Message,
         updates: Vec<Update>,
         digest: Option<u64>,
-        shows: Shows,
-        /// Whether what it says of views goes on from the node's own.
+        advertised: Advertised,
+        /// Whether its content is adjusted to continue the node's own history.
         fits: bool,
         damage: Damage,
     },
-    /// An answer to the ping sent so many datagrams ago.
+    /// An answer to a recent ping. `back` is the number of pings sent since.
     Answer {
         back: usize,
         with: Answer,
         updates: Vec<Update>,
     },
     Accept,
-    /// Bytes on the stream of this number, perhaps damaged.
+    /// A frame on the stream with this number, possibly damaged.
     Read {
         stream: u64,
         frame: Frame,
-        shows: Shows,
+        advertised: Advertised,
         fits: bool,
         damage: Damage,
     },
-    /// The caller does what the node asked for, one way or another.
+    /// The caller reports that a stream has connected.
     Connected {
         stream: u64,
     },
@@ -72,17 +72,17 @@ pub(super) enum Step {
         of: &'static str,
         force: bool,
     },
-    /// An operator rebuilds the quorum of all that answer.
+    /// An operator recovers the quorum from all members that are alive.
     Recover,
-    /// Time passes with the node woken in time, and members `a` to `e` answering.
+    /// Time passes, the node is woken on time, and the members `a` to `e` answer.
     Live {
         millis: u64,
     },
-    /// Time passes with the node woken in time.
+    /// Time passes, and the node is woken on time.
     Wait {
         millis: u64,
     },
-    /// Time passes and nobody wakes it.
+    /// Time passes, and the node is not woken.
     Sleep {
         millis: u64,
     },
@@ -116,11 +116,11 @@ impl Damage {
     }
 }
 
-/// Names that are heard of; the node's own among them.
+/// The names that occur, including the node's own.
 pub(super) const NAMES: [&str; 7] = ["me", "a", "b", "c", "d", "e", "x"];
 
-pub(super) fn member(at: u16) -> Puppet {
-    puppet(NAMES[usize::from(at)], 10 + at)
+pub(super) fn member(at: u16) -> Peer {
+    peer(NAMES[usize::from(at)], 10 + at)
 }
 
 pub(super) fn any_of<T: Clone + std::fmt::Debug + 'static>(of: &[T]) -> prop::sample::Select<T> {
@@ -136,7 +136,7 @@ fn any_status() -> impl Strategy<Value = Status> {
     ])
 }
 
-/// Lives around those that the members have.
+/// Instance numbers close to those of the members, and extreme ones.
 pub(super) fn any_instance() -> impl Strategy<Value = Instance> {
     any_of(&[
         0,
@@ -184,7 +184,7 @@ fn any_update() -> impl Strategy<Value = Update> {
     let claim = parts.prop_map(|(of, instance, incarnation, status, by)| {
         claim(of, instance.0, incarnation.0, status, by)
     });
-    // Others announce records that fit into a datagram only.
+    // Peers gossip only records that fit in a datagram.
     prop_oneof![claim, any_record(2).prop_map(Update::Record)]
 }
 
@@ -213,7 +213,10 @@ fn any_message() -> impl Strategy<Value = Message> {
         }),
         (seq, any::<u32>()).prop_map(|(seq, next_ms)| Message::BeatAck { seq, next_ms }),
     ];
-    prop_oneof![plain, agreed::any_message().prop_map(Message::Coordinator)]
+    prop_oneof![
+        plain,
+        agreement::any_message().prop_map(Message::Coordinator)
+    ]
 }
 
 fn any_frame() -> impl Strategy<Value = Frame> {
@@ -257,7 +260,7 @@ fn any_frame() -> impl Strategy<Value = Frame> {
         }),
         any_of(&[Refusal::Cluster, Refusal::Full, Refusal::Instance]).prop_map(Frame::Refuse),
     ];
-    prop_oneof![plain, agreed::any_frame()]
+    prop_oneof![plain, agreement::any_frame()]
 }
 
 fn any_damage() -> impl Strategy<Value = Damage> {
@@ -272,22 +275,22 @@ fn any_damage() -> impl Strategy<Value = Damage> {
 pub(super) fn any_step() -> impl Strategy<Value = Step> {
     let updates = || prop::collection::vec(any_update(), 0..4);
     let digest = prop_oneof![2 => Just(None), 1 => any_of(&[0, 1, u64::MAX]).prop_map(Some)];
-    let hear = (
+    let receive = (
         0..NAMES.len() as u16,
         any_message(),
         updates(),
         digest,
-        any_shows(),
+        any_advertised(),
         prop::bool::weighted(0.8),
         any_damage(),
     )
         .prop_map(
-            |(from, message, updates, digest, shows, fits, damage)| Step::Hear {
+            |(from, message, updates, digest, advertised, fits, damage)| Step::Receive {
                 from,
                 message,
                 updates,
                 digest,
-                shows,
+                advertised,
                 fits,
                 damage,
             },
@@ -301,7 +304,7 @@ pub(super) fn any_step() -> impl Strategy<Value = Step> {
         Answer::Wrong,
     ]);
     let end = any_of(&[StreamEnd::Closed, StreamEnd::Refused, StreamEnd::Failed]);
-    // Those of the first numbers, and those that were opened last.
+    // The first few streams, and those that were opened last.
     let stream = || {
         prop_oneof![
             1u64..12,
@@ -312,15 +315,14 @@ pub(super) fn any_step() -> impl Strategy<Value = Step> {
     };
     let millis = any_of(&[0u64, 1, 60, 300, 1000, 5000, 60_000]);
     prop_oneof![
-        8 => hear,
+        8 => receive,
         6 => (0usize..6, answer, updates())
             .prop_map(|(back, with, updates)| Step::Answer { back, with, updates }),
         2 => Just(Step::Accept),
-        6 => (stream(), any_frame(), any_shows(), prop::bool::weighted(0.8), any_damage()).prop_map(
-            |(stream, frame, shows, fits, damage)| {
-                Step::Read { stream, frame, shows, fits, damage }
-            },
-        ),
+        6 => (stream(), any_frame(), any_advertised(), prop::bool::weighted(0.8), any_damage())
+            .prop_map(|(stream, frame, advertised, fits, damage)| {
+                Step::Read { stream, frame, advertised, fits, damage }
+            }),
         4 => stream().prop_map(|stream| Step::Connected { stream }),
         2 => (stream(), end).prop_map(|(stream, end)| Step::Closed { stream, end }),
         2 => prop::collection::vec(1u16..20, 0..4)

@@ -1,7 +1,7 @@
-//! What others show and write of the agreed views: lies cost little, and true news gets through.
+//! Agreed views. False claims about them cost little, and do not block real updates.
 
-use super::driven::{Driven, address, identity};
-use super::puppets::{Puppet, puppet};
+use super::harness::{TestNode, address, identity};
+use super::peers::{Peer, peer};
 use super::{ms, name, secs};
 use crate::Quorum;
 use crate::agreement::{ROSTER, encode_roster};
@@ -31,20 +31,20 @@ fn voter(of: &str) -> Voter {
     }
 }
 
-/// A node that votes with others and knows a view.
-pub(super) fn voting(with: &[&Puppet]) -> Driven {
+/// A node that knows a view in which it and these peers are the voters.
+pub(super) fn voting(with: &[&Peer]) -> TestNode {
     let memory = Memory::volatile(key_of("me"));
-    let mut node = Driven::with_memory(Config::lan(), identity("me", 1, 100), memory);
+    let mut node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
     node.meet(with);
     let mut roster = Roster::genesis(LINEAGE, voter("me"));
-    let others = with.iter().map(|puppet| voter(puppet.name));
+    let others = with.iter().map(|peer| voter(peer.name));
     roster.head.voters = Voters {
         configuration: 3,
         voters: others.chain([voter("me")]).collect(),
     };
     (roster.head.view, roster.head.base) = (VIEW, VIEW);
-    node.agree(|replica, cx| replica.adopt(roster, cx));
-    node.calm();
+    node.with_replica(|replica, cx| replica.adopt(roster, cx));
+    node.discard_pending();
     node
 }
 
@@ -56,18 +56,19 @@ pub(super) fn outlook(view: u64) -> Outlook {
     }
 }
 
-impl Driven {
-    /// A puppet shows that it knows a view.
-    pub(super) fn show(&mut self, puppet: &Puppet, view: u64) {
+impl TestNode {
+    /// Receives a datagram in which a peer advertises this view.
+    pub(super) fn advertise(&mut self, peer: &Peer, view: u64) {
         let digest = self.node.digest();
-        let bytes = puppet.datagram_showing(outlook(view), digest, &Message::Gossip, &[]);
-        self.call(|node, now| node.handle_datagram(puppet.addr, &bytes, now));
+        let bytes = peer.datagram_with_outlook(outlook(view), digest, &Message::Gossip, &[]);
+        self.call(|node, now| node.handle_datagram(peer.addr, &bytes, now));
     }
 
-    /// Whom it asks for views, since the last look.
-    pub(super) fn asks(&mut self) -> Vec<(StreamId, std::net::SocketAddr)> {
-        let asks = self.connects().into_iter();
-        asks.filter(|(stream, _)| self.node.shared.transport.role(*stream) == Some(Role::CatchUp))
+    /// Takes the catch-up streams that the node has opened, with their destinations.
+    pub(super) fn catch_ups(&mut self) -> Vec<(StreamId, std::net::SocketAddr)> {
+        let catch_ups = self.connects().into_iter();
+        catch_ups
+            .filter(|(stream, _)| self.node.shared.transport.role(*stream) == Some(Role::CatchUp))
             .collect()
     }
 
@@ -78,42 +79,42 @@ impl Driven {
 
 fn next_cut() -> Frame {
     let cut = Cut::default();
-    let said = SignedHash::cut(LINEAGE, VIEW.next(), &cut.encoded());
+    let hash = SignedHash::cut(LINEAGE, VIEW.next(), &cut.encoded());
     Frame::Cuts {
         lineage: LINEAGE,
         first: VIEW.next(),
-        cuts: vec![(cut.into(), key_of("me").sign(&said))],
+        cuts: vec![(cut.into(), key_of("me").sign(&hash))],
     }
 }
 
 #[test]
-fn a_view_that_no_cluster_comes_to_is_not_asked_for() {
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+fn an_implausible_view_is_not_requested() {
+    let (a, b) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&a, &b]);
     let ahead = VIEW.0 + limits::VIEWS_AHEAD + 1;
     for view in [ahead, limits::VIEWS + 1, 1 << 63, u64::MAX] {
-        node.show(&a, view);
-        assert_eq!(node.asks(), []);
+        node.advertise(&a, view);
+        assert_eq!(node.catch_ups(), []);
     }
     assert_eq!(node.node.stats().dropped.absurd, 4);
-    node.show(&b, VIEW.0 + 1);
-    assert_eq!(node.asks().len(), 1);
+    node.advertise(&b, VIEW.0 + 1);
+    assert_eq!(node.catch_ups().len(), 1);
 }
 
 #[test]
-fn one_that_shows_a_view_it_does_not_have_keeps_nobody_from_true_news() {
-    let (liar, honest) = (puppet("a", 11), puppet("b", 12));
+fn a_falsely_advertised_view_does_not_block_catching_up() {
+    let (liar, honest) = (peer("a", 11), peer("b", 12));
     for answers in [true, false] {
         let mut node = voting(&[&liar, &honest]);
-        // It speaks a hundred times for each word of the other.
+        // The liar sends a hundred datagrams for each one of the honest peer.
         let mut lies = 0;
         let mut asked = None;
         for round in 0..600 {
-            node.show(&liar, VIEW.0 + 1_000_000);
+            node.advertise(&liar, VIEW.0 + 1_000_000);
             if round % 100 == 99 {
-                node.show(&honest, VIEW.0 + 1);
+                node.advertise(&honest, VIEW.0 + 1);
             }
-            for (stream, to) in node.asks() {
+            for (stream, to) in node.catch_ups() {
                 if to == honest.addr {
                     asked = Some(stream);
                 } else {
@@ -143,38 +144,38 @@ fn one_that_shows_a_view_it_does_not_have_keeps_nobody_from_true_news() {
 }
 
 #[test]
-fn who_could_not_be_reached_is_asked_again() {
-    let a = puppet("a", 11);
-    let mut node = voting(&[&a, &puppet("b", 12)]);
-    node.show(&a, VIEW.0 + 1);
-    let (stream, _) = node.asks()[0];
+fn an_unreachable_peer_is_asked_again() {
+    let a = peer("a", 11);
+    let mut node = voting(&[&a, &peer("b", 12)]);
+    node.advertise(&a, VIEW.0 + 1);
+    let (stream, _) = node.catch_ups()[0];
     node.closed(stream, StreamEnd::Failed);
     node.wait(secs(4));
-    node.asks();
-    node.show(&a, VIEW.0 + 1);
-    let asks = node.asks();
-    assert_eq!(asks.len(), 1);
-    node.connected(asks[0].0);
-    node.read(asks[0].0, &next_cut());
+    node.catch_ups();
+    node.advertise(&a, VIEW.0 + 1);
+    let catch_ups = node.catch_ups();
+    assert_eq!(catch_ups.len(), 1);
+    node.connected(catch_ups[0].0);
+    node.read(catch_ups[0].0, &next_cut());
     assert_eq!(node.view(), VIEW.next());
 }
 
 #[test]
-fn a_lost_quorum_is_rebuilt_though_one_shows_a_view_that_it_does_not_have() {
-    let (liar, other) = (puppet("a", 11), puppet("b", 12));
+fn a_falsely_advertised_view_does_not_block_recovery() {
+    let (liar, other) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&liar, &other]);
     node.wait_among(&[&liar, &other], secs(1));
-    node.asks();
-    node.show(&liar, VIEW.0 + 5);
+    node.catch_ups();
+    node.advertise(&liar, VIEW.0 + 5);
     let survivors = [name("me"), name("a"), name("b")];
     let refused = node.call(|node, now| node.recover(&survivors, now));
     assert!(
         matches!(refused, Err(RecoverError::Behind { .. })),
-        "it may be so: {refused:?}"
+        "the claim may be true: {refused:?}"
     );
-    let (stream, _) = node.asks()[0];
+    let (stream, _) = node.catch_ups()[0];
     node.closed(stream, StreamEnd::Closed);
-    node.show(&liar, VIEW.0 + 5);
+    node.advertise(&liar, VIEW.0 + 5);
     let done = node.call(|node, now| node.recover(&survivors, now));
     assert_eq!(done, Ok(()));
     assert_eq!(node.node.agreement(node.now).quorum, Quorum::Held);
@@ -185,31 +186,31 @@ fn a_lost_quorum_is_rebuilt_though_one_shows_a_view_that_it_does_not_have() {
     );
 }
 
-impl Driven {
+impl TestNode {
     /// Whether a member is in the view.
-    fn holds(&self, of: &str) -> bool {
+    fn is_in_view(&self, of: &str) -> bool {
         let roster = self.node.replica.roster();
         roster.is_some_and(|roster| roster.standing(of).is_some())
     }
 }
 
-/// A node that may vote and has met nobody.
-pub(super) fn newcomer() -> Driven {
+/// A node that may vote and knows no other member.
+pub(super) fn newcomer() -> TestNode {
     let memory = Memory::volatile(key_of("me"));
-    Driven::with_memory(Config::lan(), identity("me", 1, 100), memory)
+    TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory)
 }
 
-/// A node that decides alone.
-pub(super) fn founder() -> Driven {
+/// A node that has formed a cluster and is its only voter.
+pub(super) fn founder() -> TestNode {
     let mut node = newcomer();
     node.wait(secs(2));
-    assert!(node.holds("me"), "it decides alone");
+    assert!(node.is_in_view("me"), "it decides alone");
     node
 }
 
-/// No other voter has it look again.
+/// No message from another voter prompts it to start a new term.
 #[test]
-fn who_decides_alone_decides_as_its_next_life_as_well() {
+fn a_sole_voter_still_decides_as_a_new_instance() {
     let mut node = founder();
     node.send(ToMembership::Supersede(Instance(1000)));
     node.wait(secs(1));
@@ -222,62 +223,65 @@ fn who_decides_alone_decides_as_its_next_life_as_well() {
 }
 
 #[test]
-fn a_cluster_that_begins_anew_after_all_disks_were_lost_has_higher_epochs() {
+fn a_cluster_formed_after_losing_all_storage_has_higher_epochs() {
     let began = 1_700_000_000;
     let epoch = |start_s: u64| {
         let memory = Memory::volatile(key_of("me"));
         let me = identity("me", 1, start_s * 1_000_000);
-        let mut node = Driven::with_memory(Config::lan(), me, memory);
+        let mut node = TestNode::with_memory(Config::lan(), me, memory);
         node.wait(secs(2));
         node.node.replica.epoch().0
     };
     assert_eq!([epoch(began), epoch(began + 60)], [began + 1, began + 61]);
 }
 
-/// A founder that is alone so far may have lost its memory: those it meets may be of its old
-/// history, which it is to follow.
+/// A founder that is still alone may have lost its storage. The members that it meets may then
+/// belong to its previous history, which it must follow.
 #[test]
-fn a_lone_history_admits_only_who_is_in_no_other() {
+fn a_single_member_cluster_admits_nobody_from_another_history() {
     let mut node = founder();
-    let (other, free) = (puppet("a", 11), puppet("b", 12));
+    let (other, free) = (peer("a", 11), peer("b", 12));
     let record = Update::Record(other.record());
     let digest = node.node.digest();
-    let bytes = other.datagram_showing(outlook(7), digest, &Message::Gossip, &[record]);
+    let bytes = other.datagram_with_outlook(outlook(7), digest, &Message::Gossip, &[record]);
     node.call(|node, now| node.handle_datagram(other.addr, &bytes, now));
     node.wait(ms(300));
     assert_eq!(node.state("a"), "alive");
-    assert!(!node.holds("a"), "it is of another history");
+    assert!(!node.is_in_view("a"), "it belongs to another history");
     node.meet(&[&free]);
     node.wait_among(&[&free], secs(1));
-    assert!(node.holds("b"), "it is of none");
+    assert!(node.is_in_view("b"), "it belongs to no history");
 }
 
 #[test]
-fn who_was_heard_of_before_the_first_was_admitted_is_admitted_right_after_it() {
+fn a_member_known_only_by_gossip_is_admitted_after_the_first() {
     let mut node = founder();
-    let (first, hearsay) = (puppet("a", 11), puppet("b", 12));
-    let records = [&first, &hearsay].map(|puppet| Update::Record(puppet.record()));
-    node.hear(&first, Message::Gossip, &records);
+    let (first, gossiped) = (peer("a", 11), peer("b", 12));
+    let records = [&first, &gossiped].map(|peer| Update::Record(peer.record()));
+    node.receive(&first, Message::Gossip, &records);
     node.wait(ms(300));
-    assert!(node.holds("a"));
-    assert!(node.holds("b"), "it has not spoken yet, and need not");
+    assert!(node.is_in_view("a"));
+    assert!(
+        node.is_in_view("b"),
+        "it need not have sent anything itself"
+    );
 }
 
-impl Driven {
-    /// Commits a cut, which it does alone.
+impl TestNode {
+    /// Commits a cut as the only voter.
     pub(super) fn decide(&mut self, cut: Cut) {
-        let proposed = self.agree(|replica, cx| replica.decide(cut, cx));
-        assert!(proposed, "it leads and nothing is under way");
+        let proposed = self.with_replica(|replica, cx| replica.decide(cut, cx));
+        assert!(proposed, "it is the coordinator and no cut is pending");
     }
 }
 
 #[test]
-fn no_gossip_brings_a_condemned_life_back() {
+fn gossip_does_not_revive_a_removed_instance() {
     let mut node = founder();
-    let mut gone = puppet("a", 11);
+    let mut gone = peer("a", 11);
     node.meet(&[&gone]);
     node.wait(ms(300));
-    assert!(node.holds("a"));
+    assert!(node.is_in_view("a"));
     let left = Change::Left {
         name: name("a"),
         instance: Instance(gone.instance),
@@ -286,7 +290,7 @@ fn no_gossip_brings_a_condemned_life_back() {
         changes: vec![left],
         ..Cut::default()
     });
-    let status = |node: &Driven| {
+    let status = |node: &TestNode| {
         let held = node
             .node
             .membership
@@ -298,23 +302,23 @@ fn no_gossip_brings_a_condemned_life_back() {
     assert_eq!(status(&node), Status::Unreachable);
     node.events();
     gone.incarnation = 5;
-    node.hear(&gone, Message::Gossip, &[Update::Record(gone.record())]);
+    node.receive(&gone, Message::Gossip, &[Update::Record(gone.record())]);
     node.wait(ms(300));
     assert_eq!(status(&node), Status::Unreachable);
     assert_eq!(node.state("a"), "left");
     assert!(!node.events().contains(&"a reachable".to_owned()));
-    assert!(!node.holds("a"));
-    // Its next life is another matter.
+    assert!(!node.is_in_view("a"));
+    // A newer instance is admitted.
     gone.instance += 1;
-    node.hear(&gone, Message::Gossip, &[Update::Record(gone.record())]);
+    node.receive(&gone, Message::Gossip, &[Update::Record(gone.record())]);
     node.wait(ms(300));
-    assert!(node.holds("a"));
+    assert!(node.is_in_view("a"));
 }
 
 #[test]
-fn a_life_between_two_that_one_cut_names_is_told_of_once() {
-    let held = puppet("a", 11);
-    let mut node = voting(&[&held, &puppet("b", 12)]);
+fn an_instance_skipped_by_a_cut_is_reported_once() {
+    let held = peer("a", 11);
+    let mut node = voting(&[&held, &peer("b", 12)]);
     let up = |instance: u64| Change::Up {
         name: name("a"),
         instance: Instance(instance),
@@ -326,7 +330,7 @@ fn a_life_between_two_that_one_cut_names_is_told_of_once() {
             changes,
             ..Cut::default()
         };
-        node.agree(|replica, cx| replica.apply_unsigned(cut, cx));
+        node.with_replica(|replica, cx| replica.apply_unsigned(cut, cx));
         node.events()
     };
     apply(vec![up(before.0)]);
@@ -334,15 +338,15 @@ fn a_life_between_two_that_one_cut_names_is_told_of_once() {
         name: name("a"),
         instance: before,
     };
-    let told = apply(vec![left, up(after)]);
-    let of_held = told.iter().filter(|event| event.contains("replaced by"));
-    assert_eq!(of_held.count(), 1, "{told:?}");
+    let events = apply(vec![left, up(after)]);
+    let of_held = events.iter().filter(|event| event.contains("replaced by"));
+    assert_eq!(of_held.count(), 1, "{events:?}");
 }
 
 #[test]
-fn the_removal_of_a_life_that_was_just_gone_past_is_told() {
-    let mut node = voting(&[&puppet("a", 11), &puppet("b", 12)]);
-    let mut apply = |instance: u64, past: Option<u64>| {
+fn the_removal_of_a_just_superseded_instance_is_reported() {
+    let mut node = voting(&[&peer("a", 11), &peer("b", 12)]);
+    let mut apply = |instance: u64, superseded: Option<u64>| {
         let up = Change::Up {
             name: name("me"),
             instance: Instance(instance),
@@ -353,8 +357,8 @@ fn the_removal_of_a_life_that_was_just_gone_past_is_told() {
             ..Cut::default()
         };
         node.call(|node, _| {
-            if let Some(past) = past {
-                node.send(ToMembership::Supersede(Instance(past)));
+            if let Some(superseded) = superseded {
+                node.send(ToMembership::Supersede(Instance(superseded)));
             }
             node.with_replica(|replica, cx| replica.apply_unsigned(cut, cx));
             node.run();
@@ -362,26 +366,26 @@ fn the_removal_of_a_life_that_was_just_gone_past_is_told() {
         let of_itself = |event: &crate::Event| {
             matches!(event.kind, EventKind::SelfRemoved { .. }).then_some(event.member.instance)
         };
-        let told: Vec<Instance> = node.events.iter().filter_map(of_itself).collect();
+        let events: Vec<Instance> = node.events.iter().filter_map(of_itself).collect();
         node.events();
-        told
+        events
     };
     assert_eq!(apply(100, None), []);
-    // A former life of its name, from before its clock was set back, is taken for the newer one.
+    // Its clock was set back, so an earlier process with its name counts as the newer instance.
     assert_eq!(apply(140, Some(140)), [Instance(100)]);
-    // Once, and never of a life that was no member.
+    // A removal is reported only once, and only for an instance that was a member.
     assert_eq!(apply(145, Some(1_000_000)), []);
 }
 
 #[test]
-fn a_configuration_ends_by_the_bytes_of_its_cuts_too() {
+fn a_configuration_ends_when_its_log_reaches_the_size_limit() {
     let mut node = founder();
-    let configuration = |node: &Driven| {
+    let configuration = |node: &TestNode| {
         let roster = node.node.replica.roster().expect("it has a history");
         roster.head.voters.configuration
     };
     let first = configuration(&node);
-    // Of members that it never had.
+    // The cuts remove members that were never in the view.
     let left = |number: usize| Change::Left {
         name: name(&format!("{number:0>128}")),
         instance: Instance(1),
@@ -400,39 +404,39 @@ fn a_configuration_ends_by_the_bytes_of_its_cuts_too() {
 }
 
 #[test]
-fn a_pushed_view_far_ahead_is_a_word_like_any_other() {
-    let (liar, honest) = (puppet("a", 11), puppet("b", 12));
+fn a_pushed_view_far_ahead_counts_as_an_advertised_one() {
+    let (liar, honest) = (peer("a", 11), peer("b", 12));
     let mut node = voting(&[&liar, &honest]);
     let push = Message::Coordinator(CoordinatorMessage::Cut {
         view: View(VIEW.0 + 9),
         cut: vec![],
         signature: Signature::invalid(),
     });
-    let bytes = liar.datagram_showing(outlook(VIEW.0 + 9), node.node.digest(), &push, &[]);
+    let bytes = liar.datagram_with_outlook(outlook(VIEW.0 + 9), node.node.digest(), &push, &[]);
     node.call(|node, now| node.handle_datagram(liar.addr, &bytes, now));
-    let asks = node.asks();
+    let catch_ups = node.catch_ups();
     assert_eq!(
-        asks.iter().map(|ask| ask.1).collect::<Vec<_>>(),
+        catch_ups.iter().map(|ask| ask.1).collect::<Vec<_>>(),
         [liar.addr]
     );
-    node.closed(asks[0].0, StreamEnd::Closed);
+    node.closed(catch_ups[0].0, StreamEnd::Closed);
     node.call(|node, now| node.handle_datagram(liar.addr, &bytes, now));
-    assert_eq!(node.asks(), []);
-    node.show(&honest, VIEW.0 + 1);
-    assert_eq!(node.asks()[0].1, honest.addr);
+    assert_eq!(node.catch_ups(), []);
+    node.advertise(&honest, VIEW.0 + 1);
+    assert_eq!(node.catch_ups()[0].1, honest.addr);
     assert_eq!(address(12), honest.addr);
 }
 
-/// The roster of another history that `founder` began, and these are members of.
-fn of_another_history(family: u64, founder: &str, members: &[&Puppet]) -> Roster {
+/// The roster of another history, with this founder and these members.
+fn of_another_history(family: u64, founder: &str, members: &[&Peer]) -> Roster {
     let lineage = Lineage {
         family,
         generation: 0,
     };
     let mut roster = Roster::genesis(lineage, voter(founder));
-    let ups = members.iter().map(|puppet| Change::Up {
-        name: name(puppet.name),
-        instance: Instance(puppet.instance),
+    let ups = members.iter().map(|peer| Change::Up {
+        name: name(peer.name),
+        instance: Instance(peer.instance),
         removals: 0,
     });
     roster.apply(&Cut {
@@ -442,14 +446,14 @@ fn of_another_history(family: u64, founder: &str, members: &[&Puppet]) -> Roster
     roster
 }
 
-/// A node that decided alone, gave that history up for one that seemed larger, and meets those who
-/// went over to its own.
-fn came_over() -> (Driven, Roster) {
+/// A former sole voter that abandoned its history for a larger one, which has shrunk since. Also
+/// returns the roster of the abandoned history.
+fn after_abandoning_its_history() -> (TestNode, Roster) {
     let mut node = founder();
     let own = node.node.replica.roster().expect("it founded one").clone();
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+    let (a, b) = (peer("a", 11), peer("b", 12));
     let larger = of_another_history(u64::MAX, "a", &[&a, &b]);
-    node.agree(|replica, cx| replica.consider(larger.clone(), None, cx));
+    node.with_replica(|replica, cx| replica.consider(larger.clone(), None, cx));
     let mut alone = larger;
     alone.apply(&Cut {
         changes: vec![Change::Left {
@@ -458,53 +462,50 @@ fn came_over() -> (Driven, Roster) {
         }],
         ..Cut::default()
     });
-    let said = SignedHash::roster(alone.head.lineage, alone.head.view, &encode_roster(&alone));
-    let signature = Some(key_of("a").sign(&said));
-    node.agree(|replica, cx| replica.consider(alone, signature, cx));
-    assert!(
-        node.node.replica.voting().is_none(),
-        "it votes there no more"
-    );
+    let hash = SignedHash::roster(alone.head.lineage, alone.head.view, &encode_roster(&alone));
+    let signature = Some(key_of("a").sign(&hash));
+    node.with_replica(|replica, cx| replica.consider(alone, signature, cx));
+    assert!(node.node.replica.voting().is_none(), "it no longer votes");
     assert_ne!(node.node.replica.tag(), LineageTag::of(own.head.lineage));
     (node, own)
 }
 
 #[test]
-fn who_decided_alone_comes_back_and_goes_on_after_what_was_decided() {
-    let (mut node, own) = came_over();
+fn a_former_sole_voter_resumes_its_history() {
+    let (mut node, own) = after_abandoning_its_history();
     let view = own.head.view;
-    node.agree(|replica, cx| replica.consider(own, None, cx));
+    node.with_replica(|replica, cx| replica.consider(own, None, cx));
     assert_eq!(node.view(), view);
     node.wait(secs(3));
     let before = node.view();
-    let c = puppet("c", 13);
+    let c = peer("c", 13);
     node.meet(&[&c]);
     node.wait_among(&[&c], secs(1));
-    assert!(node.holds("c"), "its decisions count again");
+    assert!(node.is_in_view("c"), "its decisions count again");
     assert!(node.view() > before);
     let voting = node.node.replica.voting().expect("it votes");
     assert_eq!(voting.reached(), node.view());
 }
 
 #[test]
-fn who_lacks_what_it_decided_or_promised_does_not_come_back() {
-    let (mut node, own) = came_over();
+fn a_former_voter_does_not_resume_an_older_or_shared_history() {
+    let (mut node, own) = after_abandoning_its_history();
     let tag = node.node.replica.tag();
     let mut older = own.clone();
     older.head.view = View(own.head.view.0 - 1);
     let mut shared = own;
     shared.head.voters.voters.push(voter("x"));
     for roster in [older, shared] {
-        node.agree(|replica, cx| replica.consider(roster, None, cx));
+        node.with_replica(|replica, cx| replica.consider(roster, None, cx));
         assert_eq!(node.node.replica.tag(), tag);
     }
 }
 
-/// Its users never met the life that ended: to them nothing happened.
+/// The node's clients never saw the removed instance, so nothing has changed for them.
 #[test]
-fn a_newcomer_tells_no_end_of_lives_that_were_over_before_it_came() {
-    let mut node = Driven::new();
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+fn a_new_member_reports_no_removals_from_before_it_joined() {
+    let mut node = TestNode::new();
+    let (a, b) = (peer("a", 11), peer("b", 12));
     node.meet(&[&a, &b]);
     let mut former = a.clone();
     former.instance -= 1;
@@ -525,15 +526,18 @@ fn a_newcomer_tells_no_end_of_lives_that_were_over_before_it_came() {
         }],
         ..Cut::default()
     });
-    node.agree(|replica, cx| replica.adopt(roster, cx));
-    let told = node.events();
-    let of_a: Vec<_> = told.iter().filter(|told| told.starts_with("a ")).collect();
-    assert_eq!(of_a, ["a up in 3"], "{told:?}");
+    node.with_replica(|replica, cx| replica.adopt(roster, cx));
+    let events = node.events();
+    let of_a: Vec<_> = events
+        .iter()
+        .filter(|event| event.starts_with("a "))
+        .collect();
+    assert_eq!(of_a, ["a up in 3"], "{events:?}");
 }
 
 #[test]
-fn a_cut_of_another_history_is_left_alone_and_is_no_forgery() {
-    let mut node = voting(&[&puppet("a", 11), &puppet("b", 12)]);
+fn a_cut_of_another_history_is_ignored_but_not_counted_as_forged() {
+    let mut node = voting(&[&peer("a", 11), &peer("b", 12)]);
     let other = Lineage {
         family: LINEAGE.family + 1,
         generation: 0,
@@ -542,18 +546,18 @@ fn a_cut_of_another_history_is_left_alone_and_is_no_forgery() {
     for (lineage, forged) in [(other, 0), (LINEAGE, 1)] {
         let signature = key_of("a").sign(&SignedHash::cut(other, VIEW.next(), &bytes));
         let tag = LineageTag::of(lineage);
-        node.agree(|replica, cx| replica.on_cut(tag, VIEW.next(), (&bytes, signature), cx));
+        node.with_replica(|replica, cx| replica.on_cut(tag, VIEW.next(), (&bytes, signature), cx));
         assert_eq!(node.view(), VIEW);
         assert_eq!(node.node.stats().dropped.forged, forged);
     }
 }
 
-/// Its clock was set back: it has the number of a life that is over.
+/// The clock was set back, so the node starts with the number of a removed instance.
 #[test]
-fn a_restart_does_not_go_on_as_a_life_that_was_removed() {
-    let mut former = puppet("me", 1);
+fn a_restarted_node_does_not_continue_as_a_removed_instance() {
+    let mut former = peer("me", 1);
     former.instance = 100;
-    let mut roster = of_another_history(9, "b", &[&former, &puppet("b", 12)]);
+    let mut roster = of_another_history(9, "b", &[&former, &peer("b", 12)]);
     roster.apply(&Cut {
         changes: vec![Change::Left {
             name: name("me"),
@@ -565,6 +569,6 @@ fn a_restart_does_not_go_on_as_a_life_that_was_removed() {
         stored: vec![(ROSTER.to_vec(), encode_roster(&roster))],
         ..Memory::volatile(key_of("me"))
     };
-    let node = Driven::with_memory(Config::lan(), identity("me", 1, 100), memory);
+    let node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
     assert!(node.node.me().instance > Instance(100));
 }

@@ -1,4 +1,5 @@
-//! A node with its outputs taken after every call, and time that passes from deadline to deadline.
+//! A node whose outputs are drained after every call, with a clock that advances from deadline to
+//! deadline.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -26,14 +27,14 @@ pub(super) struct Sent {
     pub(super) bytes: Vec<u8>,
 }
 
-/// A node and what it gave out and nobody looked at yet.
-pub(super) struct Driven {
+/// A node and the outputs that the test has not taken yet.
+pub(super) struct TestNode {
     pub(super) node: Node,
     pub(super) now: Time,
     pub(super) sent: Vec<Sent>,
     pub(super) actions: Vec<Action>,
     pub(super) events: Vec<Event>,
-    /// Why it stopped.
+    /// Why the node stopped.
     pub(super) stop: Option<Stop>,
 }
 
@@ -56,7 +57,7 @@ pub(super) fn identity(of: &str, host: u16, instance: u64) -> Identity {
     }
 }
 
-/// These settings with as few probes as there can be: where only timers count, hours pass quickly.
+/// These settings with a long probe period, so that hours pass quickly in tests of timers.
 pub(super) fn rarely_probing(config: Config) -> Config {
     Config {
         period: Duration::from_secs(60),
@@ -64,20 +65,20 @@ pub(super) fn rarely_probing(config: Config) -> Config {
     }
 }
 
-impl Driven {
-    /// The node `me` on host 1 in its life 100, with the settings of a LAN.
-    pub(super) fn new() -> Driven {
-        Driven::with(Config::lan(), identity("me", 1, 100))
+impl TestNode {
+    /// Instance 100 of the member `me` on host 1, with the LAN settings.
+    pub(super) fn new() -> TestNode {
+        TestNode::with(Config::lan(), identity("me", 1, 100))
     }
 
-    pub(super) fn with(config: Config, identity: Identity) -> Driven {
-        Driven::with_memory(config, identity, Memory::never_votes())
+    pub(super) fn with(config: Config, identity: Identity) -> TestNode {
+        TestNode::with_memory(config, identity, Memory::never_votes())
     }
 
-    pub(super) fn with_memory(config: Config, identity: Identity, memory: Memory) -> Driven {
+    pub(super) fn with_memory(config: Config, identity: Identity, memory: Memory) -> TestNode {
         let now = Time::from_nanos(1_000_000_000);
         let node = Node::new(config, identity, memory, 1, now).expect("valid settings");
-        Driven {
+        TestNode {
             node,
             now,
             sent: vec![],
@@ -87,8 +88,11 @@ impl Driven {
         }
     }
 
-    /// The same with its replica.
-    pub(super) fn agree<T>(&mut self, act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T) -> T {
+    /// Calls the node's replica, delivers the effects, and drains the outputs.
+    pub(super) fn with_replica<T>(
+        &mut self,
+        act: impl FnOnce(&mut Replica, &mut Context<'_>) -> T,
+    ) -> T {
         self.call(|node, now| {
             node.shared.now = now;
             let result = node.with_replica(act);
@@ -121,7 +125,7 @@ impl Driven {
         self.send(ToDetection::Witness(Box::new(request)));
     }
 
-    /// A link of this instance is closed cleanly.
+    /// Closes a link of this instance cleanly.
     pub(super) fn close_link(&mut self, name: &Name, instance: Instance) {
         self.call(|node, now| {
             node.shared.now = now;
@@ -129,14 +133,14 @@ impl Driven {
         });
     }
 
-    /// Calls the node and takes what it gives out, as the draining rule says.
+    /// Calls the node and drains its outputs, as the draining rule requires.
     pub(super) fn call<T>(&mut self, act: impl FnOnce(&mut Node, Time) -> T) -> T {
         let result = act(&mut self.node, self.now);
         let mut buffer = Vec::new();
         while let Some(to) = self.node.poll_transmit(&mut buffer) {
             assert!(
                 buffer.len() <= limits::PLAIN_DATAGRAM_BYTES,
-                "room is left for sealing"
+                "room is left for the encryption"
             );
             let datagram = decode(&buffer, cluster()).expect("a node sends what others accept");
             self.sent.push(Sent {
@@ -169,12 +173,12 @@ impl Driven {
         result
     }
 
-    /// When the node wants to be woken.
+    /// The node's next deadline.
     pub(super) fn deadline(&self) -> Option<Time> {
         self.node.poll_timeout().map(|deadline| deadline.at)
     }
 
-    /// Time passes with the node woken at each of its deadlines.
+    /// Advances time, and wakes the node at each of its deadlines.
     pub(super) fn wait(&mut self, duration: Duration) {
         let until = self.now + duration;
         while let Some(at) = self.deadline().filter(|at| *at <= until) {
@@ -184,17 +188,17 @@ impl Driven {
         self.now = until;
     }
 
-    /// Time passes and nobody wakes the node.
+    /// Advances time without waking the node.
     pub(super) fn sleep(&mut self, duration: Duration) {
         self.now += duration;
     }
 
-    /// The datagrams since the last look.
+    /// Takes the datagrams that the node has sent.
     pub(super) fn sent(&mut self) -> Vec<Sent> {
         std::mem::take(&mut self.sent)
     }
 
-    /// The messages to a host since the last look; forgets those to others.
+    /// Takes the datagrams, and returns the messages to this address.
     pub(super) fn messages_to(&mut self, to: SocketAddr) -> Vec<Message> {
         self.sent()
             .into_iter()
@@ -207,7 +211,7 @@ impl Driven {
         std::mem::take(&mut self.actions)
     }
 
-    /// The streams that were asked for since the last look, and whereto; forgets other actions.
+    /// Takes the actions, and returns the streams to open with their destinations.
     pub(super) fn connects(&mut self) -> Vec<(StreamId, SocketAddr)> {
         let connect = |action| match action {
             Action::Connect { stream, to } => Some((stream, to)),
@@ -222,8 +226,7 @@ impl Driven {
         self.actions().into_iter().filter_map(connect).collect()
     }
 
-    /// The frames sent on a stream since the last look, and whether it was then closed; forgets
-    /// other actions.
+    /// Takes the actions, and returns the frames sent on this stream and whether it was closed.
     pub(super) fn frames(&mut self, of: StreamId) -> (Vec<Frame>, bool) {
         let (mut reader, mut closed) = (FrameReader::default(), false);
         for action in self.actions() {
@@ -247,7 +250,7 @@ impl Driven {
         (std::iter::from_fn(next).collect(), closed)
     }
 
-    /// The seeds to resolve since the last look; forgets other actions.
+    /// Takes the actions, and returns the seeds to resolve.
     pub(super) fn resolves(&mut self) -> Vec<String> {
         let resolve = |action| match action {
             Action::Resolve { seed } => Some(seed),
@@ -262,12 +265,15 @@ impl Driven {
         self.actions().into_iter().filter_map(resolve).collect()
     }
 
-    /// The events since the last look, in words.
+    /// Takes the events, as text.
     pub(super) fn events(&mut self) -> Vec<String> {
-        std::mem::take(&mut self.events).iter().map(words).collect()
+        std::mem::take(&mut self.events)
+            .iter()
+            .map(describe)
+            .collect()
     }
 
-    /// The state of a member in a word, `none` when it is not known.
+    /// The state of a member, or `none` if it is unknown.
     pub(super) fn state(&self, of: &str) -> &'static str {
         self.node
             .member(of)
@@ -275,7 +281,7 @@ impl Driven {
     }
 }
 
-fn words(event: &Event) -> String {
+fn describe(event: &Event) -> String {
     let about = &event.member.name;
     match &event.kind {
         EventKind::Reachable => format!("{about} reachable"),

@@ -1,9 +1,9 @@
-//! What others tell of the agreed state: followed where it can be true, refused where it cannot.
+//! Agreed state from other members is accepted if it is plausible, and rejected otherwise.
 
 use std::sync::Arc;
 
-use super::driven::{Driven, identity};
-use super::puppets::{KNOWS_NO_VIEW, Puppet, puppet};
+use super::harness::{TestNode, identity};
+use super::peers::{KNOWS_NO_VIEW, Peer, peer};
 use super::{ms, name, secs};
 use crate::agreement::encode_roster;
 use crate::agreement::encoded_size_bound;
@@ -22,7 +22,7 @@ pub(super) const LINEAGE: Lineage = Lineage {
     generation: 3,
 };
 
-/// The head of a roster at view 7, of which the stranger `a` decides.
+/// The head of a roster at view 7, whose coordinator is `a`.
 pub(super) fn head(lineage: Lineage) -> RosterHead {
     RosterHead {
         lineage,
@@ -59,7 +59,7 @@ pub(super) fn standing(of: &str, instance: u64) -> Standing {
     }
 }
 
-pub(super) fn shows(lineage: Lineage, view: u64) -> Outlook {
+pub(super) fn outlook_of(lineage: Lineage, view: u64) -> Outlook {
     Outlook {
         lineage: LineageTag::of(lineage),
         view: View(view),
@@ -67,17 +67,21 @@ pub(super) fn shows(lineage: Lineage, view: u64) -> Outlook {
     }
 }
 
-/// `from` says something and shows what it knows.
-pub(super) fn hear(node: &mut Driven, from: &Puppet, outlook: Outlook, message: &Message) {
-    let bytes = from.datagram_showing(outlook, node.node.digest(), message, &[]);
+/// Receives a message with this outlook in its header.
+pub(super) fn receive(node: &mut TestNode, from: &Peer, outlook: Outlook, message: &Message) {
+    let bytes = from.datagram_with_outlook(outlook, node.node.digest(), message, &[]);
     node.call(|node, now| node.handle_datagram(from.addr, &bytes, now));
 }
 
-/// What the node asks of `from`, that shows this, on which stream.
-pub(super) fn asks(node: &mut Driven, from: &Puppet, outlook: Outlook) -> (StreamId, Frame) {
+/// Receives this outlook from `from`. Returns the node's catch-up stream and its request.
+pub(super) fn start_catch_up(
+    node: &mut TestNode,
+    from: &Peer,
+    outlook: Outlook,
+) -> (StreamId, Frame) {
     node.wait(secs(3));
     node.actions();
-    hear(node, from, outlook, &Message::Gossip);
+    receive(node, from, outlook, &Message::Gossip);
     let connects = node.connects();
     let to = |(stream, to)| (to == from.addr).then_some(stream);
     let stream = connects.into_iter().find_map(to).expect("it catches up");
@@ -86,74 +90,74 @@ pub(super) fn asks(node: &mut Driven, from: &Puppet, outlook: Outlook) -> (Strea
     (stream, asked)
 }
 
-/// `from` tells a whole roster; true when the node holds it then.
-pub(super) fn follows(
-    node: &mut Driven,
-    from: &Puppet,
+/// Receives a whole roster from `from`. Returns whether the node has adopted it.
+pub(super) fn adopts(
+    node: &mut TestNode,
+    from: &Peer,
     head: RosterHead,
     standings: Vec<Standing>,
 ) -> bool {
-    follows_with(node, from, head, standings, Vec::new())
+    adopts_with(node, from, head, standings, Vec::new())
 }
 
-fn follows_with(
-    node: &mut Driven,
-    from: &Puppet,
+fn adopts_with(
+    node: &mut TestNode,
+    from: &Peer,
     head: RosterHead,
     standings: Vec<Standing>,
     removed: Vec<Removal>,
 ) -> bool {
-    let (stream, _) = asks(node, from, shows(head.lineage, head.view.0));
+    let (stream, _) = start_catch_up(node, from, outlook_of(head.lineage, head.view.0));
     let (lists, lineage, view) = (
         (standings.clone(), removed.clone()),
         head.lineage,
         head.view,
     );
     let roster = Roster::from_parts(head.clone(), lists.0, lists.1);
-    let said = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
-    let told = Frame::Roster {
+    let hash = roster.map(|roster| SignedHash::roster(lineage, view, &encode_roster(&roster)));
+    let response = Frame::Roster {
         head: Box::new(head.clone()),
         standings,
         removed,
         last: true,
-        signature: said.map(|said| key_of("a").sign(&said)),
+        signature: hash.map(|hash| key_of("a").sign(&hash)),
     };
-    node.read(stream, &told);
+    node.read(stream, &response);
     let agreement = node.node.agreement(node.now);
     (agreement.lineage, agreement.view) == (Some(head.lineage), head.view)
 }
 
-/// One that follows the roster of `a`, and `a`.
-pub(super) fn following() -> (Driven, Puppet) {
-    let mut node = Driven::new();
-    let a = puppet("a", 11);
+/// A node that has adopted the roster of `a`, and `a`.
+pub(super) fn following() -> (TestNode, Peer) {
+    let mut node = TestNode::new();
+    let a = peer("a", 11);
     node.meet(&[&a]);
     let members = vec![standing("a", 1011), standing("me", 100)];
-    assert!(follows(&mut node, &a, head(LINEAGE), members));
+    assert!(adopts(&mut node, &a, head(LINEAGE), members));
     (node, a)
 }
 
-/// `from` pushes the bytes of the next cut; the node's view then, and what it found malformed.
-fn pushed(node: &mut Driven, from: &Puppet, cut: Vec<u8>) -> (u64, u64) {
+/// Receives these bytes as the next cut. Returns the node's view and its count of malformed input.
+fn push_cut(node: &mut TestNode, from: &Peer, cut: Vec<u8>) -> (u64, u64) {
     let view = node.node.agreement(node.now).view;
     let message = Message::Coordinator(CoordinatorMessage::Cut {
         view: view.next(),
         signature: key_of("a").sign(&SignedHash::cut(LINEAGE, view.next(), &cut)),
         cut,
     });
-    hear(node, from, shows(LINEAGE, view.0), &message);
+    receive(node, from, outlook_of(LINEAGE, view.0), &message);
     let view = node.node.agreement(node.now).view;
     (view.0, node.node.stats().dropped.malformed)
 }
 
-/// Cuts that led to this view and the next ones, signed by `a`.
+/// Cuts for consecutive views from `first` on, signed by `a`.
 pub(super) fn signed(first: u64, cuts: &[Cut]) -> Vec<Signed> {
     let numbered = cuts.iter().zip(0..);
     numbered
         .map(|(cut, number)| {
             let view = View(first.saturating_add(number));
-            let said = SignedHash::cut(LINEAGE, view, &cut.encoded());
-            (Arc::new(cut.clone()), key_of("a").sign(&said))
+            let hash = SignedHash::cut(LINEAGE, view, &cut.encoded());
+            (Arc::new(cut.clone()), key_of("a").sign(&hash))
         })
         .collect()
 }
@@ -163,10 +167,10 @@ fn encoded(cut: &Cut) -> Vec<u8> {
 }
 
 #[test]
-fn one_that_is_behind_asks_and_follows() {
+fn a_node_that_is_behind_catches_up() {
     let (mut node, a) = following();
     assert_eq!(node.node.member("a").map(|a| a.voter), Some(true));
-    let (stream, asked) = asks(&mut node, &a, shows(LINEAGE, 9));
+    let (stream, asked) = start_catch_up(&mut node, &a, outlook_of(LINEAGE, 9));
     let expected = Frame::Catch {
         cluster: name("test"),
         lineage: Some(LINEAGE),
@@ -186,10 +190,10 @@ fn one_that_is_behind_asks_and_follows() {
 }
 
 #[test]
-fn cuts_that_lead_elsewhere_change_nothing() {
+fn cuts_that_do_not_start_at_the_next_view_change_nothing() {
     for first in [0, 6, 9, u64::MAX - 1, u64::MAX] {
         let (mut node, a) = following();
-        let (stream, _) = asks(&mut node, &a, shows(LINEAGE, limits::VIEWS_AHEAD));
+        let (stream, _) = start_catch_up(&mut node, &a, outlook_of(LINEAGE, limits::VIEWS_AHEAD));
         let cuts = signed(first, &[Cut::default(), Cut::default()]);
         node.read(
             stream,
@@ -199,7 +203,7 @@ fn cuts_that_lead_elsewhere_change_nothing() {
                 cuts,
             },
         );
-        // Of those that overlap what is known, none is the next one.
+        // Even where the cuts overlap the known views, none leads to the next one.
         assert_eq!(node.node.agreement(node.now).view, View(7), "{first}");
     }
 }
@@ -234,37 +238,34 @@ fn a_cut_that_cannot_be_the_next_one_is_malformed() {
         let (mut node, a) = following();
         let about = format!("{bytes:?}");
         let expected = if fits { (8, 0) } else { (7, 1) };
-        assert_eq!(pushed(&mut node, &a, bytes), expected, "{about}");
+        assert_eq!(push_cut(&mut node, &a, bytes), expected, "{about}");
     }
 }
 
 #[test]
-fn a_roster_of_numbers_that_cannot_be_is_malformed() {
-    let spoils: [fn(&mut RosterHead); 4] = [
+fn a_roster_with_impossible_numbers_is_malformed() {
+    let corruptions: [fn(&mut RosterHead); 4] = [
         |head| head.view = View(u64::MAX),
         |head| head.lineage.generation = u32::MAX,
         |head| head.voters.configuration = u32::MAX,
         |head| head.base = View(8),
     ];
-    for spoil in spoils {
+    for corrupt in corruptions {
         let (mut node, a) = following();
         let mut head = head(Lineage {
             generation: 4,
             ..LINEAGE
         });
-        spoil(&mut head);
-        assert!(
-            !follows(&mut node, &a, head.clone(), Vec::new()),
-            "{head:?}"
-        );
+        corrupt(&mut head);
+        assert!(!adopts(&mut node, &a, head.clone(), Vec::new()), "{head:?}");
         assert_eq!(node.node.stats().dropped.malformed, 1, "{head:?}");
         assert_eq!(node.node.agreement(node.now).view, View(7));
     }
 }
 
-/// An answer may be as large as the roster: who asks over and over on one stream is cut off.
+/// A response may be as large as the roster, so a repeated request closes the stream.
 #[test]
-fn who_asks_for_views_twice_on_one_stream_is_told_once() {
+fn a_second_catch_up_request_closes_the_stream() {
     let (mut node, _) = following();
     let stream = node.accept();
     let ask = Frame::Catch {
@@ -275,15 +276,15 @@ fn who_asks_for_views_twice_on_one_stream_is_told_once() {
     node.read(stream, &ask);
     let (frames, closed) = node.frames(stream);
     assert!(matches!(frames[..], [Frame::Roster { last: true, .. }]));
-    assert!(!closed, "it may still come to pull");
+    assert!(!closed, "a pull may follow");
     node.read(stream, &ask);
     assert_eq!(node.frames(stream), (vec![], true));
     assert_eq!(node.node.stats().dropped.unexpected, 1);
 }
 
-/// A whole roster may come long after the view in which it was removed.
+/// A whole roster may arrive long after the view that removed the node.
 #[test]
-fn one_that_learns_late_of_its_removal_says_in_which_view_it_was() {
+fn a_removal_learned_late_is_reported_with_its_view() {
     let (mut node, a) = following();
     node.events();
     let removed = Removal {
@@ -299,20 +300,20 @@ fn one_that_learns_late_of_its_removal_says_in_which_view_it_was() {
         ..head(LINEAGE)
     };
     let members = vec![standing("a", 1011)];
-    assert!(follows_with(&mut node, &a, later, members, vec![removed]));
-    let told = node.events();
-    assert!(told.contains(&"me removed in 9".to_owned()), "{told:?}");
+    assert!(adopts_with(&mut node, &a, later, members, vec![removed]));
+    let events = node.events();
+    assert!(events.contains(&"me removed in 9".to_owned()), "{events:?}");
 }
 
-/// Its life is the last that there can be: it learns of its removal and stays what it is.
+/// There is no later instance number, so the node reports its removal and keeps its instance.
 #[test]
-fn one_that_is_removed_in_its_last_life_stays_as_it_is() {
+fn a_node_removed_at_the_last_instance_number_keeps_it() {
     let me = identity("me", 1, limits::INSTANCES);
-    let mut node = Driven::with(Config::lan(), me);
-    let a = puppet("a", 11);
+    let mut node = TestNode::with(Config::lan(), me);
+    let a = peer("a", 11);
     node.meet(&[&a]);
     let members = vec![standing("a", 1011), standing("me", limits::INSTANCES)];
-    assert!(follows(&mut node, &a, head(LINEAGE), members));
+    assert!(adopts(&mut node, &a, head(LINEAGE), members));
     node.events();
     let gone = Change::Left {
         name: name("me"),
@@ -322,25 +323,25 @@ fn one_that_is_removed_in_its_last_life_stays_as_it_is() {
         changes: vec![gone],
         ..Cut::default()
     };
-    assert_eq!(pushed(&mut node, &a, encoded(&cut)), (8, 0));
+    assert_eq!(push_cut(&mut node, &a, encoded(&cut)), (8, 0));
     assert_eq!(node.events(), ["me removed in 8"]);
     assert_eq!(node.node.me().instance, Instance(limits::INSTANCES));
 }
 
-/// What somebody knew of another history says nothing about the one that took its place.
+/// A view advertised in one history says nothing about the history that replaced it.
 #[test]
-fn a_view_shown_in_an_older_history_does_not_hinder_recovery() {
+fn a_view_advertised_in_an_older_history_does_not_block_recovery() {
     let me = identity("me", 1, 100);
     let memory = Memory::volatile(key_of("me"));
-    let mut node = Driven::with_memory(Config::lan(), me, memory);
-    // It has a seed that it never finds, so that it begins no history of its own.
+    let mut node = TestNode::with_memory(Config::lan(), me, memory);
+    // A seed that never answers keeps the node from forming its own cluster.
     node.call(|node, now| node.join(&["n1:7946".to_owned()], now))
         .expect("a valid seed");
-    let a = puppet("a", 11);
+    let a = peer("a", 11);
     node.meet(&[&a]);
-    assert!(follows(&mut node, &a, head(LINEAGE), Vec::new()));
-    hear(&mut node, &a, shows(LINEAGE, 900), &Message::Gossip);
-    let recover = |node: &mut Driven| {
+    assert!(adopts(&mut node, &a, head(LINEAGE), Vec::new()));
+    receive(&mut node, &a, outlook_of(LINEAGE, 900), &Message::Gossip);
+    let recover = |node: &mut TestNode| {
         let alive = node.node.members();
         let alive = alive.filter(|member| member.state == crate::State::Alive);
         let survivors: Vec<_> = alive.map(|member| member.name).collect();
@@ -361,11 +362,11 @@ fn a_view_shown_in_an_older_history_does_not_hinder_recovery() {
         ..head(newer)
     };
     node.sleep(secs(60));
-    assert!(follows(&mut node, &a, later, Vec::new()));
-    node.hear(&a, Message::Gossip, &[Update::Record(a.record())]);
+    assert!(adopts(&mut node, &a, later, Vec::new()));
+    node.receive(&a, Message::Gossip, &[Update::Record(a.record())]);
     assert_eq!(recover(&mut node), Ok(()));
     let agreement = node.node.agreement(node.now);
-    // It took the lead and is a member of its own view.
+    // The node has become the coordinator, and a member of its own view.
     assert_eq!(agreement.view, View(2009));
     let generation = agreement.lineage.map(|held| held.generation);
     assert_eq!(generation, Some(1 << 16), "the first among no members");
@@ -376,13 +377,13 @@ fn a_member_in_no_history_is_not_asked() {
     let (mut node, a) = following();
     node.wait(secs(3));
     node.actions();
-    hear(&mut node, &a, KNOWS_NO_VIEW, &Message::Gossip);
+    receive(&mut node, &a, KNOWS_NO_VIEW, &Message::Gossip);
     assert_eq!(node.connects(), []);
 }
 
-/// The room that a coordinator counts for a change is at least what it takes.
+/// The size that a coordinator reserves for a change is an upper bound.
 #[test]
-fn no_change_takes_more_than_its_weight() {
+fn no_change_exceeds_its_size_bound() {
     let longest = || name(&"n".repeat(limits::NAME_BYTES));
     for by in [name("b"), longest()] {
         for count in [0, 1, limits::TESTIMONIES] {
@@ -414,12 +415,12 @@ fn no_change_takes_more_than_its_weight() {
     }
 }
 
-/// A node that never votes has nothing to look for: it wakes for nothing.
+/// A node that never votes sets no timer for forming a cluster.
 #[test]
-fn who_never_votes_does_not_look_whether_to_form_a_cluster() {
-    let mut node = Driven::new();
+fn a_node_that_never_votes_does_not_try_to_form_a_cluster() {
+    let mut node = TestNode::new();
     node.wait(ms(1));
-    let reason = |node: &Driven| node.node.poll_timeout().map(|deadline| deadline.reason);
+    let reason = |node: &TestNode| node.node.poll_timeout().map(|deadline| deadline.reason);
     for _ in 0..20 {
         assert_ne!(reason(&node), Some("found"));
         let at = node.deadline().expect("a live node has a deadline");

@@ -1,10 +1,10 @@
-//! Others: puppets that say what a test has them say, and nodes wired together by hand.
+//! The other members of a test: scripted peers, and real nodes that are connected directly.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use super::driven::{Driven, address, cluster};
+use super::harness::{TestNode, address, cluster};
 use super::name;
 use crate::history::{View, VoterId};
 use crate::members::{Apps, Incarnation, Instance, Record, Tags};
@@ -12,14 +12,14 @@ use crate::node::{Action, Node, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::{self, Frame, Header, LineageTag, Message, Outlook, Update};
 
-/// What a member shows that is in no history.
+/// The outlook of a member that has no history.
 pub(super) const KNOWS_NO_VIEW: Outlook = Outlook {
     lineage: LineageTag::NONE,
     view: View(0),
     quorum_age: u8::MAX,
 };
 
-/// The answer to a stream probe, of a member that is in no history.
+/// The answer to a stream probe from a member that has no history.
 pub(super) fn stream_ack(seq: u32, digest: u64) -> Frame {
     Frame::Ack {
         seq,
@@ -28,17 +28,17 @@ pub(super) fn stream_ack(seq: u32, digest: u64) -> Frame {
     }
 }
 
-/// A member without a mind of its own.
+/// A member that sends only what the test tells it to.
 #[derive(Clone, Debug)]
-pub(super) struct Puppet {
+pub(super) struct Peer {
     pub(super) name: &'static str,
     pub(super) addr: SocketAddr,
     pub(super) instance: u64,
     pub(super) incarnation: u32,
 }
 
-pub(super) fn puppet(name: &'static str, host: u16) -> Puppet {
-    Puppet {
+pub(super) fn peer(name: &'static str, host: u16) -> Peer {
+    Peer {
         name,
         addr: address(host),
         instance: 1000 + u64::from(host),
@@ -46,7 +46,7 @@ pub(super) fn puppet(name: &'static str, host: u16) -> Puppet {
     }
 }
 
-impl Puppet {
+impl Peer {
     pub(super) fn record(&self) -> Record {
         Record {
             name: name(self.name),
@@ -61,11 +61,11 @@ impl Puppet {
     }
 
     pub(super) fn datagram(&self, digest: u64, message: &Message, updates: &[Update]) -> Vec<u8> {
-        self.datagram_showing(KNOWS_NO_VIEW, digest, message, updates)
+        self.datagram_with_outlook(KNOWS_NO_VIEW, digest, message, updates)
     }
 
-    /// A datagram that shows what it knows of the views.
-    pub(super) fn datagram_showing(
+    /// A datagram with this outlook in its header.
+    pub(super) fn datagram_with_outlook(
         &self,
         outlook: Outlook,
         digest: u64,
@@ -89,59 +89,59 @@ impl Puppet {
     }
 }
 
-impl Driven {
-    /// `puppet` says something, and its table is as ours.
-    pub(super) fn hear(&mut self, puppet: &Puppet, message: Message, updates: &[Update]) {
-        let bytes = puppet.datagram(self.node.digest(), &message, updates);
-        self.call(|node, now| node.handle_datagram(puppet.addr, &bytes, now));
+impl TestNode {
+    /// Receives a message from a peer whose table digest equals the node's.
+    pub(super) fn receive(&mut self, peer: &Peer, message: Message, updates: &[Update]) {
+        let bytes = peer.datagram(self.node.digest(), &message, updates);
+        self.call(|node, now| node.handle_datagram(peer.addr, &bytes, now));
     }
 
-    /// `puppet` shows a table of this digest.
-    pub(super) fn hear_digest(&mut self, puppet: &Puppet, digest: u64) {
-        let bytes = puppet.datagram(digest, &Message::Gossip, &[]);
-        self.call(|node, now| node.handle_datagram(puppet.addr, &bytes, now));
+    /// Receives a datagram with this table digest.
+    pub(super) fn receive_digest(&mut self, peer: &Peer, digest: u64) {
+        let bytes = peer.datagram(digest, &Message::Gossip, &[]);
+        self.call(|node, now| node.handle_datagram(peer.addr, &bytes, now));
     }
 
-    /// These become members, and everything about that is said and forgotten.
-    pub(super) fn meet(&mut self, puppets: &[&Puppet]) {
-        for puppet in puppets {
-            self.hear(puppet, Message::Gossip, &[Update::Record(puppet.record())]);
+    /// Adds these peers as members, and discards the resulting gossip and outputs.
+    pub(super) fn meet(&mut self, peers: &[&Peer]) {
+        for peer in peers {
+            self.receive(peer, Message::Gossip, &[Update::Record(peer.record())]);
         }
-        self.calm();
+        self.discard_pending();
     }
 
-    /// Drops all that waits to be passed on, and what was given out.
-    pub(super) fn calm(&mut self) {
+    /// Discards the queued gossip and all outputs.
+    pub(super) fn discard_pending(&mut self) {
         self.node.gossip.clear();
         self.sent.clear();
         self.actions.clear();
         self.events.clear();
     }
 
-    /// Time passes in which the puppets answer every ping, and relay none.
-    pub(super) fn wait_among(&mut self, puppets: &[&Puppet], duration: Duration) {
-        self.wait_answering(self.sent.len(), puppets, duration);
+    /// Advances time. The peers ack every ping and nack every relay request.
+    pub(super) fn wait_among(&mut self, peers: &[&Peer], duration: Duration) {
+        self.wait_answering(self.sent.len(), peers, duration);
     }
 
-    /// The same, and they answer what was sent since then, too.
+    /// Like `wait_among`, but the peers also answer the earlier datagrams from index `answered` on.
     pub(super) fn wait_answering(
         &mut self,
         mut answered: usize,
-        puppets: &[&Puppet],
+        peers: &[&Peer],
         duration: Duration,
     ) {
         let until = self.now + duration;
         loop {
             while let Some(sent) = self.sent.get(answered).cloned() {
                 answered += 1;
-                let asked = puppets.iter().find(|puppet| puppet.addr == sent.to);
-                let Some(puppet) = asked else {
+                let asked = peers.iter().find(|peer| peer.addr == sent.to);
+                let Some(peer) = asked else {
                     continue;
                 };
                 if let Some((seq, _)) = pinged(&sent.message) {
-                    self.hear(puppet, Message::Ack { seq }, &[]);
+                    self.receive(peer, Message::Ack { seq }, &[]);
                 } else if let Message::PingRequest { seq, .. } = sent.message {
-                    self.hear(puppet, Message::Nack { seq }, &[]);
+                    self.receive(peer, Message::Nack { seq }, &[]);
                 }
             }
             let Some(at) = self.deadline().filter(|at| *at <= until) else {
@@ -153,20 +153,20 @@ impl Driven {
         self.now = until;
     }
 
-    /// Frames of another member arrive.
+    /// Receives a frame on a stream.
     pub(super) fn read(&mut self, stream: StreamId, frame: &Frame) {
         let bytes = wire::encode_frame(frame);
         self.call(|node, now| node.handle_stream_data(stream, &bytes, now));
     }
 
-    /// Somebody opens a stream.
+    /// Accepts an inbound stream.
     pub(super) fn accept(&mut self) -> StreamId {
         let from = address(99);
         self.call(|node, now| node.handle_stream_accepted(from, now))
             .expect("there is room")
     }
 
-    /// A stream that the node asked for is open.
+    /// Reports that an outbound stream has connected.
     pub(super) fn connected(&mut self, stream: StreamId) {
         self.call(|node, now| node.handle_stream_connected(stream, now));
     }
@@ -176,7 +176,7 @@ impl Driven {
     }
 }
 
-/// The number of a ping or beat, and which life it is for.
+/// The number and the target instance of a ping or heartbeat.
 pub(super) fn pinged(message: &Message) -> Option<(u32, Instance)> {
     match message {
         Message::Ping { seq, target } | Message::Beat { seq, target, .. } => Some((*seq, *target)),
@@ -190,23 +190,23 @@ pub(super) fn pinged(message: &Message) -> Option<(u32, Instance)> {
     }
 }
 
-/// Nodes whose datagrams and streams are carried at once.
+/// Nodes whose datagrams and streams are delivered without delay.
 #[derive(Default)]
-pub(super) struct Wired {
-    pub(super) nodes: Vec<Driven>,
-    /// Both ends of every stream: node and number there.
+pub(super) struct Network {
+    pub(super) nodes: Vec<TestNode>,
+    /// Maps each end of a stream to the other. An end is a node's index and its id for the stream.
     streams: BTreeMap<(usize, StreamId), (usize, StreamId)>,
-    /// Hosts that hear and say nothing.
+    /// Hosts that are cut off from the network.
     pub(super) cut: Vec<SocketAddr>,
     /// Nodes whose process is gone; their hosts refuse streams.
     pub(super) dead: Vec<usize>,
-    /// Stream bytes carried so far.
-    pub(super) carried: usize,
+    /// The stream bytes delivered so far.
+    pub(super) stream_bytes: usize,
 }
 
-impl Wired {
+impl Network {
     /// Adds a node that joins through `seed`, a host number.
-    pub(super) fn add(&mut self, node: Driven, seed: Option<u16>) -> usize {
+    pub(super) fn add(&mut self, node: TestNode, seed: Option<u16>) -> usize {
         self.nodes.push(node);
         let at = self.nodes.len() - 1;
         let now = self.nodes[0].now;
@@ -217,30 +217,30 @@ impl Wired {
                 .call(|node, now| node.join(&seeds, now))
                 .expect("a valid seed");
         }
-        self.carry();
+        self.deliver();
         at
     }
 
-    /// Carries everything until all is quiet.
-    pub(super) fn carry(&mut self) {
+    /// Delivers all outputs until there are none left.
+    pub(super) fn deliver(&mut self) {
         let mut due: VecDeque<usize> = (0..self.nodes.len()).collect();
         let mut turns = 0;
         while let Some(at) = due.pop_front() {
             turns += 1;
-            assert!(turns < 100_000, "the nodes never come to rest");
+            assert!(turns < 100_000, "the nodes never become idle");
             for sent in self.nodes[at].sent() {
-                self.carry_datagram(at, sent.to, &sent.bytes);
+                self.deliver_datagram(at, sent.to, &sent.bytes);
             }
             for action in self.nodes[at].actions() {
-                self.carry_action(at, action);
+                self.deliver_action(at, action);
             }
-            let busy = |node: &Driven| !node.sent.is_empty() || !node.actions.is_empty();
+            let busy = |node: &TestNode| !node.sent.is_empty() || !node.actions.is_empty();
             due.extend((0..self.nodes.len()).filter(|at| busy(&self.nodes[*at])));
         }
     }
 
     fn at(&self, addr: SocketAddr) -> Option<usize> {
-        // The last one: it took the address over from those before it.
+        // The node that was added last has taken over the address.
         let listens = |at: &usize| self.nodes[*at].node.identity().addr == addr;
         (0..self.nodes.len())
             .rev()
@@ -248,7 +248,7 @@ impl Wired {
             .find(listens)
     }
 
-    fn carry_datagram(&mut self, from: usize, to: SocketAddr, bytes: &[u8]) {
+    fn deliver_datagram(&mut self, from: usize, to: SocketAddr, bytes: &[u8]) {
         let from = self.nodes[from].node.identity().addr;
         if self.cut.contains(&from) || self.cut.contains(&to) {
             return;
@@ -258,11 +258,11 @@ impl Wired {
         }
     }
 
-    fn carry_action(&mut self, at: usize, action: Action) {
+    fn deliver_action(&mut self, at: usize, action: Action) {
         match action {
-            Action::Connect { stream, to } => self.carry_connect(at, stream, to),
+            Action::Connect { stream, to } => self.deliver_connect(at, stream, to),
             Action::Send { stream, bytes } => {
-                self.carried += bytes.len();
+                self.stream_bytes += bytes.len();
                 if let Some(&(other, theirs)) = self.streams.get(&(at, stream)) {
                     for chunk in bytes.chunks(1000) {
                         let read = |node: &mut Node, now| {
@@ -293,7 +293,7 @@ impl Wired {
         }
     }
 
-    fn carry_connect(&mut self, at: usize, stream: StreamId, to: SocketAddr) {
+    fn deliver_connect(&mut self, at: usize, stream: StreamId, to: SocketAddr) {
         let from = self.nodes[at].node.identity().addr;
         if self.cut.contains(&from) || self.cut.contains(&to) {
             return;
@@ -310,18 +310,18 @@ impl Wired {
         self.nodes[at].connected(stream);
     }
 
-    /// Time passes for all.
+    /// Advances time for all nodes.
     pub(super) fn wait(&mut self, duration: Duration) {
         let until = self.nodes[0].now + duration;
-        let alive = |wired: &Wired| -> Vec<usize> {
-            (0..wired.nodes.len())
-                .filter(|at| !wired.dead.contains(at))
+        let alive = |network: &Network| -> Vec<usize> {
+            (0..network.nodes.len())
+                .filter(|at| !network.dead.contains(at))
                 .collect()
         };
-        let first = |wired: &Wired| {
-            alive(wired)
+        let first = |network: &Network| {
+            alive(network)
                 .iter()
-                .filter_map(|at| wired.nodes[*at].deadline())
+                .filter_map(|at| network.nodes[*at].deadline())
                 .min()
         };
         while let Some(due) = first(self).filter(|due| *due <= until) {
@@ -331,7 +331,7 @@ impl Wired {
                     self.nodes[at].call(Node::handle_timeout);
                 }
             }
-            self.carry();
+            self.deliver();
         }
         self.pass(until);
     }

@@ -1,12 +1,12 @@
-//! What others may say of the agreed state, true or not, in numbers that there can be and cannot.
+//! Generators of true and false messages about the agreed state, with valid and invalid numbers.
 
 use std::sync::Arc;
 
 use proptest::prelude::*;
 
-use super::super::driven::address;
+use super::super::harness::address;
 use super::super::name;
-use super::super::puppets::KNOWS_NO_VIEW;
+use super::super::peers::KNOWS_NO_VIEW;
 use super::steps::{NAMES, any_instance, any_of};
 use crate::event::Silence;
 use crate::history::{
@@ -18,14 +18,14 @@ use crate::members::{Instance, Name};
 use crate::node::Node;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Outlook, Question, Reply};
 
-/// What somebody shows with a datagram or on a stream, made to fit the node when it is said.
+/// The outlook that a peer advertises. It is resolved against the node's state when it is sent.
 #[derive(Clone, Copy, Debug)]
-pub(super) enum Shows {
-    /// It is in no history.
+pub(super) enum Advertised {
+    /// The peer has no history.
     Nothing,
-    /// The node's own history, so many views on.
+    /// The node's own history, this many views ahead.
     Ours { ahead: u64, quorum_age: u8 },
-    /// Another one.
+    /// Another history.
     Other { view: u64, quorum_age: u8 },
 }
 
@@ -34,22 +34,22 @@ const OTHER: Lineage = Lineage {
     generation: 1,
 };
 
-impl Shows {
-    /// The node's own history as it knows it.
-    pub(super) const OURS: Shows = Shows::Ours {
+impl Advertised {
+    /// The node's own history and current view.
+    pub(super) const OURS: Advertised = Advertised::Ours {
         ahead: 0,
         quorum_age: 0,
     };
 
     pub(super) fn outlook(self, node: &Node) -> Outlook {
         match self {
-            Shows::Nothing => KNOWS_NO_VIEW,
-            Shows::Ours { ahead, quorum_age } => Outlook {
+            Advertised::Nothing => KNOWS_NO_VIEW,
+            Advertised::Ours { ahead, quorum_age } => Outlook {
                 lineage: node.replica.tag(),
                 view: View(node.replica.view().0.saturating_add(ahead)),
                 quorum_age,
             },
-            Shows::Other { view, quorum_age } => Outlook {
+            Advertised::Other { view, quorum_age } => Outlook {
                 lineage: LineageTag::of(OTHER),
                 view: View(view),
                 quorum_age,
@@ -58,14 +58,14 @@ impl Shows {
     }
 }
 
-pub(super) fn any_shows() -> impl Strategy<Value = Shows> {
+pub(super) fn any_advertised() -> impl Strategy<Value = Advertised> {
     let age = || any_of(&[0, 1, 40, u8::MAX]);
     prop_oneof![
-        3 => Just(Shows::Nothing),
+        3 => Just(Advertised::Nothing),
         6 => (any_of(&[0, 1, 2, 500, u64::MAX]), age())
-            .prop_map(|(ahead, quorum_age)| Shows::Ours { ahead, quorum_age }),
+            .prop_map(|(ahead, quorum_age)| Advertised::Ours { ahead, quorum_age }),
         2 => (any_of(&[0, 1, u64::MAX]), age())
-            .prop_map(|(view, quorum_age)| Shows::Other { view, quorum_age }),
+            .prop_map(|(view, quorum_age)| Advertised::Other { view, quorum_age }),
     ]
 }
 
@@ -103,9 +103,9 @@ fn any_count() -> impl Strategy<Value = u32> {
 }
 
 pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
-    let life = || (any_name(), any_instance());
+    let subject = || (any_name(), any_instance());
     let health = || 0..=limits::HEALTH;
-    let report = (any_seq(), life(), any_silence(), health());
+    let report = (any_seq(), subject(), any_silence(), health());
     let report =
         report.prop_map(
             |(seq, (subject, instance), silence, health)| CoordinatorMessage::Report {
@@ -116,7 +116,7 @@ pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
                 health,
             },
         );
-    let request = (life(), prop::option::of(1u16..20));
+    let request = (subject(), prop::option::of(1u16..20));
     let request =
         request.prop_map(
             |((subject, instance), host)| CoordinatorMessage::ProbeRequest {
@@ -125,7 +125,7 @@ pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
                 addr: host.map(address),
             },
         );
-    let testimony = (life(), any_finding(), health());
+    let testimony = (subject(), any_finding(), health());
     let testimony = testimony.prop_map(|((subject, instance), finding, health)| {
         CoordinatorMessage::ProbeReport {
             subject,
@@ -142,8 +142,8 @@ pub(super) fn any_message() -> impl Strategy<Value = CoordinatorMessage> {
             bytes,
             signature: Signature::invalid(),
         });
-    let told = any_cut().prop_map(|cut| postcard::to_stdvec(&cut).expect("it serializes"));
-    let cut = prop_oneof![4 => told, 1 => bytes()];
+    let encoded = any_cut().prop_map(|cut| postcard::to_stdvec(&cut).expect("it serializes"));
+    let cut = prop_oneof![4 => encoded, 1 => bytes()];
     let cut = (any_view(), cut).prop_map(|(view, cut)| CoordinatorMessage::Cut {
         view,
         cut,
@@ -236,7 +236,7 @@ fn any_leader() -> impl Strategy<Value = Leader> {
 }
 
 fn any_voters() -> impl Strategy<Value = Voters> {
-    // The node itself with the memory that it has, and with another one.
+    // The voter ids are either the real ones, including the node's own, or wrong ones.
     let names = prop::sample::subsequence(NAMES.to_vec(), 1..=NAMES.len());
     (any_count(), names, any_of(&[0, 100, u64::MAX])).prop_map(|(configuration, names, id)| {
         let voter = |of| Voter {
@@ -288,13 +288,13 @@ fn any_head() -> impl Strategy<Value = RosterHead> {
 
 fn any_roster() -> impl Strategy<Value = Frame> {
     let of = || prop::sample::subsequence(NAMES.to_vec(), 0..=NAMES.len());
-    let life = || prop::collection::vec(any_instance(), NAMES.len());
-    let parts = (any_head(), of(), life(), of(), life(), any::<bool>());
+    let numbers = || prop::collection::vec(any_instance(), NAMES.len());
+    let parts = (any_head(), of(), numbers(), of(), numbers(), any::<bool>());
     let last = prop::bool::weighted(0.8);
-    (parts, last).prop_map(|((head, here, lives, gone, ends, degraded), last)| {
+    (parts, last).prop_map(|((head, here, instances, gone, ends, degraded), last)| {
         let mut here: Vec<Standing> = here
             .into_iter()
-            .zip(lives)
+            .zip(instances)
             .map(|(of, instance)| Standing {
                 name: name(of),
                 instance,
@@ -315,7 +315,7 @@ fn any_roster() -> impl Strategy<Value = Frame> {
             },
             removals: u8::MAX,
         });
-        // A member and removed, now and then: then all of it is refused.
+        // Sometimes a name is both a member and removed, and the whole roster is then rejected.
         let removed: Vec<Removal> = gone
             .filter(|gone| last || here.iter().all(|held| held.name != gone.name))
             .collect();
@@ -361,7 +361,7 @@ pub(super) fn any_frame() -> impl Strategy<Value = Frame> {
     ]
 }
 
-/// Of one life, and as many as there are numbers.
+/// A message id with this number. All have the same instance.
 fn message_id(number: u32) -> MessageId {
     MessageId {
         instance: Instance(7),
@@ -370,18 +370,18 @@ fn message_id(number: u32) -> MessageId {
     }
 }
 
-/// A voter of the node's roster signs this, if there is one whose key is known.
-fn sign(node: &Node, said: impl Fn(Lineage) -> SignedHash) -> Signature {
+/// Signs as a voter of the node's roster, if there is one whose key is known.
+fn sign(node: &Node, hash: impl Fn(Lineage) -> SignedHash) -> Signature {
     let head = node.replica.roster().map(|roster| &roster.head);
     let signed = head.and_then(|head| {
         let mut voters = head.voters.voters.iter();
         let voter = voters.find(|voter| voter.id == key_of(voter.name.as_str()).id())?;
-        Some(key_of(voter.name.as_str()).sign(&said(head.lineage)))
+        Some(key_of(voter.name.as_str()).sign(&hash(head.lineage)))
     });
     signed.unwrap_or(Signature::invalid())
 }
 
-/// Makes a message of somebody such that it is about the node's present view.
+/// Adjusts a peer's message so that it applies to the node's current view.
 pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &Node) {
     match message {
         CoordinatorMessage::Cut {
@@ -390,9 +390,9 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
             signature,
         } => {
             *view = node.replica.view().next();
-            if let Ok(mut told) = postcard::from_bytes::<Cut>(cut) {
-                fit_cut(&mut told, node);
-                *cut = postcard::to_stdvec(&told).expect("it serializes");
+            if let Ok(mut decoded) = postcard::from_bytes::<Cut>(cut) {
+                fit_cut(&mut decoded, node);
+                *cut = postcard::to_stdvec(&decoded).expect("it serializes");
             }
             *signature = sign(node, |lineage| SignedHash::cut(lineage, *view, cut));
         }
@@ -405,8 +405,8 @@ pub(super) fn fit_message(message: &mut CoordinatorMessage, from: &str, node: &N
             if let Some(roster) = node.replica.roster() {
                 *configuration = roster.head.voters.configuration;
                 let (lineage, to) = (roster.head.lineage, node.replica.voter_id());
-                let said = SignedHash::message(lineage, *configuration, to, *message_id, bytes);
-                *signature = key_of(from).sign(&said);
+                let hash = SignedHash::message(lineage, *configuration, to, *message_id, bytes);
+                *signature = key_of(from).sign(&hash);
             }
         }
         CoordinatorMessage::Report { .. }
@@ -437,8 +437,8 @@ fn fit_cut(cut: &mut Cut, node: &Node) {
         let present = held.map(|member| member.statement.record.instance);
         match change {
             Change::Up { name, instance, .. } => {
-                // A life that was removed already stays what was drawn.
-                let present = present.filter(|life| !roster.is_condemned(name.as_str(), *life));
+                // If the current instance has been removed, keep the generated one.
+                let present = present.filter(|held| !roster.is_condemned(name.as_str(), *held));
                 *instance = present.unwrap_or(*instance);
             }
             Change::Dead { name, instance, .. }
@@ -452,7 +452,7 @@ fn fit_cut(cut: &mut Cut, node: &Node) {
     }
 }
 
-/// Makes a frame such that it goes on from the node's own history.
+/// Adjusts a frame so that it continues the node's own history.
 pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
     let Some(roster) = node.replica.roster() else {
         return;
@@ -495,8 +495,8 @@ pub(super) fn fit_frame(frame: &mut Frame, node: &Node) {
             *tag = LineageTag::of(ours.lineage);
             *configuration = ours.voters.configuration;
             let to = node.replica.voter_id();
-            let said = SignedHash::message(ours.lineage, *configuration, to, *message_id, bytes);
-            *signature = key_of(from.as_str()).sign(&said);
+            let hash = SignedHash::message(ours.lineage, *configuration, to, *message_id, bytes);
+            *signature = key_of(from.as_str()).sign(&hash);
         }
         Frame::Ping { .. }
         | Frame::Ack { .. }

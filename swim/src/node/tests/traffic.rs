@@ -1,10 +1,11 @@
-//! What a new view and an accusation cost: nothing is asked, compared or said twice.
+//! The traffic that a new view or an accusation causes. Nothing is requested, compared or sent
+//! twice.
 
-use super::agreed::founder;
-use super::driven::Driven;
-use super::hearsay::{LINEAGE, head, shows, signed, standing};
-use super::puppets::{Puppet, puppet};
-use super::suspecting::{claimed, said_of};
+use super::catch_up::{LINEAGE, head, outlook_of, signed, standing};
+use super::harness::TestNode;
+use super::peers::{Peer, peer};
+use super::suspicion::{claimed, updates_about};
+use super::views::founder;
 use super::{ms, name, secs};
 use crate::event::Silence;
 use crate::history::{Change, Cut, Epoch, Leader, Roster, SignedHash, View, key_of};
@@ -17,29 +18,28 @@ use crate::wire::{CoordinatorMessage, Frame, Message, Update};
 /// A digest that no table of these tests has.
 const OTHER: u64 = 0x5555_5555_5555_5555;
 
-/// One that follows the roster of `a` at view 7, which holds these and itself, and has been still.
-pub(super) fn following_among(puppets: &[&Puppet]) -> Driven {
-    let mut node = Driven::new();
-    node.meet(puppets);
-    let others = puppets
-        .iter()
-        .map(|puppet| standing(puppet.name, puppet.instance));
+/// An idle node that has adopted the roster of `a` at view 7, which contains these peers and the
+/// node.
+pub(super) fn following_among(peers: &[&Peer]) -> TestNode {
+    let mut node = TestNode::new();
+    node.meet(peers);
+    let others = peers.iter().map(|peer| standing(peer.name, peer.instance));
     let standings = others.chain([standing("me", 100)]).collect();
     let roster = Roster::from_parts(head(LINEAGE), standings, Vec::new()).expect("it can be");
-    node.agree(|replica, cx| replica.adopt(roster, cx));
-    node.wait_among(puppets, secs(3));
-    node.calm();
+    node.with_replica(|replica, cx| replica.adopt(roster, cx));
+    node.wait_among(peers, secs(3));
+    node.discard_pending();
     node
 }
 
-/// `from` shows this view and this digest.
-fn show(node: &mut Driven, from: &Puppet, view: u64, digest: u64, message: &Message) {
-    let bytes = from.datagram_showing(shows(LINEAGE, view), digest, message, &[]);
+/// Receives a message that advertises this view and this digest.
+fn advertise(node: &mut TestNode, from: &Peer, view: u64, digest: u64, message: &Message) {
+    let bytes = from.datagram_with_outlook(outlook_of(LINEAGE, view), digest, message, &[]);
     node.call(|node, now| node.handle_datagram(from.addr, &bytes, now));
 }
 
-/// The streams it opened since the last look: on which it asks for views, and on which it pulls.
-fn opened(node: &mut Driven) -> (Vec<StreamId>, Vec<StreamId>) {
+/// Takes the streams that the node has opened: those for catching up, and those for pulls.
+fn opened(node: &mut TestNode) -> (Vec<StreamId>, Vec<StreamId>) {
     let (mut catches, mut pulls) = (vec![], vec![]);
     for (stream, _) in node.connects() {
         match node.node.shared.transport.role(stream) {
@@ -62,22 +62,22 @@ fn next_cut() -> Message {
 }
 
 #[test]
-fn a_view_whose_cut_comes_along_is_not_asked_for() {
-    let a = puppet("a", 11);
+fn a_view_that_arrives_with_its_cut_is_not_requested() {
+    let a = peer("a", 11);
     let mut node = following_among(&[&a]);
     let digest = node.node.digest();
-    show(&mut node, &a, 8, digest, &next_cut());
+    advertise(&mut node, &a, 8, digest, &next_cut());
     assert_eq!(node.node.agreement(node.now).view, View(8));
     assert_eq!(opened(&mut node), (vec![], vec![]));
 }
 
 #[test]
-fn who_is_behind_catches_up_and_compares_tables_at_the_same_view() {
-    let a = puppet("a", 11);
+fn a_node_that_is_behind_catches_up_before_it_compares_tables() {
+    let a = peer("a", 11);
     for same in [true, false] {
         let mut node = following_among(&[&a]);
         let theirs = if same { node.node.digest() } else { OTHER };
-        show(
+        advertise(
             &mut node,
             &a,
             8,
@@ -87,36 +87,36 @@ fn who_is_behind_catches_up_and_compares_tables_at_the_same_view() {
         let (catches, pulls) = opened(&mut node);
         assert_eq!((catches.len(), pulls.len()), (1, 0));
         node.connected(catches[0]);
-        let told = Frame::Cuts {
+        let response = Frame::Cuts {
             lineage: LINEAGE,
             first: View(8),
             cuts: signed(8, &[Cut::default()]),
         };
-        node.read(catches[0], &told);
+        node.read(catches[0], &response);
         assert_eq!(node.node.agreement(node.now).view, View(8));
         let pulls = opened(&mut node).1.len();
-        assert_eq!(pulls, usize::from(!same), "the same: {same}");
+        assert_eq!(pulls, usize::from(!same), "equal tables: {same}");
     }
 }
 
-/// It may get no answer from us in which it would see that it is behind.
+/// The peer may get no response from which it could see that it is behind.
 #[test]
-fn who_is_ahead_compares_tables_with_one_that_is_behind() {
-    let a = puppet("a", 11);
+fn a_node_that_is_ahead_compares_tables_immediately() {
+    let a = peer("a", 11);
     let mut node = following_among(&[&a]);
-    show(&mut node, &a, 6, OTHER, &Message::Gossip);
+    advertise(&mut node, &a, 6, OTHER, &Message::Gossip);
     let (catches, pulls) = opened(&mut node);
     assert_eq!((catches.len(), pulls.len()), (0, 1));
 }
 
 #[test]
-fn what_a_view_tells_is_not_gossiped() {
-    let (a, b) = (puppet("a", 11), puppet("b", 12));
+fn a_verdict_is_not_gossiped() {
+    let (a, b) = (peer("a", 11), peer("b", 12));
     let mut node = founder();
     node.meet(&[&a, &b]);
     node.wait_among(&[&a, &b], secs(1));
-    // It is on its way already when the verdict falls.
-    node.hear(&b, Message::Gossip, &[claimed(&a, Status::Suspect, "b")]);
+    // The suspicion is already spreading when the verdict is committed.
+    node.receive(&b, Message::Gossip, &[claimed(&a, Status::Suspect, "b")]);
     node.sent();
     let left = Change::Left {
         name: name("a"),
@@ -135,34 +135,35 @@ fn what_a_view_tells_is_not_gossiped() {
     };
     assert!(sent.iter().any(|sent| is_cut(&sent.message)));
     node.wait_among(&[&b], secs(10));
-    assert_eq!(said_of(&mut node, "a"), []);
+    assert_eq!(updates_about(&mut node, "a"), []);
 }
 
-/// Whether what is held of `a` is said in the next moments, and in pushes of its own.
-fn said_and_pushed(node: &mut Driven, among: &[&Puppet]) -> (bool, bool) {
+/// Whether an update about `a` is sent soon, and whether it is also pushed in a datagram of its
+/// own.
+fn sent_and_pushed(node: &mut TestNode, among: &[&Peer]) -> (bool, bool) {
     node.wait_answering(0, among, secs(3));
-    let (mut said, mut pushed) = (false, false);
+    let (mut is_sent, mut pushed) = (false, false);
     for sent in node.sent() {
         let about = |update: &Update| match update {
             Update::Record(record) => record.name.as_str() == "a",
             Update::Claim { name, .. } => name.as_str() == "a",
         };
-        let tells = sent.updates.iter().any(about);
-        said |= tells;
-        pushed |= tells && sent.message == Message::Gossip;
+        let is_about_a = sent.updates.iter().any(about);
+        is_sent |= is_about_a;
+        pushed |= is_about_a && sent.message == Message::Gossip;
     }
-    (said, pushed)
+    (is_sent, pushed)
 }
 
 #[test]
-fn beliefs_ride_along_while_somebody_decides() {
-    let puppets = ["a", "b", "c"].map(|name| puppet(name, 11 + u16::from(name.as_bytes()[0])));
-    let [a, b, c] = &puppets;
-    let refuting = Puppet {
+fn frequent_hints_are_only_piggybacked_while_there_is_a_coordinator() {
+    let peers = ["a", "b", "c"].map(|name| peer(name, 11 + u16::from(name.as_bytes()[0])));
+    let [a, b, c] = &peers;
+    let refuting = Peer {
         incarnation: a.incarnation + 1,
-        ..puppet("a", 11 + u16::from(b'a'))
+        ..peer("a", 11 + u16::from(b'a'))
     };
-    let words = [
+    let updates = [
         (b, claimed(a, Status::Suspect, "b")),
         (c, claimed(a, Status::Suspect, "c")),
         (b, claimed(a, Status::Unreachable, "b")),
@@ -173,59 +174,59 @@ fn beliefs_ride_along_while_somebody_decides() {
         .iter()
         .flat_map(|d| [0, 1, 4].map(|l| (*d, l)))
     {
-        let mut node = if decides { founder() } else { Driven::new() };
+        let mut node = if decides { founder() } else { TestNode::new() };
         node.meet(&[a, b, c]);
         node.wait_among(&[a, b, c], secs(1));
-        // It has pushed as much as it may already.
+        // Its budget for pushing hints is exhausted.
         node.node.gossip.exhaust_belief_pushes(node.now);
-        for (by, word) in &words[..=latest] {
-            // Those that were asked because of the word before have answered.
+        for (by, update) in &updates[..=latest] {
+            // Let the peers answer the probes that the previous update caused.
             node.wait_answering(0, &[a, b, c], ms(1));
-            node.calm();
-            node.hear(by, Message::Gossip, std::slice::from_ref(word));
+            node.discard_pending();
+            node.receive(by, Message::Gossip, std::slice::from_ref(update));
         }
         let present = if latest == 4 { &refuting } else { a };
-        let found = said_and_pushed(&mut node, &[present, b, c]);
-        let word = &words[latest].1;
-        assert_eq!(found, (true, !decides), "decides: {decides}, {word:?}");
+        let found = sent_and_pushed(&mut node, &[present, b, c]);
+        let update = &updates[latest].1;
+        assert_eq!(found, (true, !decides), "decides: {decides}, {update:?}");
     }
 }
 
 #[test]
-fn what_is_believed_is_pushed_while_it_is_rare() {
-    let puppets = ["a", "b", "c"].map(|name| puppet(name, 11 + u16::from(name.as_bytes()[0])));
-    let [a, b, c] = &puppets;
+fn hints_are_pushed_while_they_are_rare() {
+    let peers = ["a", "b", "c"].map(|name| peer(name, 11 + u16::from(name.as_bytes()[0])));
+    let [a, b, c] = &peers;
     let mut node = founder();
     node.meet(&[a, b, c]);
     node.wait_among(&[a, b, c], secs(1));
-    node.hear(b, Message::Gossip, &[claimed(a, Status::Suspect, "b")]);
-    assert_eq!(said_and_pushed(&mut node, &[a, b, c]), (true, true));
+    node.receive(b, Message::Gossip, &[claimed(a, Status::Suspect, "b")]);
+    assert_eq!(sent_and_pushed(&mut node, &[a, b, c]), (true, true));
 }
 
 #[test]
-fn who_suspects_somebody_tells_those_that_watch_it() {
-    let puppets = ["a", "b", "c"].map(|name| puppet(name, 11 + u16::from(name.as_bytes()[0])));
-    let [a, b, c] = &puppets;
+fn an_accuser_notifies_the_watchers_of_the_suspect() {
+    let peers = ["a", "b", "c"].map(|name| peer(name, 11 + u16::from(name.as_bytes()[0])));
+    let [a, b, c] = &peers;
     let mut node = founder();
     node.meet(&[a, b, c]);
     node.wait_among(&[a, b, c], secs(1));
     node.node.gossip.exhaust_belief_pushes(node.now);
-    node.calm();
+    node.discard_pending();
     while node.state("a") == "alive" {
         node.wait_among(&[b, c], ms(100));
         assert!(node.now < Time::from_nanos(20_000_000_000), "it is pinged");
     }
     for other in [b, c] {
-        let told = node.sent.iter().any(|sent| {
-            let says = sent.updates.contains(&claimed(a, Status::Suspect, "me"));
-            sent.to == other.addr && sent.message == Message::Gossip && says
+        let is_notified = node.sent.iter().any(|sent| {
+            let accuses = sent.updates.contains(&claimed(a, Status::Suspect, "me"));
+            sent.to == other.addr && sent.message == Message::Gossip && accuses
         });
-        assert!(told, "{} watches it", other.name);
+        assert!(is_notified, "{} watches it", other.name);
     }
 }
 
-/// Of whom it reports since the last look, and under which numbers.
-pub(super) fn reported(node: &mut Driven) -> Vec<(String, u32)> {
+/// Takes the failure reports that the node has sent, as subjects and numbers.
+pub(super) fn reported(node: &mut TestNode) -> Vec<(String, u32)> {
     let reports = node.sent().into_iter().filter_map(|sent| {
         let Message::Coordinator(CoordinatorMessage::Report { subject, seq, .. }) = sent.message
         else {
@@ -236,14 +237,15 @@ pub(super) fn reported(node: &mut Driven) -> Vec<(String, u32)> {
     reports.collect()
 }
 
-/// One that has accused b, c and d, one after the other, and got no answer for long.
-fn unheard() -> (Driven, [Puppet; 4]) {
-    let puppets = ["a", "b", "c", "d"].map(|name| puppet(name, 11 + u16::from(name.as_bytes()[0])));
-    let others: Vec<&Puppet> = puppets.iter().collect();
+/// A node that has reported `b`, `c` and `d` in turn, and has had no acknowledgment for a long
+/// time.
+fn with_unacknowledged_reports() -> (TestNode, [Peer; 4]) {
+    let peers = ["a", "b", "c", "d"].map(|name| peer(name, 11 + u16::from(name.as_bytes()[0])));
+    let others: Vec<&Peer> = peers.iter().collect();
     let mut node = following_among(&others);
-    for accused in &puppets[1..] {
+    for accused in &peers[1..] {
         let (subject, instance) = (name(accused.name), Instance(accused.instance));
-        node.agree(|replica, cx| replica.report(&subject, instance, Silence::CutOff, cx));
+        node.with_replica(|replica, cx| replica.report(&subject, instance, Silence::CutOff, cx));
         let first = reported(&mut node);
         assert_eq!(first.len(), 1, "only the new one: {first:?}");
         assert_eq!(first[0].0, accused.name);
@@ -265,20 +267,20 @@ fn unheard() -> (Driven, [Puppet; 4]) {
     assert_eq!(
         subjects(reported(&mut node)),
         ["b"],
-        "then the oldest asks for all"
+        "then only the oldest is"
     );
-    (node, puppets)
+    (node, peers)
 }
 
 #[test]
-fn who_is_not_heard_repeats_one_report_and_the_others_when_that_is_confirmed() {
-    let (mut node, puppets) = unheard();
-    node.wait_among(&puppets.iter().collect::<Vec<_>>(), secs(2));
+fn only_the_oldest_report_is_repeated_until_it_is_acknowledged() {
+    let (mut node, peers) = with_unacknowledged_reports();
+    node.wait_among(&peers.iter().collect::<Vec<_>>(), secs(2));
     let mut confirmed = reported(&mut node).pop().expect("it is repeated");
     for next in ["c", "d"] {
         let seq = confirmed.1;
-        let told = Message::Coordinator(CoordinatorMessage::Reported { seq });
-        show(&mut node, &puppets[0], 7, 0, &told);
+        let response = Message::Coordinator(CoordinatorMessage::Reported { seq });
+        advertise(&mut node, &peers[0], 7, 0, &response);
         node.wait(ms(1));
         let reports = reported(&mut node);
         assert_eq!(reports.len(), 1, "{reports:?}");
@@ -288,8 +290,8 @@ fn who_is_not_heard_repeats_one_report_and_the_others_when_that_is_confirmed() {
 }
 
 #[test]
-fn who_takes_office_is_told_at_once_what_nobody_confirmed() {
-    let (mut node, [a, ..]) = unheard();
+fn a_new_coordinator_immediately_gets_the_unacknowledged_reports() {
+    let (mut node, [a, ..]) = with_unacknowledged_reports();
     let leader = Leader {
         epoch: Epoch(3),
         coordinator: name("a"),
@@ -299,7 +301,7 @@ fn who_takes_office_is_told_at_once_what_nobody_confirmed() {
         leader: Some(leader),
         ..Cut::default()
     };
-    node.agree(|replica, cx| replica.apply_unsigned(cut, cx));
+    node.with_replica(|replica, cx| replica.apply_unsigned(cut, cx));
     node.wait(ms(1));
     let reports = reported(&mut node);
     assert_eq!(reports[0].0, "b", "{reports:?}");

@@ -1,11 +1,11 @@
-//! Beats: when they are sent, when they are wanted, and what follows when they do not come.
+//! Heartbeats: when they are sent, when they are requested, and what happens if one is missing.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::driven::Driven;
+use super::harness::TestNode;
+use super::peers::{Peer, pinged};
 use super::probing::crowd;
-use super::puppets::{Puppet, pinged};
 use super::{claim, ms, secs};
 use crate::config::Config;
 use crate::members::{Instance, Status};
@@ -13,23 +13,23 @@ use crate::node::RingPlace;
 use crate::time::Time;
 use crate::wire::Message;
 
-/// A node among thirty, and its places on the rings.
-pub(super) fn among_thirty() -> (Driven, Vec<Puppet>, Vec<RingPlace>) {
+/// A node with thirty peers, and its positions on the rings.
+pub(super) fn among_thirty() -> (TestNode, Vec<Peer>, Vec<RingPlace>) {
     let crowd = crowd(30);
-    let mut node = Driven::new();
+    let mut node = TestNode::new();
     node.meet(&crowd.iter().collect::<Vec<_>>());
     let rings = node.node.rings();
     (node, crowd, rings)
 }
 
-fn predecessor<'a>(crowd: &'a [Puppet], rings: &[RingPlace], ring: usize) -> &'a Puppet {
+fn predecessor<'a>(crowd: &'a [Peer], rings: &[RingPlace], ring: usize) -> &'a Peer {
     let place = rings[ring].predecessor.as_ref().expect("there are others");
-    let found = crowd.iter().find(|puppet| puppet.addr == place.addr);
-    found.expect("all others are puppets")
+    let found = crowd.iter().find(|peer| peer.addr == place.addr);
+    found.expect("all others are peers")
 }
 
-/// A beat of `from` arrives. Gives when the next one is wanted.
-fn beat(node: &mut Driven, from: &Puppet, ring: u8) -> u32 {
+/// Receives a heartbeat. Returns in how many milliseconds the node wants the next one.
+fn beat(node: &mut TestNode, from: &Peer, ring: u8) -> u32 {
     let target = Instance(100);
     let beat = Message::Beat {
         seq: 9,
@@ -37,20 +37,20 @@ fn beat(node: &mut Driven, from: &Puppet, ring: u8) -> u32 {
         ring,
     };
     node.sent();
-    node.hear(from, beat, &[]);
+    node.receive(from, beat, &[]);
     match node.messages_to(from.addr)[..] {
         [Message::BeatAck { seq: 9, next_ms }] => next_ms,
         ref other => panic!("one answer, not {other:?}"),
     }
 }
 
-/// Of the design (Watching): a member is never in no exchange for long, its own beats included.
+/// A member is never long without an exchange, counting its own heartbeats (design: Watching).
 #[test]
-fn exchanges_come_one_after_the_other() {
+fn exchanges_are_spread_over_the_period() {
     let (mut node, crowd, rings) = among_thirty();
     let period = Config::lan().period;
-    let all: Vec<&Puppet> = crowd.iter().collect();
-    // All predecessors come at once at first, and then when they were told to.
+    let all: Vec<&Peer> = crowd.iter().collect();
+    // The predecessors first send at the same time, and then when the node has asked them to.
     let mut due: BTreeMap<usize, Time> = (0..3).map(|ring| (ring, node.now)).collect();
     let mut exchanges: Vec<Time> = Vec::new();
     let began = node.now;
@@ -73,7 +73,7 @@ fn exchanges_come_one_after_the_other() {
         );
         due.insert(ring, node.now + wait);
     }
-    // However they move, each comes once in a period.
+    // However they are shifted, each occurs once per period.
     let count = exchanges.len() as u32;
     assert!(
         (6 * 9 - 3..=6 * 9 + 6).contains(&count),
@@ -88,25 +88,25 @@ fn exchanges_come_one_after_the_other() {
 }
 
 #[test]
-fn who_is_no_predecessor_on_that_ring_comes_as_it_likes() {
+fn only_the_predecessor_on_a_ring_is_scheduled() {
     let (mut node, crowd, rings) = among_thirty();
     let right = predecessor(&crowd, &rings, 1);
-    let stranger = (crowd.iter())
-        .find(|puppet| !(0..3).any(|ring| predecessor(&crowd, &rings, ring).addr == puppet.addr));
-    let stranger = stranger.expect("most are strangers");
+    let unrelated = (crowd.iter())
+        .find(|peer| !(0..3).any(|ring| predecessor(&crowd, &rings, ring).addr == peer.addr));
+    let unrelated = unrelated.expect("most are not predecessors");
     assert!(beat(&mut node, right, 1) > 0);
     for ring in [0, 1, 2, 3, u8::MAX] {
-        assert_eq!(beat(&mut node, stranger, ring), 0, "{ring}");
+        assert_eq!(beat(&mut node, unrelated, ring), 0, "{ring}");
     }
 }
 
-/// The next beat on a ring after its successor has asked for it in `next_ms`.
+/// The time until the next heartbeat on a ring, after an ack has requested it in `next_ms`.
 fn next_beat(next_ms: u32, from_successor: bool) -> Duration {
     let (mut node, crowd, rings) = among_thirty();
     let successor = rings[0].successor.as_ref().expect("there are others");
-    let others = crowd.iter().filter(|puppet| puppet.addr != successor.addr);
-    let others: Vec<&Puppet> = others.collect();
-    let beats = |node: &mut Driven| {
+    let others = crowd.iter().filter(|peer| peer.addr != successor.addr);
+    let others: Vec<&Peer> = others.collect();
+    let beats = |node: &mut TestNode| {
         let sent = node.sent().into_iter();
         let mut beats = sent.filter_map(|sent| {
             let Message::Beat { seq, ring: 0, .. } = sent.message else {
@@ -118,7 +118,7 @@ fn next_beat(next_ms: u32, from_successor: bool) -> Duration {
         beats.next()
     };
     let seq = loop {
-        let at = node.deadline().expect("beats go on for ever");
+        let at = node.deadline().expect("a heartbeat is always scheduled");
         node.wait_among(&others, at.since(node.now));
         if let Some(seq) = beats(&mut node) {
             break seq;
@@ -127,11 +127,11 @@ fn next_beat(next_ms: u32, from_successor: bool) -> Duration {
     let began = node.now;
     let other = crowd
         .iter()
-        .find(|puppet| (puppet.addr == successor.addr) == from_successor);
+        .find(|peer| (peer.addr == successor.addr) == from_successor);
     let ack = Message::BeatAck { seq, next_ms };
-    node.hear(other.expect("there are both"), ack, &[]);
+    node.receive(other.expect("there are both"), ack, &[]);
     loop {
-        let at = node.deadline().expect("beats go on for ever");
+        let at = node.deadline().expect("a heartbeat is always scheduled");
         assert!(at.since(began) < secs(10), "no beat for ten seconds");
         node.wait_among(&others, at.since(node.now));
         if beats(&mut node).is_some() {
@@ -141,37 +141,37 @@ fn next_beat(next_ms: u32, from_successor: bool) -> Duration {
 }
 
 #[test]
-fn the_next_beat_goes_when_the_successor_asked_for_it() {
+fn the_next_heartbeat_is_sent_when_the_successor_requested_it() {
     let period = Config::lan().period;
     assert_eq!(next_beat(3_000, true), ms(3_000));
     assert_eq!(next_beat(5_500, true), ms(5_500));
-    // Whatever it asks for, it is neither flooded nor left alone.
+    // Whatever the successor requests, it is neither flooded nor left unprobed.
     assert_eq!(next_beat(1, true), period / 2);
     assert_eq!(next_beat(u32::MAX, true), period * 3 / 2);
-    // It has no wish, or it was not asked.
+    // The successor has no preference, or the ack is from another member.
     assert_eq!(next_beat(0, true), period);
     assert_eq!(next_beat(3_000, false), period);
 }
 
-/// Of many that are gone together some have lost all that watched them.
+/// When many members go at the same time, some others lose all of their watchers.
 #[test]
-fn whoever_is_watched_now_in_place_of_one_that_is_gone_is_asked_soon() {
+fn a_new_successor_gets_a_heartbeat_soon() {
     let quarter = Config::lan().period / 4;
     for at in 0..20 {
         let (mut node, crowd, rings) = among_thirty();
-        let all: Vec<&Puppet> = crowd.iter().collect();
+        let all: Vec<&Peer> = crowd.iter().collect();
         node.wait_among(&all, ms(50 * at));
         let successor = rings[1].successor.clone().expect("there are others");
-        let gone = crowd.iter().find(|puppet| puppet.addr == successor.addr);
-        let gone = gone.expect("all others are puppets");
-        let goodbye = claim(
+        let gone = crowd.iter().find(|peer| peer.addr == successor.addr);
+        let gone = gone.expect("all others are peers");
+        let leave = claim(
             gone.name,
             gone.instance,
             gone.incarnation,
             Status::Left,
             gone.name,
         );
-        node.hear(gone, Message::Gossip, &[goodbye]);
+        node.receive(gone, Message::Gossip, &[leave]);
         let next = node.node.rings()[1].successor.clone();
         let next = next.expect("there are others").addr;
         assert_ne!(next, successor.addr);
@@ -183,52 +183,52 @@ fn whoever_is_watched_now_in_place_of_one_that_is_gone_is_asked_soon() {
     }
 }
 
-/// The beat that does not come is evidence too: one exchange proves both ends alive.
+/// The member after a suspect may have lost all of its watchers, long before the rings change.
 #[test]
-fn whoever_comes_after_a_suspect_is_asked_at_once() {
+fn the_member_after_a_suspect_is_probed_immediately() {
     let (mut node, crowd, rings) = among_thirty();
-    let everybody: Vec<&Puppet> = crowd.iter().collect();
+    let everybody: Vec<&Peer> = crowd.iter().collect();
     node.wait_among(&everybody, secs(10));
     let successor = |rings: &[RingPlace]| {
         let place = rings[0].successor.as_ref().expect("there are others");
-        let found = crowd.iter().find(|puppet| puppet.addr == place.addr);
-        found.expect("all others are puppets")
+        let found = crowd.iter().find(|peer| peer.addr == place.addr);
+        found.expect("all others are peers")
     };
     let suspect = successor(&rings);
-    let accuser = crowd.iter().find(|puppet| puppet.addr != suspect.addr);
+    let accuser = crowd.iter().find(|peer| peer.addr != suspect.addr);
     let accuser = accuser.expect("there are thirty");
     let (of, instance) = (suspect.name, suspect.instance);
-    let told = |status| claim(of, instance, suspect.incarnation, status, accuser.name);
-    node.calm();
-    node.hear(accuser, Message::Gossip, &[told(Status::Suspect)]);
+    let claim_of = |status| claim(of, instance, suspect.incarnation, status, accuser.name);
+    node.discard_pending();
+    node.receive(accuser, Message::Gossip, &[claim_of(Status::Suspect)]);
     let asked: Vec<_> = node.sent().into_iter().map(|sent| sent.to).collect();
-    // Who it is shows when the suspect is on no ring any more.
-    let others: Vec<&Puppet> = crowd
+    // The next member becomes the successor once the suspect is off the rings.
+    let others: Vec<&Peer> = crowd
         .iter()
-        .filter(|puppet| puppet.addr != suspect.addr)
+        .filter(|peer| peer.addr != suspect.addr)
         .collect();
     node.wait_among(&others, secs(6));
-    node.hear(accuser, Message::Gossip, &[told(Status::Unreachable)]);
+    node.receive(accuser, Message::Gossip, &[claim_of(Status::Unreachable)]);
     assert_eq!(node.state(of), "unreachable");
     let next = successor(&node.node.rings());
     assert!(asked.contains(&next.addr), "{asked:?} and {}", next.addr);
 }
 
 #[test]
-fn a_predecessor_that_does_not_come_is_asked_right_after() {
+fn an_overdue_predecessor_is_probed() {
     let (mut node, crowd, rings) = among_thirty();
     let (late, punctual) = (
         predecessor(&crowd, &rings, 0),
         predecessor(&crowd, &rings, 1),
     );
     assert_ne!(late.addr, punctual.addr);
-    let wanted = [(late, 0), (punctual, 1)].map(|(puppet, ring)| {
-        let next_ms = beat(&mut node, puppet, ring);
+    let wanted = [(late, 0), (punctual, 1)].map(|(peer, ring)| {
+        let next_ms = beat(&mut node, peer, ring);
         node.now + ms(next_ms.into())
     });
-    let all: Vec<&Puppet> = crowd.iter().collect();
+    let all: Vec<&Peer> = crowd.iter().collect();
     let grace = Config::lan().probe_timeout_min * 2;
-    let asked = |node: &mut Driven, whom: &Puppet, until: Time| {
+    let asked = |node: &mut TestNode, whom: &Peer, until: Time| {
         node.sent();
         let wait = until.since(node.now);
         node.wait_among(&all, wait);
@@ -238,9 +238,9 @@ fn a_predecessor_that_does_not_come_is_asked_right_after() {
             matches!(sent.message, Message::Ping { .. }) && pinged(&sent.message).is_some()
         })
     };
-    let mut looks = [(wanted[0], late, true), (wanted[1], punctual, false)];
-    looks.sort_by_key(|(at, ..)| *at);
-    for (at, whom, is_late) in looks {
+    let mut checks = [(wanted[0], late, true), (wanted[1], punctual, false)];
+    checks.sort_by_key(|(at, ..)| *at);
+    for (at, whom, is_late) in checks {
         assert!(!asked(&mut node, whom, at + grace / 2), "not before");
         if !is_late {
             beat(&mut node, whom, 1);

@@ -1,12 +1,14 @@
-//! Who has the key of the cluster can say anything, but not what only a voter can: views and
-//! messages that no voter signed change nothing.
+//! The cluster key is not enough to act as a voter. Views and consensus messages that no voter
+//! signed change nothing.
 
 use std::sync::Arc;
 
-use super::agreed::{VIEW, founder, outlook, voting};
-use super::driven::Driven;
-use super::hearsay::{LINEAGE, asks, following, head, hear, shows, signed, standing};
-use super::puppets::{Puppet, puppet};
+use super::catch_up::{
+    LINEAGE, following, head, outlook_of, receive, signed, standing, start_catch_up,
+};
+use super::harness::TestNode;
+use super::peers::{Peer, peer};
+use super::views::{VIEW, founder, outlook, voting};
 use super::{claim, name, secs};
 use crate::Quorum;
 use crate::agreement::encode_roster;
@@ -19,7 +21,7 @@ use crate::members::{Incarnation, Instance, Record, Status};
 use crate::node::StreamId;
 use crate::wire::{CoordinatorMessage, Frame, LineageTag, Message, Outlook, Update};
 
-/// What a liar would have others believe.
+/// The cut that a liar tries to get accepted.
 fn removal_of(of: &str, instance: u64) -> Cut {
     Cut {
         changes: vec![Change::Left {
@@ -30,37 +32,37 @@ fn removal_of(of: &str, instance: u64) -> Cut {
     }
 }
 
-fn push(node: &mut Driven, from: &Puppet, cut: &Cut, signature: Signature) -> View {
+fn push(node: &mut TestNode, from: &Peer, cut: &Cut, signature: Signature) -> View {
     let message = CoordinatorMessage::Cut {
         view: View(8),
         cut: cut.encoded().to_vec(),
         signature,
     };
-    hear(
+    receive(
         node,
         from,
-        shows(LINEAGE, 7),
+        outlook_of(LINEAGE, 7),
         &Message::Coordinator(message),
     );
     node.node.agreement(node.now).view
 }
 
 #[test]
-fn a_view_that_no_voter_signed_is_none() {
+fn a_view_that_no_voter_signed_is_rejected() {
     let (mut node, a) = following();
-    let liar = puppet("b", 12);
+    let liar = peer("b", 12);
     node.meet(&[&liar]);
     let cut = removal_of("a", 1011);
-    let said = SignedHash::cut(LINEAGE, View(8), &cut.encoded());
+    let hash = SignedHash::cut(LINEAGE, View(8), &cut.encoded());
     let other_history = Lineage {
         generation: LINEAGE.generation + 1,
         ..LINEAGE
     };
     let wrong = [
         Signature::invalid(),
-        // By a member that does not vote.
-        key_of("b").sign(&said),
-        // By a voter, and of something else.
+        // Signed by a member that does not vote.
+        key_of("b").sign(&hash),
+        // Signed by a voter, but over other data.
         key_of("a").sign(&SignedHash::cut(LINEAGE, View(9), &cut.encoded())),
         key_of("a").sign(&SignedHash::cut(other_history, View(8), &cut.encoded())),
         key_of("a").sign(&SignedHash::cut(
@@ -72,14 +74,14 @@ fn a_view_that_no_voter_signed_is_none() {
     ];
     node.events();
     for (at, signature) in wrong.into_iter().enumerate() {
-        // Whoever says it, a voter by its name as well.
+        // The sender does not matter, even if it has a voter's name.
         let from = if at % 2 == 0 { &liar } else { &a };
         assert_eq!(push(&mut node, from, &cut, signature), View(7), "{at}");
     }
     assert_eq!(node.node.stats().dropped.forged, 6);
     assert_eq!(node.events(), [] as [String; 0]);
-    // The same by stream, the first of two right ones before it.
-    let (stream, _) = asks(&mut node, &liar, shows(LINEAGE, 10));
+    // The same on a stream, with the forged cut between two valid ones.
+    let (stream, _) = start_catch_up(&mut node, &liar, outlook_of(LINEAGE, 10));
     let mut cuts = signed(8, &[Cut::default(), cut.clone(), Cut::default()]);
     cuts[1].1 = wrong[1];
     let first = View(8);
@@ -96,11 +98,11 @@ fn a_view_that_no_voter_signed_is_none() {
     assert_eq!(node.node.stats().dropped.forged, 7);
 }
 
-/// Whoever passes a view on passes on whose word it is.
+/// A view is forwarded with its original signature.
 #[test]
 fn a_signature_travels_with_its_view() {
     let (mut node, a) = following();
-    let b = puppet("b", 12);
+    let b = peer("b", 12);
     node.meet(&[&b]);
     let cut = removal_of("x", 5);
     let signature = key_of("a").sign(&SignedHash::cut(LINEAGE, View(8), &cut.encoded()));
@@ -123,33 +125,34 @@ fn a_signature_travels_with_its_view() {
         view: View(7),
     };
     node.read(stream, &ask);
-    let told = Frame::Cuts {
+    let response = Frame::Cuts {
         lineage: LINEAGE,
         first: View(8),
         cuts: vec![(Arc::new(cut), signature)],
     };
-    assert_eq!(node.frames(stream).0, [told]);
+    assert_eq!(node.frames(stream).0, [response]);
 }
 
-/// `a`, that votes, writes to one that votes with it and `b`: nothing that is a message, so that it
-/// is found malformed once it is read. What was found forged, replayed and malformed since.
-struct Writing {
-    node: Driven,
-    a: Puppet,
+/// The voter `a` sends consensus messages to the node. Their payload is invalid, so a message that
+/// is read counts as malformed. `write` returns how many were dropped as forged, replayed and
+/// malformed.
+struct VoterChannel {
+    node: TestNode,
+    a: Peer,
 }
 
-impl Writing {
+impl VoterChannel {
     const BYTES: [u8; 9] = [0xff; 9];
 
-    fn new() -> Writing {
-        let (a, b) = (puppet("a", 11), puppet("b", 12));
+    fn new() -> VoterChannel {
+        let (a, b) = (peer("a", 11), peer("b", 12));
         let node = voting(&[&a, &b]);
-        Writing { node, a }
+        VoterChannel { node, a }
     }
 
-    fn said(configuration: u32, to: &str, message_id: MessageId) -> SignedHash {
-        let (lineage, to) = (super::agreed::LINEAGE, key_of(to).id());
-        SignedHash::message(lineage, configuration, to, message_id, &Writing::BYTES)
+    fn hash(configuration: u32, to: &str, message_id: MessageId) -> SignedHash {
+        let (lineage, to) = (super::views::LINEAGE, key_of(to).id());
+        SignedHash::message(lineage, configuration, to, message_id, &VoterChannel::BYTES)
     }
 
     fn write(&mut self, message_id: MessageId, signature: Signature) -> (u64, u64, u64) {
@@ -157,13 +160,13 @@ impl Writing {
         let message = Message::Coordinator(CoordinatorMessage::Consensus {
             configuration: 3,
             message_id,
-            bytes: Writing::BYTES.to_vec(),
+            bytes: VoterChannel::BYTES.to_vec(),
             signature,
         });
         let digest = self.node.node.digest();
         let datagram = self
             .a
-            .datagram_showing(outlook(VIEW.0), digest, &message, &[]);
+            .datagram_with_outlook(outlook(VIEW.0), digest, &message, &[]);
         let from = self.a.addr;
         self.node
             .call(|node, now| node.handle_datagram(from, &datagram, now));
@@ -177,7 +180,7 @@ impl Writing {
     }
 }
 
-fn mark(instance: u64, number: u64) -> MessageId {
+fn message_id(instance: u64, number: u64) -> MessageId {
     MessageId {
         instance: Instance(instance),
         number,
@@ -187,40 +190,55 @@ fn mark(instance: u64, number: u64) -> MessageId {
 
 #[test]
 fn a_message_that_its_voter_did_not_sign_is_not_read() {
-    let mut writing = Writing::new();
-    let mark = mark(1011, 1);
-    let said = |configuration, to| Writing::said(configuration, to, mark);
+    let mut channel = VoterChannel::new();
+    let id = message_id(1011, 1);
+    let hash = |configuration, to| VoterChannel::hash(configuration, to, id);
     for (about, signature) in [
-        ("nobody signed", Signature::invalid()),
-        ("by another", key_of("b").sign(&said(3, "me"))),
-        ("to another", key_of("a").sign(&said(3, "b"))),
-        ("of before", key_of("a").sign(&said(2, "me"))),
+        ("unsigned", Signature::invalid()),
+        ("by another", key_of("b").sign(&hash(3, "me"))),
+        ("to another", key_of("a").sign(&hash(3, "b"))),
+        (
+            "of an earlier configuration",
+            key_of("a").sign(&hash(2, "me")),
+        ),
     ] {
-        assert_eq!(writing.write(mark, signature), (1, 0, 0), "{about}");
+        assert_eq!(channel.write(id, signature), (1, 0, 0), "{about}");
     }
-    let signature = key_of("a").sign(&said(3, "me"));
-    assert_eq!(writing.write(mark, signature), (0, 0, 1), "it is read");
+    let signature = key_of("a").sign(&hash(3, "me"));
+    assert_eq!(channel.write(id, signature), (0, 0, 1), "it is read");
 }
 
-/// Each message is read once, whoever says it again, and none of a former life of its writer.
+/// A replayed message is dropped, and so is a message from an older instance of its sender.
 #[test]
 fn a_message_is_read_once() {
-    let mut writing = Writing::new();
-    let mut write = |mark: MessageId| {
-        let signature = key_of("a").sign(&Writing::said(3, "me", mark));
-        writing.write(mark, signature)
+    let mut channel = VoterChannel::new();
+    let mut write = |id: MessageId| {
+        let signature = key_of("a").sign(&VoterChannel::hash(3, "me", id));
+        channel.write(id, signature)
     };
     let (read, again) = ((0, 0, 1), (0, 1, 0));
-    assert_eq!(write(mark(1011, 7)), read);
-    assert_eq!(write(mark(1011, 7)), again);
-    assert_eq!(write(mark(1011, 5)), read, "they may come in another order");
-    assert_eq!(write(mark(1011, 5)), again);
-    assert_eq!(write(mark(1012, 1)), read, "the next life counts anew");
-    assert_eq!(write(mark(1010, 9)), again, "an older one is over");
+    assert_eq!(write(message_id(1011, 7)), read);
+    assert_eq!(write(message_id(1011, 7)), again);
+    assert_eq!(
+        write(message_id(1011, 5)),
+        read,
+        "they may come in another order"
+    );
+    assert_eq!(write(message_id(1011, 5)), again);
+    assert_eq!(
+        write(message_id(1012, 1)),
+        read,
+        "a new instance restarts the count"
+    );
+    assert_eq!(
+        write(message_id(1010, 9)),
+        again,
+        "an older instance is stale"
+    );
 }
 
-/// A roster that is far ahead of the node's, in one frame; the view that it holds then.
-fn tell_roster(node: &mut Driven, stream: StreamId, by: Option<&VoterKey>) -> View {
+/// Receives a roster far ahead of the node's, in one frame. Returns the node's view afterwards.
+fn receive_roster(node: &mut TestNode, stream: StreamId, by: Option<&VoterKey>) -> View {
     let head = RosterHead {
         view: View(900),
         base: View(899),
@@ -229,19 +247,19 @@ fn tell_roster(node: &mut Driven, stream: StreamId, by: Option<&VoterKey>) -> Vi
     let standings = vec![standing("a", 1011), standing("me", 100)];
     let roster = Roster::from_parts(head.clone(), standings.clone(), Vec::new());
     let bytes = encode_roster(&roster.expect("it fits together"));
-    let said = SignedHash::roster(LINEAGE, View(900), &bytes);
+    let hash = SignedHash::roster(LINEAGE, View(900), &bytes);
     let frame = Frame::Roster {
         head: Box::new(head),
         standings,
         removed: Vec::new(),
         last: true,
-        signature: by.map(|key| key.sign(&said)),
+        signature: by.map(|key| key.sign(&hash)),
     };
     node.read(stream, &frame);
     node.node.agreement(node.now).view
 }
 
-/// Shows a view far ahead, and that a quorum was held just now.
+/// An outlook with a view far ahead and a current quorum.
 fn far_ahead() -> Outlook {
     Outlook {
         lineage: LineageTag::of(LINEAGE),
@@ -250,8 +268,8 @@ fn far_ahead() -> Outlook {
     }
 }
 
-/// Whether it asks this one now; with the stream.
-fn asked_now(node: &mut Driven, whom: &Puppet) -> Option<StreamId> {
+/// The stream that the node has just opened to this peer, if any.
+fn asked_now(node: &mut TestNode, whom: &Peer) -> Option<StreamId> {
     let asked = node.connects();
     let (stream, _) = asked.into_iter().find(|(_, to)| *to == whom.addr)?;
     node.connected(stream);
@@ -259,119 +277,120 @@ fn asked_now(node: &mut Driven, whom: &Puppet) -> Option<StreamId> {
     Some(stream)
 }
 
-/// It says so itself, whatever was said of it.
-fn is_there(node: &mut Driven, puppet: &mut Puppet) {
-    puppet.incarnation += 10;
+/// The peer announces itself as a voter, with an incarnation that refutes any suspicion.
+fn announce(node: &mut TestNode, peer: &mut Peer) {
+    peer.incarnation += 10;
     let record = Record {
-        voter: key_of(puppet.name).id(),
-        ..puppet.record()
+        voter: key_of(peer.name).id(),
+        ..peer.record()
     };
-    node.hear(puppet, Message::Gossip, &[Update::Record(record)]);
+    node.receive(peer, Message::Gossip, &[Update::Record(record)]);
 }
 
 #[test]
-fn who_hears_of_a_quorum_takes_a_whole_roster_from_a_voter_only() {
+fn a_node_that_sees_a_quorum_accepts_only_a_signed_roster() {
     let (mut node, mut a) = following();
-    let liar = puppet("b", 12);
+    let liar = peer("b", 12);
     node.meet(&[&liar]);
     node.wait_among(&[&a, &liar], secs(60));
     for by in [None, Some(key_of("b"))] {
         let forged = node.node.stats().dropped.forged;
-        is_there(&mut node, &mut a);
-        let (stream, _) = asks(&mut node, &liar, far_ahead());
+        announce(&mut node, &mut a);
+        let (stream, _) = start_catch_up(&mut node, &liar, far_ahead());
         assert_eq!(node.node.agreement(node.now).quorum, Quorum::Held);
-        assert_eq!(tell_roster(&mut node, stream, by.as_ref()), View(7));
+        assert_eq!(receive_roster(&mut node, stream, by.as_ref()), View(7));
         assert_eq!(node.node.stats().dropped.forged, forged + 1);
-        // It asks at once one that can sign, and no other when that one does not.
+        // It immediately asks a voter, and does not ask again if that one does not sign either.
         let stream = asked_now(&mut node, &a).expect("it asks a voter");
-        assert_eq!(tell_roster(&mut node, stream, None), View(7));
+        assert_eq!(receive_roster(&mut node, stream, None), View(7));
         assert_eq!(asked_now(&mut node, &a), None);
     }
-    is_there(&mut node, &mut a);
-    let (stream, _) = asks(&mut node, &liar, far_ahead());
-    tell_roster(&mut node, stream, None);
+    announce(&mut node, &mut a);
+    let (stream, _) = start_catch_up(&mut node, &liar, far_ahead());
+    receive_roster(&mut node, stream, None);
     let stream = asked_now(&mut node, &a).expect("it asks a voter");
-    let told = tell_roster(&mut node, stream, Some(&key_of("a")));
-    assert_eq!(told, View(900));
+    let response = receive_roster(&mut node, stream, Some(&key_of("a")));
+    assert_eq!(response, View(900));
 }
 
-/// As one that joins: it knows nobody whom it could ask. But who has just been started, or follows
-/// since a moment ago, has not lost sight of anything.
+/// Like a joining node, it knows no voter that it could ask. This does not apply right after it has
+/// started or adopted a roster.
 #[test]
-fn who_has_lost_sight_of_the_quorum_believes_whom_it_finds() {
+fn a_node_long_without_a_quorum_accepts_an_unsigned_roster() {
     let (mut node, a) = following();
     assert_ne!(node.node.agreement(node.now).quorum, Quorum::Held);
-    let (stream, _) = asks(&mut node, &a, shows(LINEAGE, 900));
-    assert_eq!(tell_roster(&mut node, stream, None), View(7), "too soon");
+    let (stream, _) = start_catch_up(&mut node, &a, outlook_of(LINEAGE, 900));
+    assert_eq!(receive_roster(&mut node, stream, None), View(7), "too soon");
     node.sleep(secs(60));
-    let (stream, _) = asks(&mut node, &a, shows(LINEAGE, 900));
-    assert_eq!(tell_roster(&mut node, stream, None), View(900));
+    let (stream, _) = start_catch_up(&mut node, &a, outlook_of(LINEAGE, 900));
+    assert_eq!(receive_roster(&mut node, stream, None), View(900));
 }
 
-/// All voters that it knew were replaced while it was away, and it hears of a quorum again.
+/// All voters that it knew were replaced while it was away, and it sees a quorum again.
 #[test]
-fn who_knows_no_voter_that_answers_believes_whom_it_finds() {
+fn a_node_whose_voters_are_gone_accepts_an_unsigned_roster() {
     let (mut node, a) = following();
-    let b = puppet("b", 12);
+    let b = peer("b", 12);
     node.meet(&[&b]);
     node.sleep(secs(60));
     let gone = claim("a", a.instance, 0, Status::Left, "a");
-    node.hear(&b, Message::Gossip, &[gone]);
-    let (stream, _) = asks(&mut node, &b, far_ahead());
-    assert_eq!(tell_roster(&mut node, stream, None), View(7), "too soon");
+    node.receive(&b, Message::Gossip, &[gone]);
+    let (stream, _) = start_catch_up(&mut node, &b, far_ahead());
+    assert_eq!(receive_roster(&mut node, stream, None), View(7), "too soon");
     node.wait_among(&[&b], secs(20));
-    let (stream, _) = asks(&mut node, &b, far_ahead());
+    let (stream, _) = start_catch_up(&mut node, &b, far_ahead());
     assert_eq!(node.node.agreement(node.now).quorum, Quorum::Held);
-    assert_eq!(tell_roster(&mut node, stream, None), View(900));
+    assert_eq!(receive_roster(&mut node, stream, None), View(900));
 }
 
-/// A voter has promised something to others: it follows nobody that none of them stands for.
+/// A voter has made promises to the other voters, so it accepts only a roster that one of them
+/// signed.
 #[test]
-fn a_voter_believes_nobody_as_long_as_another_answers() {
-    let mut a = puppet("a", 11);
+fn a_voter_requires_a_signature_while_another_voter_answers() {
+    let mut a = peer("a", 11);
     let mut node = voting(&[&a]);
     node.wait_among(&[&a], secs(60));
-    is_there(&mut node, &mut a);
+    announce(&mut node, &mut a);
     assert_ne!(node.node.agreement(node.now).quorum, Quorum::Held);
     let roster = node.node.replica.roster().expect("it has one").clone();
     let mut ahead = roster.clone();
     ahead.head.view = View(VIEW.0 + 900);
-    node.agree(|replica, cx| replica.consider(ahead.clone(), None, cx));
+    node.with_replica(|replica, cx| replica.consider(ahead.clone(), None, cx));
     assert_eq!(node.node.replica.view(), VIEW);
     assert_eq!(node.node.stats().dropped.forged, 1);
-    let said = SignedHash::roster(ahead.head.lineage, ahead.head.view, &encode_roster(&ahead));
-    let signature = key_of("a").sign(&said);
-    node.agree(|replica, cx| replica.consider(ahead.clone(), Some(signature), cx));
+    let hash = SignedHash::roster(ahead.head.lineage, ahead.head.view, &encode_roster(&ahead));
+    let signature = key_of("a").sign(&hash);
+    node.with_replica(|replica, cx| replica.consider(ahead.clone(), Some(signature), cx));
     assert_eq!(node.node.replica.view(), ahead.head.view);
 }
 
-/// Those that are left may all be as far behind as it is: the others decided that others vote, and
-/// are gone since.
+/// The remaining voters may all be equally far behind, if the others committed a new configuration
+/// and have gone since.
 #[test]
-fn a_voter_believes_whom_it_finds_when_too_few_are_there_to_decide() {
-    let (mut a, mut b, c) = (puppet("a", 11), puppet("b", 12), puppet("c", 13));
+fn a_voter_accepts_an_unsigned_roster_if_too_few_voters_remain() {
+    let (mut a, mut b, c) = (peer("a", 11), peer("b", 12), peer("c", 13));
     let mut node = voting(&[&a, &b, &c]);
     node.wait_among(&[&a, &b, &c], secs(60));
-    // The third one forgot what it had promised.
-    is_there(&mut node, &mut a);
-    is_there(&mut node, &mut b);
+    // The third peer has lost its storage.
+    announce(&mut node, &mut a);
+    announce(&mut node, &mut b);
     let mut ahead = node.node.replica.roster().expect("it has one").clone();
     ahead.head.view = View(VIEW.0 + 900);
-    let considers = |node: &mut Driven| {
-        node.agree(|replica, cx| replica.consider(ahead.clone(), None, cx));
+    let considers = |node: &mut TestNode| {
+        node.with_replica(|replica, cx| replica.consider(ahead.clone(), None, cx));
         node.node.replica.view()
     };
     assert_eq!(considers(&mut node), VIEW);
     node.wait_among(&[&a, &b, &c], secs(20));
     assert_eq!(considers(&mut node), VIEW, "three of four are there");
     let gone = claim("b", b.instance, b.incarnation, Status::Left, "b");
-    node.hear(&b, Message::Gossip, &[gone]);
+    node.receive(&b, Message::Gossip, &[gone]);
     assert_eq!(considers(&mut node), VIEW, "too soon");
     node.wait_among(&[&a, &c], secs(20));
     assert!(node.node.replica.voting().is_some());
     assert_eq!(considers(&mut node), View(VIEW.0 + 900));
-    // What it was told may be made up, and others would believe its signature.
-    assert!(node.node.replica.voting().is_none(), "it votes no more");
+    // The roster may be forged, and others would trust this node's signature on it.
+    assert!(node.node.replica.voting().is_none(), "it no longer votes");
     assert_eq!(node.node.replica.voter_id(), VoterId::NEVER);
     let me = node
         .node
@@ -379,24 +398,28 @@ fn a_voter_believes_whom_it_finds_when_too_few_are_there_to_decide() {
         .table()
         .get("me")
         .expect("it knows itself");
-    assert_eq!(me.statement.record.voter, VoterId::NEVER, "and says so");
+    assert_eq!(
+        me.statement.record.voter,
+        VoterId::NEVER,
+        "and publishes that"
+    );
 }
 
-/// Nobody else decides in its history: it was there when all of it was.
+/// A sole voter has taken part in every decision of its history.
 #[test]
-fn who_votes_alone_believes_nobody() {
+fn a_sole_voter_accepts_no_unsigned_roster() {
     let mut node = founder();
     node.sleep(secs(60));
     let mut ahead = node.node.replica.roster().expect("it has one").clone();
     let view = ahead.head.view;
     ahead.head.view = View(view.0 + 900);
-    node.agree(|replica, cx| replica.consider(ahead, None, cx));
+    node.with_replica(|replica, cx| replica.consider(ahead, None, cx));
     assert_eq!(node.node.replica.view(), view);
 }
 
-/// Nor does anybody go where no cluster comes.
+/// A view that no cluster could have reached is rejected even without a quorum.
 #[test]
-fn a_roster_too_far_ahead_is_absurd() {
+fn a_roster_too_far_ahead_is_rejected() {
     let (mut node, _) = following();
     node.sleep(secs(60));
     let mut ahead = node.node.replica.roster().expect("it has one").clone();
@@ -404,15 +427,15 @@ fn a_roster_too_far_ahead_is_absurd() {
     let mut rebuilt = ahead.clone();
     rebuilt.head.lineage.generation += 1;
     for roster in [ahead, rebuilt] {
-        node.agree(|replica, cx| replica.consider(roster, None, cx));
+        node.with_replica(|replica, cx| replica.consider(roster, None, cx));
     }
     assert_eq!(node.node.agreement(node.now).view, View(7));
     assert_eq!(node.node.stats().dropped.absurd, 2);
 }
 
 #[test]
-fn who_can_signs_the_roster_that_it_tells_for_those_that_follow_it() {
-    let whole = |node: &mut Driven, lineage: Option<Lineage>| {
+fn a_voter_signs_the_roster_for_members_of_its_history() {
+    let whole = |node: &mut TestNode, lineage: Option<Lineage>| {
         let stream = node.accept();
         let ask = Frame::Catch {
             cluster: name("test"),
@@ -427,20 +450,24 @@ fn who_can_signs_the_roster_that_it_tells_for_those_that_follow_it() {
     };
     let (mut node, _) = following();
     assert_eq!(whole(&mut node, Some(LINEAGE)), None, "it never votes");
-    let mut node = voting(&[&puppet("a", 11), &puppet("b", 12)]);
-    assert_eq!(whole(&mut node, None), None, "who joins knows no voter");
-    let lineage = Some(super::agreed::LINEAGE);
+    let mut node = voting(&[&peer("a", 11), &peer("b", 12)]);
+    assert_eq!(
+        whole(&mut node, None),
+        None,
+        "a joining node knows no voter"
+    );
+    let lineage = Some(super::views::LINEAGE);
     let signature = whole(&mut node, lineage).expect("it votes");
     let roster = node.node.replica.roster().expect("it has one");
-    let said = SignedHash::roster(roster.head.lineage, VIEW, &encode_roster(roster));
+    let hash = SignedHash::roster(roster.head.lineage, VIEW, &encode_roster(roster));
     assert_eq!(signature.voter(), key_of("me").id());
-    assert!(signature.verify(&said));
+    assert!(signature.verify(&hash));
 }
 
-/// Whoever has the key of the cluster can say of a voter that it has another number, its own.
+/// Anyone with the cluster key can forge a record that gives a voter the forger's id.
 #[test]
-fn a_voter_keeps_its_number_in_the_life_in_which_it_was_named() {
-    let a = puppet("a", 11);
+fn a_voter_keeps_its_id_for_the_instance_that_was_appointed() {
+    let a = peer("a", 11);
     let mut node = voting(&[&a]);
     let mut roster = node.node.replica.roster().expect("it has one").clone();
     roster.apply(&Cut {
@@ -453,7 +480,7 @@ fn a_voter_keeps_its_number_in_the_life_in_which_it_was_named() {
     });
     let since = roster.head.view;
     roster.apply(&Cut::default());
-    let mut named = |base: View, instance: u64, incarnation: u32, says: VoterId| {
+    let mut named = |base: View, instance: u64, incarnation: u32, claimed_id: VoterId| {
         let mut head = roster.head.clone();
         head.base = base;
         let standings = roster.standings().to_vec();
@@ -464,11 +491,11 @@ fn a_voter_keeps_its_number_in_the_life_in_which_it_was_named() {
         let record = Record {
             instance: Instance(instance),
             incarnation: Incarnation(incarnation),
-            voter: says,
+            voter: claimed_id,
             ..a.record()
         };
-        node.hear(&a, Message::Gossip, &[Update::Record(record)]);
-        let candidates = node.agree(|replica, cx| replica.voter_candidates(cx));
+        node.receive(&a, Message::Gossip, &[Update::Record(record)]);
+        let candidates = node.with_replica(|replica, cx| replica.voter_candidates(cx));
         let found = candidates
             .into_iter()
             .find(|one| one.voter.name == name(a.name));
@@ -477,7 +504,8 @@ fn a_voter_keeps_its_number_in_the_life_in_which_it_was_named() {
     let (own, other) = (key_of("a").id(), key_of("liar").id());
     assert_eq!(named(since.next(), 1011, 1, other), Some((own, true)));
     assert_eq!(named(since.next(), 1011, 2, VoterId::NEVER), None);
-    // A life that came after it was named has lost its memory, if it says so.
+    // An instance admitted after the appointment is believed if it reports that it lost its
+    // storage.
     assert_eq!(named(since, 1011, 3, other), Some((other, false)));
     assert_eq!(named(since.next(), 1012, 0, other), Some((other, false)));
 }

@@ -1,7 +1,7 @@
-//! Comparing tables: when to pull, what is pulled and returned.
+//! Table synchronization: when a node pulls, and what each side sends.
 
-use super::driven::{Driven, identity};
-use super::puppets::{Puppet, Wired, puppet};
+use super::harness::{TestNode, identity};
+use super::peers::{Network, Peer, peer};
 use super::{fullest_tags, ms, name, secs};
 use crate::config::Config;
 use crate::effect::ToSync;
@@ -31,10 +31,10 @@ pub(super) fn state(from: &str, buckets: Vec<u64>, members: Vec<Entry>) -> Frame
     }
 }
 
-fn pull_of(puppet: &Puppet, buckets: Vec<u64>) -> Frame {
+fn pull_of(peer: &Peer, buckets: Vec<u64>) -> Frame {
     Frame::Pull {
         cluster: name("test"),
-        record: puppet.record(),
+        record: peer.record(),
         buckets,
     }
 }
@@ -46,8 +46,8 @@ fn names(entries: &[Entry]) -> Vec<&str> {
         .collect()
 }
 
-/// The members of all state frames on a stream since the last look.
-fn told_on(node: &mut Driven, stream: StreamId) -> Vec<Entry> {
+/// Takes the frames sent on a stream, and returns the members in them.
+fn entries_sent_on(node: &mut TestNode, stream: StreamId) -> Vec<Entry> {
     let (frames, _) = node.frames(stream);
     let members = |frame| {
         let Frame::State { members, .. } = frame else {
@@ -58,21 +58,22 @@ fn told_on(node: &mut Driven, stream: StreamId) -> Vec<Entry> {
     frames.into_iter().flat_map(members).collect()
 }
 
-/// A node that has met `count` members and has been still since.
-pub(super) fn settled_among(count: u16) -> (Driven, Vec<Puppet>) {
-    let mut node = Driven::new();
-    let named = |n| puppet(Box::leak(format!("p{n}").into_boxed_str()), 10 + n);
-    let puppets: Vec<Puppet> = (0..count).map(named).collect();
-    let everybody: Vec<&Puppet> = puppets.iter().collect();
+/// A node with `count` peers whose table has not changed for a while.
+pub(super) fn settled_among(count: u16) -> (TestNode, Vec<Peer>) {
+    let mut node = TestNode::new();
+    let named = |n| peer(Box::leak(format!("p{n}").into_boxed_str()), 10 + n);
+    let peers: Vec<Peer> = (0..count).map(named).collect();
+    let everybody: Vec<&Peer> = peers.iter().collect();
     node.meet(&everybody);
     node.wait_among(&everybody, secs(3));
-    node.calm();
-    (node, puppets)
+    node.discard_pending();
+    (node, peers)
 }
 
-/// The stream of the one pull that runs, connected, its request read.
-pub(super) fn pulling(node: &mut Driven, from: &Puppet) -> (StreamId, Vec<u64>) {
-    node.hear_digest(from, OTHER);
+/// Triggers a pull from `from` and connects it. Returns the stream and the bucket digests of the
+/// request.
+pub(super) fn pulling(node: &mut TestNode, from: &Peer) -> (StreamId, Vec<u64>) {
+    node.receive_digest(from, OTHER);
     let [(stream, to)] = node.connects()[..] else {
         panic!("one pull")
     };
@@ -95,39 +96,39 @@ pub(super) fn pulling(node: &mut Driven, from: &Puppet) -> (StreamId, Vec<u64>) 
 
 #[test]
 fn an_equal_digest_pulls_nothing() {
-    let (mut node, puppets) = settled_among(3);
-    node.hear(&puppets[0], Message::Gossip, &[]);
+    let (mut node, peers) = settled_among(3);
+    node.receive(&peers[0], Message::Gossip, &[]);
     assert_eq!(node.connects(), []);
 }
 
-/// News on its way makes tables differ for a moment: gossip repairs that without a stream.
+/// Tables differ briefly while an update spreads, and gossip repairs that without a stream.
 #[test]
 fn a_difference_is_pulled_once_the_own_table_has_settled() {
-    let (mut node, puppets) = settled_among(3);
-    let news = Puppet {
+    let (mut node, peers) = settled_among(3);
+    let news = Peer {
         incarnation: 1,
-        ..puppets[1].clone()
+        ..peers[1].clone()
     };
-    node.hear(&news, Message::Gossip, &[Update::Record(news.record())]);
-    node.hear_digest(&puppets[0], OTHER);
+    node.receive(&news, Message::Gossip, &[Update::Record(news.record())]);
+    node.receive_digest(&peers[0], OTHER);
     node.sleep(ms(50));
-    node.hear_digest(&puppets[0], OTHER);
+    node.receive_digest(&peers[0], OTHER);
     assert_eq!(node.connects(), [], "its own table changed just now");
-    let everybody: Vec<&Puppet> = puppets.iter().collect();
+    let everybody: Vec<&Peer> = peers.iter().collect();
     node.wait_among(&everybody, node.node.config().gossip_interval * 11);
-    node.hear_digest(&puppets[0], OTHER);
+    node.receive_digest(&peers[0], OTHER);
     assert_eq!(node.connects().len(), 1);
 }
 
-/// A table that never rests must not keep a node from the one member that it lacks.
+/// A table that changes constantly must not keep the node from pulling a member that it lacks.
 #[test]
-fn a_difference_that_lasts_is_pulled_from_a_table_in_motion() {
-    let (mut node, puppets) = settled_among(3);
+fn a_lasting_difference_is_pulled_even_if_the_table_keeps_changing() {
+    let (mut node, peers) = settled_among(3);
     let mut pulled_after = None;
     for step in 0..60u32 {
-        let news = Puppet {
+        let news = Peer {
             incarnation: 1 + step,
-            ..puppets[1].clone()
+            ..peers[1].clone()
         };
         let update = Update::Record(news.record());
         let bytes = news.datagram(OTHER, &Message::Gossip, &[update]);
@@ -136,7 +137,8 @@ fn a_difference_that_lasts_is_pulled_from_a_table_in_motion() {
             pulled_after = Some(ms(100) * step);
             break;
         }
-        // Nobody answers its pings: an equal digest in an ack would end the difference.
+        // Nobody answers the node's pings, because an equal digest in an ack would end the
+        // difference.
         node.wait(ms(100));
     }
     let after = pulled_after.expect("it was pulled");
@@ -144,83 +146,83 @@ fn a_difference_that_lasts_is_pulled_from_a_table_in_motion() {
 }
 
 #[test]
-fn one_pull_at_a_time_and_not_again_at_once() {
-    let (mut node, puppets) = settled_among(3);
-    let (stream, _) = pulling(&mut node, &puppets[0]);
-    node.hear_digest(&puppets[1], OTHER);
+fn pulls_run_one_at_a_time_with_a_pause() {
+    let (mut node, peers) = settled_among(3);
+    let (stream, _) = pulling(&mut node, &peers[0]);
+    node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects(), [], "one runs");
     node.closed(stream, StreamEnd::Closed);
-    node.hear_digest(&puppets[1], OTHER);
+    node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects(), [], "one has just run");
     node.sleep(node.node.config().period / 8);
     node.call(|node, now| node.handle_timeout(now));
     node.actions();
-    node.hear_digest(&puppets[1], OTHER);
+    node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects().len(), 1);
 }
 
-/// A stalled process must not keep a refutation away for as long as its stream lives.
+/// A stalled peer must not delay a refutation until its stream times out.
 #[test]
 fn a_pull_that_hangs_holds_up_others_for_half_a_period_only() {
-    let (mut node, puppets) = settled_among(3);
-    pulling(&mut node, &puppets[0]);
+    let (mut node, peers) = settled_among(3);
+    pulling(&mut node, &peers[0]);
     let half = node.node.config().period / 2;
     node.sleep(half - ms(1));
     node.call(|node, now| node.handle_timeout(now));
     node.actions();
-    node.hear_digest(&puppets[1], OTHER);
+    node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects(), [], "it may still answer");
     node.sleep(ms(1));
-    node.hear_digest(&puppets[1], OTHER);
+    node.receive_digest(&peers[1], OTHER);
     assert_eq!(node.connects().len(), 1);
 }
 
 #[test]
-fn only_the_buckets_that_differ_are_told() {
-    let (mut node, puppets) = settled_among(60);
+fn only_the_buckets_that_differ_are_sent() {
+    let (mut node, peers) = settled_among(60);
     let count = node.node.membership.table().bucket_count();
     assert!(count >= 8, "{count} buckets");
     let mut buckets = node.node.membership.table().digest().fold(count);
     buckets[3] ^= 1;
     let stream = node.accept();
-    node.read(stream, &pull_of(&puppets[0], buckets));
-    let told = told_on(&mut node, stream);
+    node.read(stream, &pull_of(&peers[0], buckets));
+    let entries = entries_sent_on(&mut node, stream);
     let in_bucket = |of: &str| members::bucket(&name(of), count) == 3;
-    let mut expected: Vec<&str> = puppets
+    let mut expected: Vec<&str> = peers
         .iter()
-        .map(|puppet| puppet.name)
+        .map(|peer| peer.name)
         .chain(["me"])
         .filter(|of| in_bucket(of))
         .collect();
-    let mut told = names(&told);
+    let mut entries = names(&entries);
     expected.sort_unstable();
-    told.sort_unstable();
-    assert_eq!(told, expected);
-    assert!(!told.is_empty() && told.len() < 60);
+    entries.sort_unstable();
+    assert_eq!(entries, expected);
+    assert!(!entries.is_empty() && entries.len() < 60);
 }
 
 #[test]
-fn an_equal_table_is_told_nothing() {
-    let (mut node, puppets) = settled_among(60);
+fn nothing_is_sent_for_an_equal_table() {
+    let (mut node, peers) = settled_among(60);
     let buckets = node.node.membership.table().digest().fold(16);
     let stream = node.accept();
-    node.read(stream, &pull_of(&puppets[0], buckets));
-    assert_eq!(told_on(&mut node, stream), []);
+    node.read(stream, &pull_of(&peers[0], buckets));
+    assert_eq!(entries_sent_on(&mut node, stream), []);
 }
 
 #[test]
-fn the_puller_returns_what_it_knows_better_and_closes() {
-    let (mut node, puppets) = settled_among(2);
-    let (stream, buckets) = pulling(&mut node, &puppets[0]);
+fn the_puller_returns_its_newer_entries_and_closes() {
+    let (mut node, peers) = settled_among(2);
+    let (stream, buckets) = pulling(&mut node, &peers[0]);
     assert_eq!(buckets.len(), 1);
-    let [p0, p1] = &puppets[..] else {
-        panic!("two puppets")
+    let [p0, p1] = &peers[..] else {
+        panic!("two peers")
     };
-    let newer = Puppet {
+    let newer = Peer {
         incarnation: 3,
         ..p0.clone()
     };
-    let stranger = puppet("stranger", 77);
+    let stranger = peer("stranger", 77);
     let theirs = vec![
         held(newer.record(), Status::Alive),
         held(stranger.record(), Status::Alive),
@@ -253,49 +255,49 @@ fn the_puller_returns_what_it_knows_better_and_closes() {
 }
 
 #[test]
-fn what_is_returned_is_learned_and_ends_the_stream() {
-    let (mut node, puppets) = settled_among(2);
+fn returned_entries_are_merged_and_end_the_stream() {
+    let (mut node, peers) = settled_among(2);
     let stream = node.accept();
-    node.read(stream, &pull_of(&puppets[0], vec![OTHER]));
-    assert_eq!(told_on(&mut node, stream).len(), 3);
-    let members = vec![held(puppet("stranger", 77).record(), Status::Alive)];
+    node.read(stream, &pull_of(&peers[0], vec![OTHER]));
+    assert_eq!(entries_sent_on(&mut node, stream).len(), 3);
+    let members = vec![held(peer("stranger", 77).record(), Status::Alive)];
     node.read(stream, &state("p0", vec![], members));
     assert_eq!(node.state("stranger"), "alive");
     assert!(node.actions().contains(&Action::Close { stream }));
 }
 
-/// Whose word a suspicion is: never ours, who have not probed.
+/// The accuser is the table's owner, because this node has not probed the member.
 #[test]
-fn a_suspicion_read_from_a_table_is_that_of_its_owner() {
-    let (mut node, puppets) = settled_among(3);
-    let (stream, _) = pulling(&mut node, &puppets[0]);
-    let members = vec![held(puppets[1].record(), Status::Suspect)];
+fn a_suspicion_in_a_table_is_attributed_to_its_owner() {
+    let (mut node, peers) = settled_among(3);
+    let (stream, _) = pulling(&mut node, &peers[0]);
+    let members = vec![held(peers[1].record(), Status::Suspect)];
     node.read(stream, &state("p0", vec![OTHER], members));
     assert_eq!(node.events(), ["p1 suspect by p0"]);
-    let lost = vec![held(puppet("lost", 77).record(), Status::Unreachable)];
+    let lost = vec![held(peer("lost", 77).record(), Status::Unreachable)];
     let stream = node.accept();
-    node.read(stream, &pull_of(&puppets[2], vec![OTHER]));
+    node.read(stream, &pull_of(&peers[2], vec![OTHER]));
     node.read(stream, &state("p2", vec![], lost));
     assert_eq!(node.events(), ["lost unreachable, told by p2"]);
 }
 
-/// An answer may be as large as the table: asked once on a stream it cannot be multiplied.
+/// A response may be as large as the table, so a stream allows only one request.
 #[test]
 fn a_second_pull_on_a_stream_is_refused() {
-    let (mut node, puppets) = settled_among(3);
+    let (mut node, peers) = settled_among(3);
     let stream = node.accept();
     for _ in 0..2 {
-        node.read(stream, &pull_of(&puppets[0], vec![OTHER]));
+        node.read(stream, &pull_of(&peers[0], vec![OTHER]));
     }
     let (frames, closed) = node.frames(stream);
     assert_eq!((frames.len(), closed), (1, true));
     assert_eq!(node.node.stats().dropped.unexpected, 1);
 }
 
-/// A whole table in frames of which each keeps its limit, in the worst case.
+/// Every frame of a full table stays within the limit, even with the largest records.
 #[test]
-fn a_large_table_is_told_in_frames_within_their_limit() {
-    let mut node = Driven::new();
+fn a_large_table_is_sent_in_frames_within_the_limit() {
+    let mut node = TestNode::new();
     let longest = |n: u64| Record {
         name: name(&format!("{n:0>128}")),
         addr: "[2001:db8:ffff:ffff:ffff:ffff:ffff:ffff]:65535"
@@ -322,11 +324,11 @@ fn a_large_table_is_told_in_frames_within_their_limit() {
         );
         node.closed(stream, StreamEnd::Closed);
     }
-    node.calm();
+    node.discard_pending();
     let stream = node.accept();
-    // As a joiner with as many buckets as there may be.
+    // Pull as a joining member, with the maximum number of buckets.
     let buckets = vec![OTHER; limits::DIGEST_BUCKETS];
-    node.read(stream, &pull_of(&puppet("joiner", 99), buckets));
+    node.read(stream, &pull_of(&peer("joiner", 99), buckets));
     let sizes: Vec<usize> = node
         .actions
         .iter()
@@ -375,20 +377,23 @@ fn a_large_table_is_told_in_frames_within_their_limit() {
     );
 }
 
-/// An endless answer would fill the memory: no table is so large.
+/// An endless response would exhaust the memory.
 #[test]
 fn an_answer_longer_than_any_table_is_cut_off() {
-    let (mut node, puppets) = settled_among(1);
-    let (stream, _) = pulling(&mut node, &puppets[0]);
+    let (mut node, peers) = settled_among(1);
+    let (stream, _) = pulling(&mut node, &peers[0]);
     let each = 1000;
     let mut frames = 0;
     while !node.actions.contains(&Action::Close { stream }) {
-        assert!(frames * each <= limits::MEMBERS, "it goes on for ever");
-        // The departed, so that the table need not take them.
+        assert!(
+            frames * each <= limits::MEMBERS,
+            "the stream is never closed"
+        );
+        // Members that have left, so that the table need not store them.
         let gone = |n: usize| {
             let record = Record {
                 name: name(&format!("x{n}")),
-                ..puppet("x", 5).record()
+                ..peer("x", 5).record()
             };
             held(record, Status::Left)
         };
@@ -409,56 +414,62 @@ fn an_answer_longer_than_any_table_is_cut_off() {
     assert_eq!(node.node.stats().dropped.too_long, 1);
 }
 
-/// Two nodes, one in hundreds of members ahead: the stream carries what differs, no more.
+/// Two nodes share hundreds of members, and the stream carries only what differs.
 #[test]
 fn two_tables_become_equal_and_cost_what_differs() {
-    let mut wired = Wired::default();
-    wired.add(Driven::with(Config::lan(), identity("a", 1, 100)), None);
-    wired.add(Driven::with(Config::lan(), identity("b", 2, 100)), Some(1));
+    let mut network = Network::default();
+    network.add(TestNode::with(Config::lan(), identity("a", 1, 100)), None);
+    network.add(
+        TestNode::with(Config::lan(), identity("b", 2, 100)),
+        Some(1),
+    );
     for n in 0..400 {
-        let crowd = puppet(Box::leak(format!("p{n}").into_boxed_str()), 10 + n);
-        for node in &mut wired.nodes {
-            node.hear(&crowd, Message::Gossip, &[Update::Record(crowd.record())]);
+        let crowd = peer(Box::leak(format!("p{n}").into_boxed_str()), 10 + n);
+        for node in &mut network.nodes {
+            node.receive(&crowd, Message::Gossip, &[Update::Record(crowd.record())]);
         }
     }
-    wired.nodes.iter_mut().for_each(Driven::calm);
-    let only = [puppet("only-a", 900), puppet("only-b", 901)];
-    for (node, only) in wired.nodes.iter_mut().zip(&only) {
-        node.hear(only, Message::Gossip, &[Update::Record(only.record())]);
-        node.calm();
+    network.nodes.iter_mut().for_each(TestNode::discard_pending);
+    let only = [peer("only-a", 900), peer("only-b", 901)];
+    for (node, only) in network.nodes.iter_mut().zip(&only) {
+        node.receive(only, Message::Gossip, &[Update::Record(only.record())]);
+        node.discard_pending();
     }
-    wired.carried = 0;
-    let to = wired.nodes[1].node.identity().addr;
-    wired.nodes[0].send(ToSync::Pull(to));
-    wired.carry();
-    assert_eq!(wired.nodes[0].node.digest(), wired.nodes[1].node.digest());
-    for node in &wired.nodes {
+    network.stream_bytes = 0;
+    let to = network.nodes[1].node.identity().addr;
+    network.nodes[0].send(ToSync::Pull(to));
+    network.deliver();
+    assert_eq!(
+        network.nodes[0].node.digest(),
+        network.nodes[1].node.digest()
+    );
+    for node in &network.nodes {
         assert_eq!(
             (node.state("only-a"), node.state("only-b")),
             ("alive", "alive")
         );
     }
-    // Two lists of 128 digests of up to ten bytes, and a handful of members of about thirty.
+    // Two lists of 128 digests of up to ten bytes, and a few members of about thirty bytes each.
     assert!(
-        wired.carried < 4000,
+        network.stream_bytes < 4000,
         "{} bytes for two members",
-        wired.carried
+        network.stream_bytes
     );
 }
 
-/// The record fits into no datagram: it is announced, and pulled from whoever announces it.
+/// The record does not fit in a datagram, so it is announced, and pulled from the announcer.
 #[test]
 fn tags_too_long_for_a_datagram_reach_everybody() {
-    let mut wired = Wired::default();
+    let mut network = Network::default();
     for (at, of) in ["a", "b", "c"].into_iter().enumerate() {
-        let node = Driven::with(Config::lan(), identity(of, 1 + at as u16, 100));
-        wired.add(node, (at > 0).then_some(1));
+        let node = TestNode::with(Config::lan(), identity(of, 1 + at as u16, 100));
+        network.add(node, (at > 0).then_some(1));
     }
-    wired.wait(secs(5));
-    wired.nodes[0].call(|node, now| node.set_tags(fullest_tags(), now));
-    wired.carry();
-    wired.wait(secs(5));
-    for node in &wired.nodes {
+    network.wait(secs(5));
+    network.nodes[0].call(|node, now| node.set_tags(fullest_tags(), now));
+    network.deliver();
+    network.wait(secs(5));
+    for node in &network.nodes {
         let member = node.node.member("a").expect("it is a member");
         assert_eq!(
             member.tags,
