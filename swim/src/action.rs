@@ -1,5 +1,7 @@
 //! What a node asks its caller to do, and the answers that it gives.
 
+use std::net::SocketAddr;
+
 use crate::agreement::{AskError, Outcome, SaveTicket, Ticket, Write};
 use crate::history::View;
 use crate::key_change::{KeyReport, KeyTicket};
@@ -8,32 +10,12 @@ use crate::stream::StreamId;
 use crate::time::Time;
 use crate::timers::Timers;
 use crate::wire::encryption::Keyring;
-use std::net::SocketAddr;
 
 /// An operation that the caller must perform.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// use muster_swim::Action;
 ///
 /// node.join(&["bert.example:7946".to_owned()], now)?;
@@ -135,27 +117,8 @@ pub struct Deadline {
 /// The result of a request that returned a [`Ticket`].
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// use std::collections::BTreeMap;
 ///
 /// use muster_swim::{Action, Answer};
@@ -189,27 +152,8 @@ pub enum Answer {
 /// A voter and its protocol version.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// let speakers = node.speakers();
 /// assert_eq!(speakers[0].name.as_str(), "anna");
 /// assert_eq!(speakers[0].protocol, Some(node.protocol()));

@@ -1,8 +1,10 @@
 //! What a part of a node borrows while it handles one input.
 
+use std::collections::{BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
 use crate::action::{Action, Answer};
-use crate::agreement::{self, Replica, Surroundings};
-use crate::agreement::{SeedHosts, Ticket};
+use crate::agreement::{self, Replica, SeedHosts, Surroundings, Ticket};
 use crate::config::Config;
 use crate::detector::Health;
 use crate::effect::Effect;
@@ -13,16 +15,12 @@ use crate::outputs::Outputs;
 use crate::rates::{RateKey, RateLimiter};
 use crate::rng::{Rng, Seed};
 use crate::stats::Stats;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
-use crate::transport::Outgoing;
-use crate::transport::{Streams, Transport};
+use crate::transport::{Outgoing, Streams, Transport};
 use crate::updates::Notice;
 use crate::wire::encryption::{Crypto, Keyring};
 use crate::wire::{Frame, Message, Refusal};
-use std::collections::{BTreeSet, VecDeque};
-use std::net::SocketAddr;
 
 /// What all parts use and none owns. It makes no protocol decisions.
 #[derive(Debug)]

@@ -3,20 +3,19 @@
 //! Parts never call each other. They [emit](crate::context::Context::emit) effects into one queue,
 //! and the node delivers these in order once the emitting part has returned.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use crate::action::{Answer, Stop};
-use crate::agreement::Input as ToReplica;
-use crate::agreement::{Adopted, Applied, Ticket};
+use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket};
 use crate::call_outcome::{CallOutcome, OfferId};
 use crate::event::{EventKind, Silence};
 use crate::history::VoterId;
 use crate::members::{Attachment, Instance, MemberId, Name, NameHash};
 use crate::ring::RingSet;
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::wire::wiped::Wiped;
 use crate::wire::{CallMessage, CoordinatorMessage, Outlook, Refusal};
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// An input for one part.
 #[derive(Debug)]

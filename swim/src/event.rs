@@ -6,33 +6,15 @@ use std::time::Duration;
 
 use crate::history::{Epoch, Evidence, Verdict, View};
 use crate::members::{App, Apps, Attachment, Ending, Incarnation, Instance, Name, Tags};
-pub use crate::state::{Silence, State};
 use crate::time::Time;
+
+pub use crate::state::{Silence, State};
 
 /// A snapshot of one entry of the member table.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// let anna = node.member("anna").expect("a node knows itself");
 /// assert_eq!(anna, node.me());
 /// assert!(anna.is_self && anna.voter);
@@ -73,27 +55,8 @@ pub struct MemberInfo {
 /// An event about a member or the cluster.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// node.set_tag("zone", "b", now)?;
 /// let event = node.poll_event().expect("its tags are new");
 /// assert_eq!(event.kind.as_str(), "member-updated");

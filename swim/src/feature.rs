@@ -4,10 +4,17 @@
 //! To add one, implement [`Feature`] in a folder of its own, list it in
 //! [`Features::new`](crate::features::Features::new), and add its public methods to `node/features.rs`.
 
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::fmt::Debug;
+use std::ops::{Deref, DerefMut};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::time::Duration;
+
 use crate::action::Deadline;
-use crate::agreement::Ticket;
+use crate::agreement::{Input as ToReplica, Ticket};
 use crate::call_outcome::{CallOutcome, OfferId};
-use crate::effect::{ToFeatures, Topic};
+use crate::effect::{Change, Request, ToFeatures, Topic};
 use crate::history::Leader;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -16,16 +23,6 @@ use crate::versions::Versions;
 use crate::wire::Question;
 #[cfg(test)]
 pub(crate) mod fixture;
-
-use std::any::Any;
-use std::collections::BTreeMap;
-use std::fmt::Debug;
-use std::ops::{Deref, DerefMut};
-use std::panic::{RefUnwindSafe, UnwindSafe};
-use std::time::Duration;
-
-use crate::agreement::Input as ToReplica;
-use crate::effect::{Change, Request};
 
 /// A state machine that the node drives. It keeps the results for its local clients until they are
 /// polled.

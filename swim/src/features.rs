@@ -1,23 +1,22 @@
 //! The list of features, and the calls on which they are built.
 
+use std::any::Any;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use crate::action::{Answer, Deadline};
 use crate::agreement::Ticket;
 use crate::call_outcome::{CallOutcome, NotDone};
-use crate::calls::CallNews;
+use crate::calls::{self, CallNews, Calls};
+use crate::context::Context;
 use crate::effect::{ToFeatures, Topic};
+use crate::feature::{self, Feature};
 use crate::ledgers::Ledgers;
 use crate::locks::Locks;
 use crate::members::{Instance, Name};
 use crate::time::Time;
 use crate::token::Token;
 use crate::versions::Versions;
-use std::any::Any;
-use std::collections::BTreeMap;
-use std::time::Duration;
-
-use crate::calls::{self, Calls};
-use crate::context::Context;
-use crate::feature::{self, Feature};
 
 /// The part of a node that holds its features.
 #[derive(Debug)]

@@ -1,13 +1,12 @@
 //! Decides whether a datagram that arrived is authentic, current and meant for this cluster.
 
-use crate::context::Context;
-use crate::members::{Instance, NameHash, Rank, Status, Table};
-use crate::wire;
-use crate::wire::encryption::Origin;
-use crate::wire::{ClusterId, CoordinatorMessage, Datagram, DropReason, Header, Message};
 use std::net::SocketAddr;
 
 use crate::agreement::FORMS_BY_LIST;
+use crate::context::Context;
+use crate::members::{Instance, NameHash, Rank, Status, Table};
+use crate::wire::encryption::Origin;
+use crate::wire::{self, ClusterId, CoordinatorMessage, Datagram, DropReason, Header, Message};
 
 /// Decrypts a datagram into `plain`, and decodes it.
 pub(crate) fn decode<'a>(

@@ -1,8 +1,9 @@
 //! Requests to change the keys of the cluster, and their results.
 
+use std::time::Duration;
+
 use crate::members::Name;
 use crate::wire::encryption::{HeldKeys, Key, KeyError, KeyId};
-use std::time::Duration;
 
 /// Identifies a keyring that the caller must store. A node never reuses a ticket. See the example
 /// of [`Node::handle_keys_kept`](crate::Node::handle_keys_kept).
@@ -81,27 +82,8 @@ impl KeyHolder {
 /// The result of a [`KeyChange`](super::KeyChange).
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// use muster_swim::{Action, Answer, Key, KeyChange, Keyring, Plaintext};
 ///
 /// let key = Key::new([1; 32]);

@@ -56,6 +56,8 @@ pub mod config;
 mod context;
 mod detection;
 mod detector;
+#[doc(hidden)]
+pub mod doctest;
 mod effect;
 pub mod event;
 mod feature;

@@ -1,9 +1,10 @@
 //! The queues into which the parts of a node put their results.
 
+use std::collections::VecDeque;
+
 use crate::action::Action;
 use crate::effect::Effect;
 use crate::event::Event;
-use std::collections::VecDeque;
 
 #[derive(Debug, Default)]
 pub(crate) struct Outputs {

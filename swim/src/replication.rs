@@ -1,20 +1,19 @@
 //! The streams of the agreement: catching up with missed views, and consensus messages that are too
 //! long for a datagram.
 
-use crate::agreement::Input as ToReplica;
-use crate::agreement::RosterParts;
+use std::collections::BTreeMap;
+
+use crate::agreement::{Input as ToReplica, RosterParts};
 use crate::context::Context;
 use crate::effect::ToReplication;
 use crate::history::{Lineage, View};
 use crate::limits;
 use crate::members::Name;
 use crate::rates::RateKey;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::transport::StreamEvent;
 use crate::wire::wiped::Wiped;
 use crate::wire::{ConsensusHead, Frame, FrameKind, Refusal};
-use std::collections::BTreeMap;
 
 /// The part of a node that connects the replica to streams.
 #[derive(Debug, Default)]

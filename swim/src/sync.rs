@@ -4,6 +4,10 @@
 //! The puller sends its record and the digests of its buckets. The other side answers with its own
 //! digests, and its members in the buckets that differ. The puller then returns what it knows better.
 
+use std::collections::{BTreeMap, HashMap};
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use crate::action::Deadline;
 use crate::agreement::Input as ToReplica;
 use crate::config::Config;
@@ -14,15 +18,10 @@ use crate::limits;
 use crate::members::{Member, MemberId, Name, Rank, Record, RecordRef, Status, Table};
 use crate::rates::RateKey;
 use crate::rng::Rng;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
 use crate::transport::StreamEvent;
-use crate::wire::encode_frame;
-use crate::wire::{DropReason, Entry, Frame, FrameKind, Outlook, Refusal};
-use std::collections::{BTreeMap, HashMap};
-use std::net::SocketAddr;
-use std::time::Duration;
+use crate::wire::{DropReason, Entry, Frame, FrameKind, Outlook, Refusal, encode_frame};
 
 /// A table that has been unchanged for this many gossip intervals is not waiting for gossip.
 const SETTLING: u32 = 10;

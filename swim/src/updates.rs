@@ -1,8 +1,8 @@
 //! Encodes what the table holds of a member as an update in a datagram.
 
+use crate::limits;
 use crate::members::{Incarnation, Instance, Member, Name, Rank, Record, Statement, Status};
-use crate::wire::Update;
-use crate::{limits, wire};
+use crate::wire::{self, Update};
 
 /// An encoded update that goes first in a datagram, because its receiver must see it.
 #[derive(Clone, Debug)]

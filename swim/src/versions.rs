@@ -5,6 +5,9 @@
 //! A closed stream therefore counts only the second time, and that conclusion is checked again
 //! whenever it holds something back.
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+
 use crate::action::{Answer, Speaker};
 use crate::agreement::{AskError, Replica, Surroundings, Ticket};
 use crate::config::Config;
@@ -12,12 +15,9 @@ use crate::context::Context;
 use crate::effect::{Recheck, ToLinks};
 use crate::limits;
 use crate::members::{Instance, Name, Record};
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::transport::StreamEvent;
 use crate::wire::Frame;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
 
 /// The version of the release that cannot be asked for it.
 const FIRST: u8 = 1;

@@ -272,27 +272,8 @@ impl Role {
 /// The agreed state as this node currently knows it.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// let agreed = node.agreement(now);
 /// assert_eq!(agreed.voters, [Name::new("anna")?]);
 /// assert_eq!(agreed.coordinator_addr, Some(node.me().addr));
@@ -332,77 +313,7 @@ pub struct Agreement {
 /// connections. `wake` advances to anna's next deadline:
 ///
 /// ```
-/// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-/// # use muster_swim::VoterKey;
-/// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-/// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-/// #     let identity = Identity {
-/// #         cluster: Name::new("example")?,
-/// #         name: Name::new(name)?,
-/// #         addr: addr.parse()?,
-/// #         instance: Instance(1),
-/// #         tags: Tags::default(),
-/// #     };
-/// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-/// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-/// # }
-/// # /// Drains a node, and gives what it sends on its stream.
-/// # fn sent(node: &mut Node) -> Vec<u8> {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// #     let actions = std::iter::from_fn(|| node.poll_action());
-/// #     let sent = actions.filter_map(|action| match action {
-/// #         Action::Send { bytes, .. } => Some(bytes),
-/// #         _ => None,
-/// #     });
-/// #     sent.flatten().collect()
-/// # }
-/// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
-/// #     let seed = "anna.example:7946".to_owned();
-/// #     bert.join(&[seed.clone()], now)?;
-/// #     sent(bert);
-/// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
-/// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
-/// #     sent(bert);
-/// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
-/// #     sent(anna);
-/// #     bert.handle_stream_connected(stream, now);
-/// #     for _ in 0..3 {
-/// #         anna.handle_stream_data(theirs, &sent(bert), now);
-/// #         bert.handle_stream_data(stream, &sent(anna), now);
-/// #     }
-/// #     sent(bert);
-/// #     Ok(())
-/// # }
-/// # /// Wakes two members, and carries their datagrams.
-/// # fn live(members: &mut [Node; 2], now: Time) {
-/// #     let mut inputs = std::collections::VecDeque::from([(0, None::<Vec<u8>>), (1, None)]);
-/// #     while let Some((to, datagram)) = inputs.pop_front() {
-/// #         let from = members[1 - to].me().addr;
-/// #         match datagram {
-/// #             Some(datagram) => members[to].handle_datagram(from, &datagram, now),
-/// #             None => members[to].handle_timeout(now),
-/// #         }
-/// #         let mut datagram = Vec::new();
-/// #         while members[to].poll_transmit(&mut datagram).is_some() {
-/// #             inputs.push_back((1 - to, Some(datagram.clone())));
-/// #         }
-/// #         sent(&mut members[to]);
-/// #     }
-/// # }
-/// # /// Wakes a member whose streams are taken by hosts where nobody answers.
-/// # fn wake(node: &mut Node) {
-/// #     let now = node.poll_timeout().expect("it is not done").at;
-/// #     node.handle_timeout(now);
-/// #     let actions: Vec<Action> = std::iter::from_fn(|| node.poll_action()).collect();
-/// #     for action in actions {
-/// #         sent(node);
-/// #         if let Action::Connect { stream, .. } = action {
-/// #             node.handle_stream_connected(stream, now);
-/// #         }
-/// #     }
-/// #     sent(node);
-/// # }
+/// # use muster_swim::doctest::*;
 /// # let mut now = Time::ZERO;
 /// # let mut anna = member("anna", "10.0.0.1:7946")?;
 /// # anna.handle_timeout(now);
@@ -450,27 +361,8 @@ pub struct CaseFile {
 /// A node's position in a history. Nodes with equal marks have applied the same cuts.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// let mark = node.mark().expect("it is in a cluster");
 /// assert_eq!(mark.view, node.agreement(now).view);
 /// assert_eq!(mark.coordinator, Some((Name::new("anna")?, Instance(1))));

@@ -259,7 +259,7 @@ impl Replica {
     }
 
     /// Whether a live member advertises any history. Used while this node has none.
-    pub(crate) fn knows_a_history(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn knows_a_history(&self, cx: &Surroundings<'_>) -> bool {
         let present = |name: &Name| {
             let held = cx.members.get(name.as_str());
             held.is_some_and(|held| held.statement.status == Status::Alive)
@@ -269,7 +269,7 @@ impl Replica {
     }
 
     /// Whether a member outside the view may belong to another history, which it would not leave.
-    pub(crate) fn may_be_of_another_history(&self, name: &Name, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn may_be_of_another_history(&self, name: &Name, cx: &Surroundings<'_>) -> bool {
         let alone = self.roster().is_none_or(is_alone);
         let shown = self.catch_up_state.tags.get(name);
         let free = |tag: &LineageTag| tag.is_none() || *tag == self.tag();
@@ -277,7 +277,7 @@ impl Replica {
     }
 
     /// Starts a pull, unless one is in progress or was too recent. Returns whether it did.
-    pub(crate) fn catch_up(
+    pub(super) fn catch_up(
         &mut self,
         from: SocketAddr,
         pause: Duration,
@@ -296,7 +296,7 @@ impl Replica {
     }
 
     /// Records the stream of a pull, or `None` if no stream could be opened.
-    pub(crate) fn on_catch_up_opened(&mut self, stream: Option<StreamId>) {
+    pub(super) fn on_catch_up_opened(&mut self, stream: Option<StreamId>) {
         self.catch_up_state.stream = stream;
         if stream.is_none() {
             self.catch_up_state.asked = None;
@@ -331,7 +331,7 @@ impl Replica {
     }
 
     /// Queues the cuts that a pull returned.
-    pub(crate) fn on_cuts(&mut self, lineage: Lineage, first: View, cuts: Vec<Signed>) {
+    pub(super) fn on_cuts(&mut self, lineage: Lineage, first: View, cuts: Vec<Signed>) {
         let ours = self.history.as_ref().map(|held| held.lineage());
         if ours != Some(lineage) {
             return;
@@ -441,7 +441,7 @@ impl Replica {
     /// Tracks since when no majority of the known voters has been present. Their last decision may
     /// have been to appoint other voters, and the remaining ones may be as far behind as this node.
     /// A sole voter never counts as missing, because nobody else can decide in its history.
-    pub(crate) fn check_voter_presence(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn check_voter_presence(&mut self, cx: &mut Context<'_>) {
         let others = self.peer_voters(cx);
         let (others, present) = others.fold((0, 0), |(all, present), voter| {
             (all + 1, present + usize::from(self.is_present(voter, cx)))
@@ -454,14 +454,14 @@ impl Replica {
         self.catch_up_state.voters_missing_since = missed.then_some(since);
     }
 
-    pub(crate) fn peer_voters(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
+    pub(super) fn peer_voters(&self, cx: &Surroundings<'_>) -> impl Iterator<Item = &Voter> {
         let roster = self.roster().into_iter();
         let voters = roster.flat_map(|roster| &roster.head.voters.voters);
         voters.filter(|voter| voter.name != cx.me.name)
     }
 
     /// Whether a voter is alive or suspect, and still has the voter id that it was appointed with.
-    pub(crate) fn is_present(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn is_present(&self, voter: &Voter, cx: &Surroundings<'_>) -> bool {
         let member = cx.members.get(voter.name.as_str());
         member.is_some_and(|member| {
             let held = &member.statement;
@@ -516,7 +516,7 @@ impl Replica {
     }
 
     /// Handles the end of a pull's stream, whether it succeeded or not.
-    pub(crate) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+    pub(super) fn on_catch_up_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         if self.catch_up_state.stream == Some(stream) {
             self.catch_up_state.stream = None;
             let ours = self.view();

@@ -83,7 +83,7 @@ impl Replica {
     }
 
     /// Joins the roster's voter configuration, or leaves the previous one, if it has changed.
-    pub(crate) fn reconfigure(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn reconfigure(&mut self, cx: &mut Context<'_>) {
         let Some(roster) = self.roster() else {
             return;
         };
@@ -148,7 +148,7 @@ impl Replica {
         self.set_timer(Timer::Voting, cx.now, cx);
     }
 
-    pub(crate) fn on_voting_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_voting_timeout(&mut self, cx: &mut Context<'_>) {
         if let Some(voting) = &mut self.voting {
             voting.consensus.handle_timeout(cx.now);
         }
@@ -218,7 +218,7 @@ impl Replica {
     }
 
     /// Handles the knowledge that an instance's process has exited.
-    pub(crate) fn on_process_gone(
+    pub(super) fn on_process_gone(
         &mut self,
         name: &Name,
         instance: Instance,
@@ -241,7 +241,7 @@ impl Replica {
 
     /// Handles a change of this node's instance. A coordinator must commit a new epoch as the new
     /// instance, and a sole voter gets no messages that would trigger that.
-    pub(crate) fn on_new_instance(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_new_instance(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_some() {
             self.set_timer(Timer::Voting, cx.now, cx);
         }
@@ -331,7 +331,7 @@ impl Replica {
     }
 
     /// Signs a statement about the current history with this node's voter key.
-    pub(crate) fn sign(
+    pub(super) fn sign(
         &self,
         signed_hash: impl FnOnce(Lineage) -> SignedHash,
     ) -> Option<Signature> {

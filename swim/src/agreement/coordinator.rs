@@ -79,7 +79,7 @@ const RANDOM_WITNESSES: usize = 2;
 
 impl Replica {
     /// Does the coordinator's pending work. Returns true if it proposed a cut.
-    pub(crate) fn coordinate(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(super) fn coordinate(&mut self, cx: &mut Context<'_>) -> bool {
         if !self.leads(cx) {
             self.pause_term(cx);
             return false;
@@ -101,13 +101,13 @@ impl Replica {
         proposed
     }
 
-    pub(crate) fn propose(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
+    pub(super) fn propose(&mut self, cut: Cut, cx: &mut Context<'_>) -> bool {
         let voting = self.voting.as_mut();
         voting.is_some_and(|voting| voting.consensus.propose(cut, cx.now).is_ok())
     }
 
     /// Monitors a member that the view marks as degraded, until it is restored or removed.
-    pub(crate) fn monitor_degraded(
+    pub(super) fn monitor_degraded(
         &mut self,
         name: &Name,
         instance: Instance,
@@ -124,7 +124,7 @@ impl Replica {
     }
 
     /// Schedules a review of a member whose state has changed, if this node is the coordinator.
-    pub(crate) fn schedule_review(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(super) fn schedule_review(&mut self, name: &Name, cx: &mut Context<'_>) {
         if let Some(term) = &mut self.term {
             term.review.insert(name.clone());
             self.set_timer(Timer::Govern, cx.now, cx);
@@ -132,7 +132,7 @@ impl Replica {
     }
 
     /// Updates the coordinator's state after a committed change.
-    pub(crate) fn record_transition(&mut self, transition: &Transition, cx: &mut Context<'_>) {
+    pub(super) fn record_transition(&mut self, transition: &Transition, cx: &mut Context<'_>) {
         let members = self.roster().map(|roster| roster.standings().len());
         let Some(term) = &mut self.term else {
             return;
@@ -169,7 +169,7 @@ impl Replica {
     }
 
     /// Handles a refutation: a member has incremented its incarnation.
-    pub(crate) fn note_refutation(&mut self, name: &Name, cx: &mut Context<'_>) {
+    pub(super) fn note_refutation(&mut self, name: &Name, cx: &mut Context<'_>) {
         if let Some(term) = &mut self.term {
             term.arbitration.on_refutation(name, cx.now);
             self.set_timer(Timer::Govern, cx.now, cx);
@@ -369,7 +369,7 @@ impl Replica {
     }
 
     /// Handles an accuser's report, which may be this node's own.
-    pub(crate) fn on_report(
+    pub(super) fn on_report(
         &mut self,
         subject: &Name,
         instance: Instance,
@@ -410,7 +410,7 @@ impl Replica {
     }
 
     /// The other voters and this node.
-    pub(crate) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
+    pub(super) fn all_voters(&self, cx: &Surroundings<'_>) -> Vec<Name> {
         let mut voters = self.other_voters(cx);
         voters.push(cx.me.name.clone());
         voters
@@ -443,7 +443,7 @@ impl Replica {
     }
 
     /// Handles a witness's result, which may be this node's own.
-    pub(crate) fn on_probe_report(
+    pub(super) fn on_probe_report(
         &mut self,
         subject: &Name,
         instance: Instance,
@@ -527,7 +527,7 @@ impl Replica {
 
     /// Handles a request to remove a member. Returns `None` if the removal is queued; the requester
     /// gets its reply when it repeats the request.
-    pub(crate) fn remove_on_request(
+    pub(super) fn remove_on_request(
         &mut self,
         name: &Name,
         force: bool,

@@ -158,7 +158,7 @@ impl Replica {
     }
 
     /// Resends the unacknowledged reports that are due.
-    pub(crate) fn send_reports(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn send_reports(&mut self, cx: &mut Context<'_>) {
         let open = &mut self.reporting.open;
         open.retain(|_, open| cx.now.since(open.since) < GIVE_UP);
         if self.decides(cx) {
@@ -185,7 +185,7 @@ impl Replica {
     }
 
     /// Resends unacknowledged reports, because this node is no longer isolated.
-    pub(crate) fn resume_reports(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn resume_reports(&mut self, cx: &mut Context<'_>) {
         if !self.reporting.open.is_empty() {
             self.send_reports_at(cx.now, cx);
         }
@@ -200,7 +200,7 @@ impl Replica {
     }
 
     /// Records a sign of a working coordinator, and sends a throttled report immediately.
-    pub(crate) fn on_coordinator_heard(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_coordinator_heard(&mut self, cx: &mut Context<'_>) {
         let reporting = &mut self.reporting;
         reporting.heard = Some(cx.now);
         if reporting.throttled(false, cx.now).is_some() {
@@ -249,7 +249,7 @@ impl Replica {
         (is_same_instance && leader.instance != Instance(0)).then(|| leader.coordinator.clone())
     }
 
-    pub(crate) fn send_to(&mut self, to: &Name, message: CoordinatorMessage, cx: &mut Context<'_>) {
+    pub(super) fn send_to(&mut self, to: &Name, message: CoordinatorMessage, cx: &mut Context<'_>) {
         if let Some(member) = cx.members.get(to.as_str()) {
             let to = (NameHash::of(to.as_str()), member.statement.record.addr);
             self.send(to, message);
@@ -257,7 +257,7 @@ impl Replica {
     }
 
     /// Handles the coordinator's ack of a report.
-    pub(crate) fn on_reported(&mut self, seq: u32, cx: &mut Context<'_>) {
+    pub(super) fn on_reported(&mut self, seq: u32, cx: &mut Context<'_>) {
         let open = &mut self.reporting.open;
         let before = open.len();
         open.retain(|_, open| open.seq != seq);
@@ -267,7 +267,7 @@ impl Replica {
     }
 
     /// Drops a report whose subject has been removed or replaced.
-    pub(crate) fn forget_report(&mut self, subject: &Name, instance: Instance) {
+    pub(super) fn forget_report(&mut self, subject: &Name, instance: Instance) {
         let open = self.reporting.open.get(subject);
         if open.is_some_and(|open| open.instance <= instance) {
             self.reporting.open.remove(subject);
@@ -383,7 +383,7 @@ impl Replica {
     }
 
     /// Reports the result of a witness probe to `asker`, or to this replica if that is `None`.
-    pub(crate) fn report_probe(
+    pub(super) fn report_probe(
         &mut self,
         subject: &Name,
         instance: Instance,

@@ -128,7 +128,7 @@ impl Replica {
             && cx.lifecycle == Lifecycle::Member
     }
 
-    pub(crate) fn on_found_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_found_timeout(&mut self, cx: &mut Context<'_>) {
         let never = self.voter == VoterId::NEVER || !cx.config.parts.verdicts;
         if never || self.history.is_some() && !self.is_newcomer {
             return;
@@ -245,7 +245,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_found(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
+    pub(super) fn on_found(&mut self, seq: u32, from: &str, at: SocketAddr, cx: &mut Context<'_>) {
         let candidates = self.candidates(|_| true, cx);
         let first = candidates.first().map(Name::as_str) == Some(from);
         if first && from < cx.me.name.as_str() {
@@ -255,7 +255,7 @@ impl Replica {
 
     /// Handles a request to form a cluster by seed list. If this node has the same list but also
     /// has `expect` set, it agrees only once that many members are present.
-    pub(crate) fn on_form(
+    pub(super) fn on_form(
         &mut self,
         seq: u32,
         list: u64,
@@ -289,7 +289,7 @@ impl Replica {
         self.send((NameHash::of(from), at), CoordinatorMessage::Grant { seq });
     }
 
-    pub(crate) fn on_grant(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
+    pub(super) fn on_grant(&mut self, seq: u32, from: &str, cx: &mut Context<'_>) {
         let may_found = self.may_found(cx, cx.seeds);
         let Some(round) = &mut self.founding.asking else {
             return;
@@ -327,7 +327,7 @@ impl Replica {
     }
 
     /// Stops trying to form a cluster, because this node now has a history.
-    pub(crate) fn stop_founding(&mut self) {
+    pub(super) fn stop_founding(&mut self) {
         self.founding = Founding::default();
         self.timers.cancel(&Timer::Found);
     }

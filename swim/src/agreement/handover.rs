@@ -66,7 +66,7 @@ impl Replica {
 
     /// Whether this stopping node can go without being replaced: its leave is committed, and the
     /// remaining voters are a majority without it.
-    pub(crate) fn keeps_slot(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn keeps_slot(&self, cx: &Surroundings<'_>) -> bool {
         let Some(roster) = self.roster() else {
             return false;
         };
@@ -94,7 +94,7 @@ impl Replica {
     }
 
     /// Whether another member that could vote is present.
-    pub(crate) fn has_eligible_members(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn has_eligible_members(&self, cx: &Surroundings<'_>) -> bool {
         self.eligible_members(cx).next().is_some()
     }
 

@@ -1,13 +1,14 @@
 //! What the other parts of a node tell the replica.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::{Context, Replica, SaveTicket, Ticket};
 use crate::history::{Finding, Lineage, Roster, Signature, Signed, View, VoterId};
 use crate::members::{Instance, Name, NameHash};
 use crate::state::Silence;
 use crate::stream::StreamId;
 use crate::wire::{Outlook, Question};
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// An input for [`Replica::handle`].
 #[derive(Debug)]

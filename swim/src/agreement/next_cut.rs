@@ -51,7 +51,7 @@ pub(crate) fn encoded_size_bound(change: &Change) -> usize {
 
 impl Replica {
     /// The next cut to propose, if anything needs deciding.
-    pub(crate) fn next_cut(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
+    pub(super) fn next_cut(&mut self, cx: &mut Context<'_>) -> Option<Cut> {
         let changes = self.next_changes(cx);
         if !changes.is_empty() {
             return Some(Cut {

@@ -47,7 +47,7 @@ impl Outbox {
 }
 
 impl Replica {
-    pub(crate) fn send_message(
+    pub(super) fn send_message(
         &mut self,
         message: Outgoing,
         configuration: u32,
@@ -104,13 +104,13 @@ impl Replica {
     }
 
     /// Records that a log message is in flight on `stream`. Later ones to that voter wait for it.
-    pub(crate) fn on_stream_message_opened(&mut self, to: VoterId, stream: StreamId) {
+    pub(super) fn on_stream_message_opened(&mut self, to: VoterId, stream: StreamId) {
         let in_flight = (stream, VecDeque::new());
         self.outbox.in_flight.insert(to, in_flight);
     }
 
     /// Sends the messages that waited for a stream, once it has been read or has failed.
-    pub(crate) fn on_stream_message_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
+    pub(super) fn on_stream_message_closed(&mut self, stream: StreamId, cx: &mut Context<'_>) {
         let in_flight = self.outbox.in_flight.iter();
         let to = in_flight
             .clone()
@@ -126,7 +126,7 @@ impl Replica {
     }
 
     /// Discards queued messages, which mean nothing in a new voter configuration.
-    pub(crate) fn empty_outbox(&mut self) {
+    pub(super) fn empty_outbox(&mut self) {
         self.outbox.in_flight.clear();
     }
 }

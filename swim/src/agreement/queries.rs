@@ -1,20 +1,20 @@
 //! Read-only queries of a replica's agreed state.
 
-use crate::members::Status;
 use std::sync::Arc;
 
 use super::Replica;
 use super::api::{Agreement, CaseFile, Mark, Quorum, Role};
 use super::surroundings::Surroundings;
 use crate::history::{History, Lineage, OpenCase};
-#[cfg(feature = "sim")]
-use crate::history::{Verdict, View, VoterId, Voters};
 use crate::lifecycle::Lifecycle;
 use crate::limits;
+use crate::members::{Name, Status};
+use crate::wire::Outlook;
+
+#[cfg(feature = "sim")]
+use crate::history::{Verdict, View, VoterId, Voters};
 #[cfg(feature = "sim")]
 use crate::members::Instance;
-use crate::members::Name;
-use crate::wire::Outlook;
 
 impl Replica {
     /// Whether the last coordinator may continue in the same epoch, for example after a brief gap

@@ -18,14 +18,15 @@ use super::requests::Requests;
 use super::storage::Saves;
 use super::surroundings::{Context, Surroundings};
 use super::timers::Timer;
-#[cfg(test)]
-use crate::history::{Cut, Signature};
 use crate::history::{Epoch, History, Lineage, Roster, RosterCache, View, VoterId, VoterKey};
 use crate::members::{Name, NameHash};
 use crate::time::Time;
 use crate::timers::Timers;
 use crate::wire::encryption::Windows;
 use crate::wire::{CoordinatorMessage, LineageTag};
+
+#[cfg(test)]
+use crate::history::{Cut, Signature};
 
 /// This member's copy of the agreed state, and its roles as learner, voter and coordinator.
 ///
@@ -185,12 +186,12 @@ impl Replica {
     }
 
     /// Schedules an immediate check of whether to form a cluster.
-    pub(crate) fn look_for_founders(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn look_for_founders(&mut self, cx: &mut Context<'_>) {
         self.set_timer(Timer::Found, cx.now, cx);
     }
 
     /// Shuts down: stops voting and deciding, and fails all open requests.
-    pub(crate) fn end(&mut self) {
+    pub(super) fn end(&mut self) {
         self.timers.clear();
         self.fail_questions();
         self.voting = None;

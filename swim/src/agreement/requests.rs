@@ -52,7 +52,7 @@ impl Replica {
         self.emit(Output::Answered { ticket, outcome });
     }
 
-    pub(crate) fn ask(&mut self, ticket: Ticket, question: Question, cx: &mut Context<'_>) {
+    pub(super) fn ask(&mut self, ticket: Ticket, question: Question, cx: &mut Context<'_>) {
         if !cx.lifecycle.stays() {
             return self.answer(ticket, Outcome::Failed(AskError::Stopped));
         }
@@ -100,7 +100,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_ask_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_ask_timeout(&mut self, cx: &mut Context<'_>) {
         let open = &self.requests.open;
         let tickets: Vec<(Ticket, Time)> = open
             .iter()
@@ -120,7 +120,7 @@ impl Replica {
     }
 
     /// Handles a request from another member.
-    pub(crate) fn on_ask(
+    pub(super) fn on_ask(
         &mut self,
         seq: u32,
         question: &Question,
@@ -157,7 +157,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_reply(&mut self, seq: u32, reply: Reply) {
+    pub(super) fn on_reply(&mut self, seq: u32, reply: Reply) {
         let (holder, tag) = (self.leader_name(), self.tag());
         let mut open = self.requests.open.iter_mut();
         let is_it = |open: &Open| open.seq == seq && open.tag == tag;
@@ -194,7 +194,7 @@ impl Replica {
     }
 
     /// Completes the requests that were waiting for a view that this node now has.
-    pub(crate) fn answer_waiting(&mut self) {
+    pub(super) fn answer_waiting(&mut self) {
         let (view, tag) = (self.view(), self.tag());
         let waits = |answer: &Outcome| match answer {
             Outcome::Current(wanted) | Outcome::Removed(wanted) => *wanted > view,
@@ -220,7 +220,7 @@ impl Replica {
     }
 
     /// Fails all open requests, because this node is stopping.
-    pub(crate) fn fail_questions(&mut self) {
+    pub(super) fn fail_questions(&mut self) {
         for ticket in std::mem::take(&mut self.requests.open).into_keys() {
             self.answer(ticket, Outcome::Failed(AskError::Stopped));
         }

@@ -116,7 +116,7 @@ impl Replica {
 
     /// Saves the roster of a member that could vote but does not. Otherwise such members would form
     /// a second cluster if they restarted without the voters.
-    pub(crate) fn save_history(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn save_history(&mut self, cx: &mut Context<'_>) {
         if self.voting.is_none() && self.voter != VoterId::NEVER {
             self.save_roster(cx);
         }
@@ -192,7 +192,7 @@ impl Replica {
 
     /// Fails the storage if the oldest save is overdue. If a voter has saved nothing for a while,
     /// tests its disk with a write.
-    pub(crate) fn on_disk_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_disk_timeout(&mut self, cx: &mut Context<'_>) {
         let oldest = self.saves.in_flight.values().min();
         match oldest.map(|since| *since + limits::SAVE_PATIENCE) {
             Some(due) if due <= cx.now => self.on_storage_failed(),
@@ -241,7 +241,7 @@ impl Replica {
     }
 
     /// Handles a finished save. If it failed, this node does not vote again until it restarts.
-    pub(crate) fn handle_saved(&mut self, ticket: SaveTicket, done: bool, cx: &mut Context<'_>) {
+    pub(super) fn handle_saved(&mut self, ticket: SaveTicket, done: bool, cx: &mut Context<'_>) {
         let waiting = self.saves.waiting.remove(&ticket);
         self.saves.in_flight.remove(&ticket);
         if !done {

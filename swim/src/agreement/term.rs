@@ -70,17 +70,17 @@ impl Replica {
     }
 
     /// Asks the voters to commit a new epoch for this coordinator.
-    pub(crate) fn begin_epoch(&mut self) {
+    pub(super) fn begin_epoch(&mut self) {
         self.wants_epoch = true;
         self.schedule_work();
     }
 
-    pub(crate) fn leads(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn leads(&self, cx: &Surroundings<'_>) -> bool {
         let voting = self.voting.as_ref();
         voting.is_some_and(|voting| voting.consensus.leads(cx.now))
     }
 
-    pub(crate) fn is_leader(&self, cx: &Surroundings<'_>) -> bool {
+    pub(super) fn is_leader(&self, cx: &Surroundings<'_>) -> bool {
         let roster = self.roster();
         let leader = roster.and_then(|roster| roster.head.leader.as_ref());
         leader.is_some_and(|leader| {
@@ -88,7 +88,7 @@ impl Replica {
         })
     }
 
-    pub(crate) fn take_the_lead(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(super) fn take_the_lead(&mut self, cx: &mut Context<'_>) -> bool {
         let Some(roster) = self.roster() else {
             return false;
         };
@@ -113,7 +113,7 @@ impl Replica {
 
     /// Pauses the term while there is no lease, which is usually a brief gap during a change of
     /// voters. Ends it if the gap is too long or another leader is committed.
-    pub(crate) fn pause_term(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn pause_term(&mut self, cx: &mut Context<'_>) {
         let (holds, longest) = (self.is_leader(cx), cx.config.lease);
         if let Some(term) = &mut self.term {
             self.timers.cancel(&Timer::Govern);
@@ -127,7 +127,7 @@ impl Replica {
     /// Continues the current term, and returns false if there is none to continue. After a pause of
     /// at most one lease, open cases are rechecked instead of dropped, which would restart
     /// `stall_timeout`.
-    pub(crate) fn continue_term(&mut self, cx: &mut Context<'_>) -> bool {
+    pub(super) fn continue_term(&mut self, cx: &mut Context<'_>) -> bool {
         let (epoch, longest) = (self.epoch(), cx.config.lease);
         let Some(term) = &mut self.term else {
             return false;
@@ -175,7 +175,7 @@ impl Replica {
             .collect()
     }
 
-    pub(crate) fn begin_term(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn begin_term(&mut self, cx: &mut Context<'_>) {
         let voting = self.voting.as_ref();
         let earlier_locks_end = voting.map(|voting| voting.consensus.earlier_locks_end());
         self.term = Some(Term {
@@ -222,7 +222,7 @@ impl Replica {
 
     /// Notifies local clients each time this node starts deciding, even in the same epoch. A client
     /// that was refused while there was no lease is waiting for that.
-    pub(crate) fn announce_deciding(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn announce_deciding(&mut self, cx: &mut Context<'_>) {
         let epoch = self.decides(cx).then(|| self.epoch());
         if epoch.is_some() && self.announced_epoch != epoch {
             self.emit(Output::Decides);

@@ -10,9 +10,10 @@ mod voters;
 
 use std::sync::Arc;
 
-use crate::history::{Change, Cut, Epoch, Leader, Lineage, Verdict, View, Voter, VoterId, Voters};
-use crate::history::{Evidence, Reason};
-use crate::history::{Removal, Roster, RosterHead, Transition};
+use crate::history::{
+    Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Transition,
+    Verdict, View, Voter, VoterId, Voters,
+};
 use crate::members::{Instance, Name};
 
 const LINEAGE: Lineage = Lineage {

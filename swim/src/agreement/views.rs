@@ -15,7 +15,7 @@ use crate::time::Time;
 impl Replica {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
     /// renewal. Other members learn of it through pings, which takes longer than a period.
-    pub(crate) fn quorum_patience(&self, cx: &Surroundings<'_>) -> Duration {
+    pub(super) fn quorum_patience(&self, cx: &Surroundings<'_>) -> Duration {
         if self.votes() {
             return cx.config.lease * 3 / 2;
         }
@@ -42,7 +42,7 @@ impl Replica {
     }
 
     /// Records that the quorum was held at `at`.
-    pub(crate) fn on_quorum_heard(&mut self, at: Time, cx: &mut Context<'_>) {
+    pub(super) fn on_quorum_heard(&mut self, at: Time, cx: &mut Context<'_>) {
         if self.quorum_heard.is_some_and(|heard| heard >= at) {
             return;
         }
@@ -57,7 +57,7 @@ impl Replica {
         }
     }
 
-    pub(crate) fn on_quorum_timeout(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn on_quorum_timeout(&mut self, cx: &mut Context<'_>) {
         if self.leads(cx) {
             return self.on_quorum_heard(cx.now, cx);
         }
@@ -68,7 +68,7 @@ impl Replica {
     }
 
     /// Applies the next cut. The caller has checked or created its signature.
-    pub(crate) fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut Context<'_>) {
+    pub(super) fn apply(&mut self, signed: &Signed, bytes: &Arc<[u8]>, cx: &mut Context<'_>) {
         let (cut, signature) = signed;
         let subjects = cut.changes.iter();
         let ids = subjects.map(|change| change.subject().0.as_str());
@@ -179,7 +179,7 @@ impl Replica {
     }
 
     /// Continues after a new view. The node calls this once it has emitted the view's events.
-    pub(crate) fn follow(&mut self, cx: &mut Context<'_>) {
+    pub(super) fn follow(&mut self, cx: &mut Context<'_>) {
         self.note_admission(cx);
         self.reconfigure(cx);
         self.answer_waiting();

@@ -111,7 +111,7 @@ impl Replica {
 
     /// The next configuration, if one is due: the voters change, another voter takes the lead, or
     /// the log has grown long.
-    pub(crate) fn next_voters(&mut self, cx: &mut Context<'_>) -> Option<Voters> {
+    pub(super) fn next_voters(&mut self, cx: &mut Context<'_>) -> Option<Voters> {
         let voting = self.voting.as_ref();
         let long = voting.is_some_and(|voting| voting.is_long());
         let choice = self.choice(cx);
@@ -168,7 +168,7 @@ impl Replica {
     }
 
     /// The next term, if this node is handing over. The last of the new voters leads it.
-    pub(crate) fn successor_as_leader(
+    pub(super) fn successor_as_leader(
         &self,
         voters: &Voters,
         cx: &Surroundings<'_>,

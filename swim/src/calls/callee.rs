@@ -3,14 +3,13 @@
 mod connections;
 mod consumers;
 
-use crate::effect::ToFeatures;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use super::any::{self, LimitedCall};
-use super::internal;
-use super::{CallNews, CallOutcome, Calls, ConsumerId, NotDone, OfferId, Unknown};
+use super::{CallNews, CallOutcome, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
 use crate::calls::Context;
+use crate::effect::ToFeatures;
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::stream::StreamId;

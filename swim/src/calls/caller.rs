@@ -1,6 +1,5 @@
 //! The calling side: call numbers, deadlines, and one connection to each called member.
 
-use crate::effect::{ToFeatures, ToParticipation};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,6 +7,7 @@ use std::time::Duration;
 use super::any::{self, Attempt, Candidates, LimitedCall};
 use super::{CallError, CallId, CallNews, CallOutcome, Calls, NewCall, NotDone, Target, Unknown};
 use crate::calls::Context;
+use crate::effect::{ToFeatures, ToParticipation};
 use crate::limits;
 use crate::members::{Instance, Name, Status};
 use crate::stream::StreamId;

@@ -10,27 +10,26 @@ mod caller;
 mod context;
 mod internal;
 
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
 use crate::action::Deadline;
 use crate::agreement::Ticket;
 use crate::effect::Change;
 use crate::history::Verdict;
-use crate::transport::StreamEvent;
-use crate::wire::Frame;
-use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
-
-pub use crate::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
 use crate::limits;
 use crate::members::{Instance, Name};
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::token::Token;
-use crate::wire::CallMessage;
+use crate::transport::StreamEvent;
+use crate::wire::{CallMessage, Frame};
 use any::Candidates;
-#[cfg(test)]
-pub(crate) use any::LimitedCall;
 use callee::Callee;
 use caller::Caller;
+
+pub use crate::call_outcome::{CallOutcome, NotDone, OfferId, Unknown};
+#[cfg(test)]
+pub(crate) use any::LimitedCall;
 pub(crate) use context::{Context, Host};
 
 /// Identifies an outgoing call. A node never reuses an id. See the example of

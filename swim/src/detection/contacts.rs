@@ -3,11 +3,12 @@
 //! The protocol does not use this: a round that a relay or a stream saved is a good round. It helps
 //! operators find a firewall that blocks one direction.
 
+use std::collections::BTreeSet;
+
 use crate::limits;
 use crate::members::Name;
 use crate::ring::Rings;
 use crate::time::Time;
-use std::collections::BTreeSet;
 
 /// Datagram connectivity between this node and one of its buddies.
 ///

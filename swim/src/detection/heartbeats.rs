@@ -6,6 +6,10 @@
 //! all of its exchanges, and asks each predecessor to come in the middle of the longest gap. The
 //! others need not know of each other, or agree on a clock.
 
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
 use super::{Detection, Timer};
 use crate::config::Config;
 use crate::context::Context;
@@ -16,8 +20,6 @@ use crate::limits;
 use crate::members::{Name, Status};
 use crate::time::Time;
 use crate::wire::Header;
-use smallvec::SmallVec;
-use std::time::Duration;
 
 /// There is at most one early probe in this many periods, which is a fortieth of all probes.
 const EARLY_PROBE_PERIODS: u32 = 10;

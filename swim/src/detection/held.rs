@@ -6,8 +6,7 @@
 
 use super::{Detection, Timer};
 use crate::context::Context;
-use crate::detector::Probes;
-use crate::detector::Stage;
+use crate::detector::{Probes, Stage};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct HeldProber {

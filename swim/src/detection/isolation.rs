@@ -2,8 +2,7 @@
 //! its findings to itself (design: Accuracy).
 
 use crate::config::Config;
-use crate::detector::Round;
-use crate::detector::Stage;
+use crate::detector::{Round, Stage};
 use crate::time::Time;
 
 #[derive(Debug, Default)]

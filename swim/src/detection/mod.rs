@@ -11,12 +11,15 @@ mod relay;
 mod rounds;
 mod witness;
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use crate::action::Deadline;
 use crate::agreement::Input as ToReplica;
 use crate::config::{Config, Tell};
 use crate::context::Context;
-use crate::detector::Answer;
-use crate::detector::{Expected, Health, Probes, Relays};
+use crate::detector::{Answer, Expected, Health, Probes, Relays};
 use crate::effect::{Effect, LinkBreak, ToDetection};
 use crate::lifecycle::Lifecycle;
 use crate::members::{Instance, Name, NameHash, Table};
@@ -29,9 +32,6 @@ use crate::wire::{Frame, Header, Message, Refusal};
 pub use contacts::ContactInfo;
 use contacts::Contacts;
 use isolation::Isolation;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// For this long after it closed a link, a process that was not heard since may be gone.
 const CLOSED: Duration = Duration::from_secs(10);

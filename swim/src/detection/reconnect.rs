@@ -1,12 +1,13 @@
 //! Attempts to reach lost members, at a constant low rate and forever (design: Healing).
 
+use std::time::Duration;
+
 use super::{Detection, Timer};
 use crate::agreement::Quorum;
 use crate::context::Context;
 use crate::detector::Purpose;
 use crate::effect::ToParticipation;
 use crate::lifecycle::Lifecycle;
-use std::time::Duration;
 
 /// How often a voter without a quorum looks for the other voters. There are few of them, and nothing
 /// is decided until they meet.

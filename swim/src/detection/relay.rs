@@ -1,13 +1,14 @@
 //! Pings on behalf of other members (SWIM, section 3.1).
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::{Detection, Timer};
 use crate::context::Context;
 use crate::detector::Relay;
 use crate::limits;
 use crate::members::{Instance, NameHash};
 use crate::wire::{Message, RelayTarget};
-use std::net::SocketAddr;
-use std::time::Duration;
 
 impl Detection {
     pub(super) fn relay(

@@ -1,22 +1,21 @@
 //! Probe rounds: a ping, then relays and a stream at once, and the conclusion.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::{Detection, Timer, witness};
 use crate::agreement::Input as ToReplica;
 use crate::config::Tell;
 use crate::context::Context;
-use crate::detector::{Answer, Purpose, Stage};
-use crate::detector::{Round, StreamProbe};
+use crate::detector::{Answer, Purpose, Round, Stage, StreamProbe};
 use crate::effect::{ToMembership, ToSync};
 use crate::event::Silence;
 use crate::history::Finding;
 use crate::members::{Name, NameHash, Record, Status};
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::transport::StreamEvent;
 use crate::updates::Notice;
 use crate::wire::{Frame, Header, Message, Outlook, RelayTarget};
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// How often a member whose host refuses is pinged.
 const REPEAT: Duration = Duration::from_millis(100);

@@ -3,8 +3,7 @@
 use super::{Detection, Timer};
 use crate::agreement::Input as ToReplica;
 use crate::context::Context;
-use crate::detector::Purpose;
-use crate::detector::Round;
+use crate::detector::{Purpose, Round};
 use crate::effect::WitnessRequest;
 use crate::event::Silence;
 use crate::history::Finding;

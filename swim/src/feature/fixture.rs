@@ -1,16 +1,16 @@
 //! A member without a node or a network, for the unit tests of a feature.
 
+use std::collections::BTreeMap;
+
 use super::Context;
 use crate::agreement::{Memory, Replica};
 use crate::config::Config;
-use crate::context::Local;
-use crate::context::Shared;
+use crate::context::{Local, Shared};
 use crate::effect::Topic;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Instance, Name, Record, Statement, Status, Table};
 use crate::time::Time;
 use crate::versions::Versions;
-use std::collections::BTreeMap;
 
 pub(crate) struct Fixture {
     shared: Shared,

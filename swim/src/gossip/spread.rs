@@ -1,19 +1,20 @@
 //! Decides how fast each update spreads: pushed immediately, and then piggybacked on other
 //! datagrams (design: Dissemination).
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::queue::{CROWD, Queue, Urgency, send_limit};
 use crate::action::Deadline;
 use crate::config::Config;
 use crate::context::Context;
 use crate::effect::{Priority, ToGossip};
+use crate::limits;
 use crate::members::{Member, MemberId, Name, NameHash, Record, Status};
 use crate::time::Time;
 use crate::transport::Outgoing;
-use crate::wire::CoordinatorMessage;
-use crate::wire::{ClusterId, Header, Message, Update};
-use crate::{limits, updates, wire};
-use std::net::SocketAddr;
-use std::time::Duration;
+use crate::updates;
+use crate::wire::{self, ClusterId, CoordinatorMessage, Header, Message, Update};
 
 /// Messages to and from witnesses carry updates only while at most this many wait.
 const WITH_WITNESSES: usize = 4;

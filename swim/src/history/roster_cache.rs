@@ -4,14 +4,15 @@
 #[cfg(feature = "sim")]
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
-#[cfg(feature = "sim")]
-use std::sync::{Mutex, PoisonError};
 
 use super::cut::{Cut, Lineage};
 use super::log::Signed;
 use super::roster::{Roster, Transition};
 use super::signatures::{Signature, SignedHash, VoterKey};
 use crate::ids::View;
+#[cfg(feature = "sim")]
+use std::sync::{Mutex, PoisonError};
+
 #[cfg(feature = "sim")]
 use crate::ids::VoterId;
 

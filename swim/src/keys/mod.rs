@@ -7,22 +7,22 @@
 
 mod rotation;
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use crate::action::{Action, Answer, Deadline};
 use crate::agreement::AskError;
 use crate::context::Context;
 use crate::key_change::{KeyRefusal, KeyTicket};
 use crate::limits;
 use crate::members::Name;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
 use crate::transport::StreamEvent;
 use crate::wire::encryption::{Crypto, HeldKeys, Keyring, Plaintext, WireKey};
 use crate::wire::{DropReason, Frame};
 use rotation::Rotation;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// How long this node waits after it has asked a member for its keys.
 const AFTER_QUERY: Duration = Duration::from_secs(10);

@@ -1,6 +1,8 @@
 //! One change of the keyring for the whole cluster. All members are asked which keys they have. If
 //! that allows the change, it is made here and offered to all.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::{AfterStoring, Keys, Offer, held_keys};
 use crate::action::Answer;
 use crate::agreement::Ticket;
@@ -10,7 +12,6 @@ use crate::limits;
 use crate::members::{Name, Statement, Status};
 use crate::time::Time;
 use crate::wire::encryption::{HeldKeys, Key, KeyError, Keyring};
-use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug)]
 pub(super) struct Rotation {

@@ -28,13 +28,11 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::Deadline;
 use crate::agreement::Ticket;
-use crate::calls::CallOutcome;
-use crate::calls::OfferId;
+use crate::calls::{CallOutcome, OfferId};
 use crate::effect::{Change, Topic};
 use crate::feature::{Context, Feature};
 use crate::limits;
-use crate::members::Record;
-use crate::members::{Attachment, Instance, Name};
+use crate::members::{Attachment, Instance, Name, Record};
 use crate::stats::Stats;
 use crate::time::Time;
 use crate::timers::Timers;
@@ -42,12 +40,13 @@ use holder::Held;
 use message::{Request, Response};
 use outbox::Outgoing;
 use reservations::Reservation;
-pub use resume::LedgerHistory;
 use resume::{Replaced, Resumed, Stopping};
 use search::Search;
+use writer::Own;
+
+pub use resume::LedgerHistory;
 #[cfg(test)]
 pub(crate) use tests::samples;
-use writer::Own;
 
 /// Identifies a ledger and the instance that wrote it.
 ///

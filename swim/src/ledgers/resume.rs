@@ -14,10 +14,10 @@ use super::writer::Own;
 use super::{Holder, LedgerError, LedgerId, LedgerTicket, Ledgers, NewLedger, attachment_of};
 use crate::feature::Context;
 use crate::limits;
-use crate::members::Record;
-use crate::members::{Attachment, Instance, Name};
+use crate::members::{Attachment, Instance, Name, Record};
 use crate::time::Time;
 use claim::Claim;
+
 pub(super) use claim::Replaced;
 
 /// The first protocol version that has reservations and claims.

@@ -18,8 +18,9 @@ use crate::calls::{CallOutcome, NotDone};
 use crate::feature::Context;
 use crate::members::{Instance, Name};
 use crate::time::Time;
-pub(super) use selection::MAX_SILENT;
 use selection::{Wanted, has_writer};
+
+pub(super) use selection::MAX_SILENT;
 
 /// Instances that ended recently, and when this member learned of it.
 type Ended = BTreeMap<Name, (Instance, Time)>;

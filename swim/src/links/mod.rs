@@ -12,21 +12,22 @@
 
 mod info;
 
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
 use crate::context::Context;
 use crate::effect::{LinkBreak, Recheck, ToDetection, ToLinks};
 use crate::limits;
 use crate::members::{Instance, Name, Record};
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::transport::{Endpoints, StreamEvent, Transport};
 use crate::versions::Versions;
 use crate::wire::{Frame, FrameKind, Refusal};
 pub use info::{LinkInfo, LinkState};
-use smallvec::SmallVec;
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// The pause before a broken link is opened again. It doubles with each break.
 const RETRY: Duration = Duration::from_secs(1);

@@ -1,6 +1,5 @@
 //! The coordinator's handling of lock requests.
 
-use crate::effect::Recheck;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -9,6 +8,7 @@ use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, 
 use super::table::{Holder, Inherited, Table, Waiter};
 use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
 use crate::calls::CallOutcome;
+use crate::effect::Recheck;
 use crate::limits;
 use crate::members::Name;
 

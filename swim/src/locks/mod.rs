@@ -20,33 +20,34 @@ mod watch;
 #[cfg(test)]
 mod tests;
 
-use crate::action::Deadline;
-use crate::agreement::Ticket;
-use crate::effect::{Change, Topic};
-use crate::stats::Stats;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::action::Deadline;
+use crate::agreement::Ticket;
 use crate::calls::{CallOutcome, OfferId};
+use crate::effect::{Change, Topic};
 use crate::feature::{Context, Feature};
 use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
+use crate::stats::Stats;
 use crate::time::Time;
 use crate::timers::Timers;
-pub use crate::token::Token;
-pub(crate) use context::LockContext;
 use local::Local;
 use message::{Request, Response};
 use operations::Operation;
 use request::Sent;
-pub use resume::{InvalidLockSecret, LockSecret};
 use table::{Inherited, Table};
+use watch::Watching;
+
+pub use crate::token::Token;
+pub(crate) use context::LockContext;
+pub use resume::{InvalidLockSecret, LockSecret};
 #[cfg(test)]
 pub(crate) use tests::samples;
-use watch::Watching;
 
 /// Identifies a local program's request for a lock; see the example of
 /// [`Node::lock`](crate::Node::lock).

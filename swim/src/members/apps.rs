@@ -13,21 +13,8 @@ use crate::limits;
 /// snapshots can see that an app ended and attached again.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+/// # use muster_swim::doctest::*;
+/// # let mut node = member("anna", "10.0.0.1:7946")?;
 /// # let now = Time::ZERO;
 /// use muster_swim::Ending;
 ///
@@ -141,27 +128,8 @@ pub struct App {
 /// Like [`Tags`](super::Tags), the value is immutable and cheap to clone.
 ///
 /// ```
-/// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-/// # fn drain(node: &mut Node) {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_action().is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// # }
-/// # let identity = Identity {
-/// #     cluster: Name::new("example")?,
-/// #     name: Name::new("anna")?,
-/// #     addr: "10.0.0.1:7946".parse()?,
-/// #     instance: Instance(1),
-/// #     tags: Tags::default(),
-/// # };
-/// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-/// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-/// # let mut now = Time::ZERO;
-/// # while node.mark().is_none() {
-/// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-/// #     node.handle_timeout(now);
-/// #     drain(&mut node);
-/// # }
+/// # use muster_swim::doctest::*;
+/// # let (mut node, mut now) = founder()?;
 /// node.attach("shop", now)?;
 /// drain(&mut node);
 /// let apps = node.me().apps;

@@ -8,8 +8,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::apps::AppsRef;
-use super::name::NameHash;
-use super::name::NameRef;
+use super::name::{NameHash, NameRef};
 use super::tags::TagsRef;
 use super::{Apps, Name, Tags};
 use crate::ids::VoterId;

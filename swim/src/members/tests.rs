@@ -11,13 +11,13 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
-pub(crate) use apps::{fullest_apps, some_apps};
-
 use super::{Apps, Incarnation, Instance, Merge, Name, Record, Statement, Status, Table, Tags};
 use crate::config::Config;
 use crate::detector::Suspicion;
 use crate::ids::VoterId;
 use crate::time::Time;
+
+pub(crate) use apps::{fullest_apps, some_apps};
 
 const STATUSES: [Status; 4] = [
     Status::Alive,

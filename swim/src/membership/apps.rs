@@ -3,6 +3,9 @@
 //! An app counts as running while its member's record says so, and neither a leave message nor a
 //! verdict has ended that instance. Each change of either is reported once.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+
 use super::{Context, Membership};
 use crate::agreement::{Replica, VisibleState};
 use crate::effect::Change;
@@ -12,8 +15,6 @@ use crate::members::{
     App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending, Instance, MemberId,
     Record,
 };
-use std::collections::HashSet;
-use std::sync::Arc;
 
 /// What this node keeps of its own apps besides their states.
 #[derive(Clone, Debug, Default)]

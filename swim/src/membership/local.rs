@@ -1,5 +1,8 @@
 //! This member's own record: its tags, its refutations, and its instance number.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+
 use super::{Context, Membership, Timer, apps, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Change, Priority, ToDetection, ToParticipation};
@@ -7,8 +10,6 @@ use crate::event::{AppDownCause, EventKind, RemovedCause};
 use crate::members::{Apps, Incarnation, Instance, Name, Rank, Record, Statement, Status, Tags};
 use crate::updates::Notice;
 use crate::wire::Message;
-use std::net::SocketAddr;
-use std::sync::Arc;
 
 /// A new instance number exceeds the one that it supersedes by up to this many microseconds.
 const STEP_US: usize = 1_000_000;

@@ -1,17 +1,19 @@
 //! Merges what peers say about members into the table, and forgets members that are long gone.
 
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
 use super::{Context, Membership, Timer, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Priority, ToDetection, ToGossip, ToParticipation, ToSync};
 use crate::event::UnreachableCause;
+use crate::inbound;
 use crate::lifecycle::Lifecycle;
+use crate::limits;
 use crate::members::{MemberId, Merge, Name, NameRef, Rank, Record, RecordRef, Statement, Status};
 use crate::ring::RingSet;
 use crate::wire::{Datagram, Entry, Header, Update};
-use crate::{inbound, limits};
-use std::net::SocketAddr;
-use std::sync::Arc;
-use std::time::Duration;
 
 impl Membership {
     /// Merges the updates of a datagram.

@@ -8,10 +8,11 @@ mod merge;
 mod suspicion;
 mod views;
 
+use std::collections::HashMap;
+use std::sync::Arc;
+
 use crate::action::Deadline;
-use crate::agreement::Input as ToReplica;
-use crate::agreement::state_with_verdict;
-use crate::agreement::{Replica, Surroundings};
+use crate::agreement::{Input as ToReplica, Replica, Surroundings, state_with_verdict};
 use crate::context::MembershipContext as Context;
 use crate::effect::{Priority, ToGossip, ToMembership};
 use crate::event::{EventKind, MemberInfo};
@@ -20,8 +21,6 @@ use crate::members::{Instance, Member, Name, Rank, Record, Records, Statement, S
 use crate::rng::Rng;
 use crate::time::Time;
 use crate::timers::Timers;
-use std::collections::HashMap;
-use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {

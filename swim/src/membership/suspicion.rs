@@ -1,5 +1,8 @@
 //! Suspicion: how it is raised, confirmed and ended (SWIM, section 4.2; Lifeguard, section IV-B).
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use super::{Context, Membership, Timer, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::config::Tell;
@@ -9,8 +12,6 @@ use crate::event::{EventKind, Silence, UnreachableCause};
 use crate::members::{Instance, Name, Rank, Statement, Status};
 use crate::updates::Notice;
 use crate::wire::Message;
-use std::sync::Arc;
-use std::time::Duration;
 
 impl Membership {
     /// Time that this node lost does not count against its suspects.

@@ -1,20 +1,19 @@
 //! Applies a new view to the member table, and reports each difference once.
 
+use std::collections::{HashSet, VecDeque};
+use std::ops::Range;
+use std::sync::Arc;
+
 use super::{Context, Membership, apps, notify_coordinator, with_verdict};
-use crate::agreement::Input as ToReplica;
-use crate::agreement::{Adopted, Applied, Replica, VisibleState};
-use crate::effect::Change;
-use crate::effect::{ToGossip, ToParticipation, ToSync};
+use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};
+use crate::effect::{Change, ToGossip, ToParticipation, ToSync};
 use crate::event::{
     AppDownCause, DeadCause, Event, EventKind, MemberInfo, RemovedCause, State, UnreachableCause,
 };
 use crate::history::{Cut, Leader, Transition, Verdict};
+use crate::limits;
 use crate::members::{Instance, MemberId, Name, Record, Status};
-use crate::wire::CoordinatorMessage;
-use crate::{limits, wire};
-use std::collections::{HashSet, VecDeque};
-use std::ops::Range;
-use std::sync::Arc;
+use crate::wire::{self, CoordinatorMessage};
 
 impl Membership {
     /// A cut has become the next view.

@@ -1,9 +1,13 @@
 //! The public methods about this member, the other members, and what they agreed.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::{Identity, Node};
 use crate::action::{Answer, Speaker};
-use crate::agreement::Input as ToReplica;
-use crate::agreement::{Agreement, AskError, CaseFile, Mark, RecoverError, SaveTicket, Ticket};
+use crate::agreement::{
+    Agreement, AskError, CaseFile, Input as ToReplica, Mark, RecoverError, SaveTicket, Ticket,
+};
 use crate::config::Config;
 use crate::detection::ContactInfo;
 use crate::event::MemberInfo;
@@ -18,54 +22,11 @@ use crate::time::Time;
 use crate::versions;
 use crate::wire::Question;
 use crate::wire::encryption::{Keyring, Plaintext};
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// The neighbours of this node on one ring.
 ///
 /// ```
-/// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-/// # use muster_swim::VoterKey;
-/// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-/// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-/// #     let identity = Identity {
-/// #         cluster: Name::new("example")?,
-/// #         name: Name::new(name)?,
-/// #         addr: addr.parse()?,
-/// #         instance: Instance(1),
-/// #         tags: Tags::default(),
-/// #     };
-/// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-/// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-/// # }
-/// # /// Drains a node, and returns the bytes that it sends on its stream.
-/// # fn sent(node: &mut Node) -> Vec<u8> {
-/// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-/// #     while node.poll_event().is_some() {}
-/// #     let actions = std::iter::from_fn(|| node.poll_action());
-/// #     let sent = actions.filter_map(|action| match action {
-/// #         Action::Send { bytes, .. } => Some(bytes),
-/// #         _ => None,
-/// #     });
-/// #     sent.flatten().collect()
-/// # }
-/// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
-/// #     let seed = "anna.example:7946".to_owned();
-/// #     bert.join(&[seed.clone()], now)?;
-/// #     sent(bert);
-/// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
-/// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
-/// #     sent(bert);
-/// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
-/// #     sent(anna);
-/// #     bert.handle_stream_connected(stream, now);
-/// #     for _ in 0..3 {
-/// #         anna.handle_stream_data(theirs, &sent(bert), now);
-/// #         bert.handle_stream_data(stream, &sent(anna), now);
-/// #     }
-/// #     sent(bert);
-/// #     Ok(())
-/// # }
+/// # use muster_swim::doctest::*;
 /// # let now = Time::ZERO;
 /// # let mut anna = member("anna", "10.0.0.1:7946")?;
 /// # anna.handle_timeout(now);
@@ -121,27 +82,8 @@ impl Node {
     /// [`HEALTH`](crate::limits::HEALTH) (worst).
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// let deadline = node.poll_timeout().expect("the node is running");
     /// // The host was paused for a minute: the late timer worsens the local health.
     /// node.handle_timeout(deadline.at + std::time::Duration::from_secs(60));
@@ -155,27 +97,8 @@ impl Node {
     /// Sets a tag. On error, nothing changes.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// node.set_tag("zone", "b", now)?;
     /// drain(&mut node);
     /// assert_eq!(node.me().tags.value("zone"), Some("b"));
@@ -213,27 +136,8 @@ impl Node {
     /// Attaches a local app. On error, nothing changes.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{AppHealth, Ending};
     ///
     /// let attachment = node.attach("shop", now)?;
@@ -288,27 +192,8 @@ impl Node {
     /// periodically, so that a partitioned cluster heals.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// let seed = "bert.example:7946".to_owned();
     /// node.join(&[seed.clone()], now)?;
     /// drain(&mut node);
@@ -346,27 +231,8 @@ impl Node {
     /// quorum.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// assert_eq!(node.awaits(now), None, "a cluster of one needs no other member");
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
@@ -378,21 +244,8 @@ impl Node {
     /// it on a node that replaces one that [lost its name](Node::lost_name).
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # use muster_swim::doctest::*;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
     /// # let now = Time::ZERO;
     /// // The previous node ended with `Action::Stopped(Stop::NameFree)`.
     /// node.insist();
@@ -423,27 +276,8 @@ impl Node {
     /// after the leave timeout. Repeated calls are harmless.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Action, Lifecycle, Stop};
     ///
     /// node.leave(now);
@@ -461,27 +295,8 @@ impl Node {
     /// restart, call [`leave`](Node::leave).
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::Lifecycle;
     ///
     /// node.retire(now);
@@ -573,27 +388,8 @@ impl Node {
     /// The agreed state, as far as this node knows it.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Quorum, Role};
     ///
     /// let agreed = node.agreement(now);
@@ -623,21 +419,8 @@ impl Node {
     /// example after a brief lapse of its lease. `None` if none has been elected yet.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+    /// # use muster_swim::doctest::*;
+    /// # let mut node = member("anna", "10.0.0.1:7946")?;
     /// # let now = Time::ZERO;
     /// assert_eq!(node.epoch_may_go_on(), None, "no coordinator was elected yet");
     /// node.handle_timeout(now);
@@ -686,19 +469,8 @@ impl Node {
     /// longer votes.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
+    /// # use muster_swim::doctest::*;
+    /// # let identity = identity("anna", "10.0.0.1:7946")?;
     /// # let memory = Memory { durable: true, ..Memory::volatile(VoterKey::from_seed(&[7; 32])) };
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
     /// # let now = Time::ZERO;
@@ -720,14 +492,8 @@ impl Node {
     /// votes again.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
+    /// # use muster_swim::doctest::*;
+    /// # let identity = identity("anna", "10.0.0.1:7946")?;
     /// # let key = VoterKey::from_seed(&[7; 32]);
     /// # let mut now = Time::ZERO;
     /// use muster_swim::Action;
@@ -763,27 +529,8 @@ impl Node {
     /// [`Action::Answered`](super::Action).
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Action, Answer};
     ///
     /// let asked = node.confirm_view(now);
@@ -803,27 +550,8 @@ impl Node {
     /// `force`. Answered by [`Action::Answered`](super::Action).
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Action, Answer, AskError};
     ///
     /// let ticket = node.remove("bert", false, now);
@@ -849,27 +577,8 @@ impl Node {
     /// epoch numbers skip ahead, so that none is reused.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::RecoverError;
     ///
     /// let refused = node.recover(&[Name::new("anna")?], now);
@@ -889,27 +598,8 @@ impl Node {
     /// Sets the keyring, or removes it. Call this at startup and when the key file changes.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Key, Keyring, Plaintext};
     ///
     /// let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)])?;
@@ -944,27 +634,8 @@ impl Node {
     /// Reports whether the keyring of an [`Action::KeepKeys`] was stored.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// # use muster_swim::{Action, Key, KeyChange, Keyring, Plaintext};
     /// # let ring = Keyring::new(1, vec![(Key::new([1; 32]), None)])?;
     /// # node.set_keys(Some(ring), Plaintext::Refuse, now);
@@ -1003,27 +674,8 @@ impl Node {
     /// [`Action::Answered`](super::Action) with an [`Answer::Protocols`].
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{Action, Answer};
     ///
     /// assert!(!node.has_new_voters(), "it votes alone");

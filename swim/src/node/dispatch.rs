@@ -1,20 +1,19 @@
 //! The loop that delivers effects to the parts.
 
+use std::time::Duration;
+
 use super::Node;
 use crate::action::Action;
-use crate::agreement::Replica;
-use crate::agreement::{self, Input as ToReplica, Output};
-use crate::effect::Change;
+use crate::agreement::{self, Input as ToReplica, Output, Replica};
 use crate::effect::{
-    Effect, ToDetection, ToFeatures, ToGossip, ToMembership, ToParticipation, ToReplication,
-    WitnessRequest,
+    Change, Effect, ToDetection, ToFeatures, ToGossip, ToMembership, ToParticipation,
+    ToReplication, WitnessRequest,
 };
 use crate::event::EventKind;
 use crate::history::VoterId;
 use crate::queue;
 use crate::transport::StreamEvent;
 use crate::wire::Message;
-use std::time::Duration;
 
 /// A coordinator is the first to know that its successor was agreed. It keeps that from the other
 /// members for this long, so that its own clients hear of it before the successor acts.

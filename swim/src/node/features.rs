@@ -1,21 +1,20 @@
 //! The public methods of calls, and of the features that are built on them.
 
+use std::time::Duration;
+
 use super::Node;
 use crate::call_outcome::OfferId;
-use crate::calls::{self, Calls};
-use crate::calls::{CallError, CallId, CallNews, ConsumerId, NewCall, OfferError};
+use crate::calls::{self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError};
 use crate::feature::{self, Feature};
 use crate::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
-use crate::locks::LockContext;
 use crate::locks::{
-    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
+    LockAnswer, LockContext, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name};
 use crate::time::Time;
 use crate::token::Token;
-use std::time::Duration;
 
 impl Node {
     fn on_calls<T>(
@@ -51,27 +50,8 @@ impl Node {
     /// deadline.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{CallNews, CallOutcome, NewCall, NotDone, Target};
     ///
     /// let call = NewCall {
@@ -98,27 +78,8 @@ impl Node {
     /// Cancels a call. Where it has not begun yet, it never will.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// # use muster_swim::{NewCall, Target};
     /// # let topic = Name::new("greet")?;
     /// # let call = NewCall {
@@ -152,27 +113,8 @@ impl Node {
     /// In this example a member calls itself, so it sees both sides:
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// # use muster_swim::{CallNews, CallOutcome, NewCall, Target};
     /// # let topic = Name::new("greet")?;
     /// node.attend(&topic, 1, now);
@@ -209,27 +151,8 @@ impl Node {
     /// Removes a consumer. The calls that it had begun get an unknown outcome.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// # use muster_swim::{NewCall, Target};
     /// # let topic = Name::new("greet")?;
     /// # let call = NewCall {
@@ -298,27 +221,8 @@ impl Node {
     /// members then hold a copy.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{LedgerAnswer, NewLedger};
     ///
     /// let ledger = NewLedger {
@@ -352,27 +256,8 @@ impl Node {
     /// Reads a member's last write. If the writer is gone, this closes the ledger.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{LedgerError, LedgerPick};
     ///
     /// let (member, name) = (Name::new("anna")?, Name::new("web")?);
@@ -397,27 +282,8 @@ impl Node {
     /// [`LedgerError::Closed`]. `history` is the last one from [`Node::ledger_history`].
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{AppHealth, LedgerHistory};
     ///
     /// let mut history = LedgerHistory::default();
@@ -476,27 +342,8 @@ impl Node {
     /// Requests an exclusive lock for a local program. [`Node::poll_lock`] reports the progress.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{LockNews, NewLock};
     ///
     /// let name = Name::new("scheduler")?;
@@ -573,27 +420,8 @@ impl Node {
     /// [`Node::poll_lock_answer`].
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{LockAnswer, LockError, Token};
     ///
     /// let name = Name::new("scheduler")?;
@@ -645,27 +473,8 @@ impl Node {
     /// Enables or disables notifications about changes of lock holders.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// use muster_swim::{LockNews, NewLock};
     ///
     /// node.watch_locks(true, now);

@@ -44,12 +44,13 @@ pub(crate) mod simulated;
 mod tests;
 
 pub use crate::action::{Action, Answer, Deadline, Speaker, Stop};
-use crate::agreement::Input as ToReplica;
+use std::net::SocketAddr;
+
 pub use crate::agreement::{
     Agreement, AskError, CaseFile, Mark, Memory, NewError, Quorum, RecoverError, Role, SaveTicket,
     Ticket, Write,
 };
-use crate::agreement::{Replica, Surroundings};
+use crate::agreement::{Input as ToReplica, Replica, Surroundings};
 use crate::config::{Config, ConfigError};
 use crate::context::{Local, Shared};
 pub use crate::detection::ContactInfo;
@@ -61,6 +62,7 @@ use crate::history::VoterId;
 pub use crate::key_change::{KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket};
 use crate::keys::Keys;
 pub use crate::lifecycle::Lifecycle;
+use crate::limits;
 use crate::links::Links;
 pub use crate::links::{LinkInfo, LinkState};
 use crate::members::{Apps, Incarnation, Instance, Name, Record, Tags};
@@ -68,15 +70,15 @@ use crate::membership::Membership;
 use crate::outputs::Outputs;
 use crate::participation::Participation;
 pub use crate::participation::{Awaited, SeedError, SeedInfo};
+use crate::queue;
 use crate::replication::Replication;
 use crate::rng::Seed;
 pub use crate::stream::{StreamEnd, StreamId};
 use crate::sync::TableSync;
 use crate::time::Time;
 use crate::versions::Versions;
-use crate::{limits, queue, wire};
+use crate::wire;
 pub use cluster::RingPlace;
-use std::net::SocketAddr;
 
 /// A node's identity. Only the tags and the instance can change, and the instance only increases.
 ///
@@ -241,27 +243,8 @@ impl Node {
     /// The latest time at which to call `handle_timeout`. `None` once the node has stopped.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// let deadline = node.poll_timeout().expect("the node is running");
     /// // A real program waits until the deadline, or until input arrives.
     /// node.handle_timeout(deadline.at);

@@ -1,18 +1,21 @@
 //! Routes datagrams and streams to the parts that they concern.
 
+use std::net::SocketAddr;
+
 use super::Node;
+use crate::detection;
+use crate::inbound;
 use crate::members::{RecordRef, Status};
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
-use crate::sync::{TablePart, TableSync};
+use crate::replication;
+use crate::stream::{Role, StreamEnd, StreamId};
+use crate::sync::{self, TablePart, TableSync};
 use crate::time::Time;
 use crate::transport::{Endpoints, StreamEvent};
+use crate::versions;
 use crate::wire::encryption::{Fault, Origin};
 use crate::wire::{
     CallMessage, CoordinatorMessage, Datagram, DropReason, Entry, Frame, FrameKind, Header, Message,
 };
-use crate::{detection, inbound, replication, sync, versions};
-use std::net::SocketAddr;
 
 impl Node {
     /// Handles a datagram from `from`. A datagram that is invalid or from another cluster is
@@ -21,48 +24,7 @@ impl Node {
     /// In this example, bert and anna know each other, and `sent` drains a node:
     ///
     /// ```
-    /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-    /// # use muster_swim::VoterKey;
-    /// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-    /// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-    /// #     let identity = Identity {
-    /// #         cluster: Name::new("example")?,
-    /// #         name: Name::new(name)?,
-    /// #         addr: addr.parse()?,
-    /// #         instance: Instance(1),
-    /// #         tags: Tags::default(),
-    /// #     };
-    /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-    /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-    /// # }
-    /// # /// Drains a node, and returns the bytes that it sends on its stream.
-    /// # fn sent(node: &mut Node) -> Vec<u8> {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// #     let actions = std::iter::from_fn(|| node.poll_action());
-    /// #     let sent = actions.filter_map(|action| match action {
-    /// #         Action::Send { bytes, .. } => Some(bytes),
-    /// #         _ => None,
-    /// #     });
-    /// #     sent.flatten().collect()
-    /// # }
-    /// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
-    /// #     let seed = "anna.example:7946".to_owned();
-    /// #     bert.join(&[seed.clone()], now)?;
-    /// #     sent(bert);
-    /// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
-    /// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
-    /// #     sent(bert);
-    /// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
-    /// #     sent(anna);
-    /// #     bert.handle_stream_connected(stream, now);
-    /// #     for _ in 0..3 {
-    /// #         anna.handle_stream_data(theirs, &sent(bert), now);
-    /// #         bert.handle_stream_data(stream, &sent(anna), now);
-    /// #     }
-    /// #     sent(bert);
-    /// #     Ok(())
-    /// # }
+    /// # use muster_swim::doctest::*;
     /// # let mut now = Time::ZERO;
     /// # let mut anna = member("anna", "10.0.0.1:7946")?;
     /// # anna.handle_timeout(now);
@@ -120,27 +82,8 @@ impl Node {
     /// immediately. If that is refused too, and the process's links were closed, the round fails.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # fn drain(node: &mut Node) {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_action().is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// # }
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
-    /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
-    /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
-    /// # let mut now = Time::ZERO;
-    /// # while node.mark().is_none() {
-    /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
-    /// #     node.handle_timeout(now);
-    /// #     drain(&mut node);
-    /// # }
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
     /// // The program's socket returned "connection refused" for a datagram to this address.
     /// node.handle_refused("10.0.0.2:7946".parse()?, now);
     /// assert_eq!(node.stats().refusals, 1);
@@ -159,48 +102,7 @@ impl Node {
     /// In this example, anna's host has only IPv4, bert listens on IPv6, and `sent` drains a node:
     ///
     /// ```
-    /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-    /// # use muster_swim::VoterKey;
-    /// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-    /// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-    /// #     let identity = Identity {
-    /// #         cluster: Name::new("example")?,
-    /// #         name: Name::new(name)?,
-    /// #         addr: addr.parse()?,
-    /// #         instance: Instance(1),
-    /// #         tags: Tags::default(),
-    /// #     };
-    /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-    /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-    /// # }
-    /// # /// Drains a node, and returns the bytes that it sends on its stream.
-    /// # fn sent(node: &mut Node) -> Vec<u8> {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// #     let actions = std::iter::from_fn(|| node.poll_action());
-    /// #     let sent = actions.filter_map(|action| match action {
-    /// #         Action::Send { bytes, .. } => Some(bytes),
-    /// #         _ => None,
-    /// #     });
-    /// #     sent.flatten().collect()
-    /// # }
-    /// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
-    /// #     let seed = "anna.example:7946".to_owned();
-    /// #     bert.join(&[seed.clone()], now)?;
-    /// #     sent(bert);
-    /// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
-    /// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
-    /// #     sent(bert);
-    /// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
-    /// #     sent(anna);
-    /// #     bert.handle_stream_connected(stream, now);
-    /// #     for _ in 0..3 {
-    /// #         anna.handle_stream_data(theirs, &sent(bert), now);
-    /// #         bert.handle_stream_data(stream, &sent(anna), now);
-    /// #     }
-    /// #     sent(bert);
-    /// #     Ok(())
-    /// # }
+    /// # use muster_swim::doctest::*;
     /// # let mut now = Time::ZERO;
     /// # let mut anna = member("anna", "10.0.0.1:7946")?;
     /// # anna.handle_timeout(now);
@@ -235,48 +137,7 @@ impl Node {
     /// In this example, `meet` makes bert join anna over a stream:
     ///
     /// ```
-    /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-    /// # use muster_swim::VoterKey;
-    /// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-    /// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-    /// #     let identity = Identity {
-    /// #         cluster: Name::new("example")?,
-    /// #         name: Name::new(name)?,
-    /// #         addr: addr.parse()?,
-    /// #         instance: Instance(1),
-    /// #         tags: Tags::default(),
-    /// #     };
-    /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-    /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-    /// # }
-    /// # /// Drains a node, and returns the bytes that it sends on its stream.
-    /// # fn sent(node: &mut Node) -> Vec<u8> {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// #     let actions = std::iter::from_fn(|| node.poll_action());
-    /// #     let sent = actions.filter_map(|action| match action {
-    /// #         Action::Send { bytes, .. } => Some(bytes),
-    /// #         _ => None,
-    /// #     });
-    /// #     sent.flatten().collect()
-    /// # }
-    /// # fn meet(anna: &mut Node, bert: &mut Node, now: Time) -> Outcome<()> {
-    /// #     let seed = "anna.example:7946".to_owned();
-    /// #     bert.join(&[seed.clone()], now)?;
-    /// #     sent(bert);
-    /// #     bert.handle_resolved(&seed, &[anna.me().addr], now);
-    /// #     let Some(Action::Connect { stream, .. }) = bert.poll_action() else { panic!() };
-    /// #     sent(bert);
-    /// #     let theirs = anna.handle_stream_accepted(bert.me().addr, now).expect("room");
-    /// #     sent(anna);
-    /// #     bert.handle_stream_connected(stream, now);
-    /// #     for _ in 0..3 {
-    /// #         anna.handle_stream_data(theirs, &sent(bert), now);
-    /// #         bert.handle_stream_data(stream, &sent(anna), now);
-    /// #     }
-    /// #     sent(bert);
-    /// #     Ok(())
-    /// # }
+    /// # use muster_swim::doctest::*;
     /// # let now = Time::ZERO;
     /// # let mut anna = member("anna", "10.0.0.1:7946")?;
     /// # anna.handle_timeout(now);
@@ -327,14 +188,8 @@ impl Node {
     /// close of the stream shows that a process was killed.
     ///
     /// ```
-    /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time, VoterKey};
-    /// # let identity = Identity {
-    /// #     cluster: Name::new("example")?,
-    /// #     name: Name::new("anna")?,
-    /// #     addr: "10.0.0.1:7946".parse()?,
-    /// #     instance: Instance(1),
-    /// #     tags: Tags::default(),
-    /// # };
+    /// # use muster_swim::doctest::*;
+    /// # let identity = identity("anna", "10.0.0.1:7946")?;
     /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
     /// # let now = Time::ZERO;
     /// # let mut node = Node::new(Config::lan(), identity, memory, 1, now)?;
@@ -360,31 +215,7 @@ impl Node {
     /// on the stream:
     ///
     /// ```
-    /// # use muster_swim::{Action, Config, Identity, Instance, Memory, Name, Node, Tags, Time};
-    /// # use muster_swim::VoterKey;
-    /// # type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
-    /// # fn member(name: &str, addr: &str) -> Outcome<Node> {
-    /// #     let identity = Identity {
-    /// #         cluster: Name::new("example")?,
-    /// #         name: Name::new(name)?,
-    /// #         addr: addr.parse()?,
-    /// #         instance: Instance(1),
-    /// #         tags: Tags::default(),
-    /// #     };
-    /// #     let memory = Memory::volatile(VoterKey::from_seed(&[name.as_bytes()[0]; 32]));
-    /// #     Ok(Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?)
-    /// # }
-    /// # /// Drains a node, and returns the bytes that it sends on its stream.
-    /// # fn sent(node: &mut Node) -> Vec<u8> {
-    /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
-    /// #     while node.poll_event().is_some() {}
-    /// #     let actions = std::iter::from_fn(|| node.poll_action());
-    /// #     let sent = actions.filter_map(|action| match action {
-    /// #         Action::Send { bytes, .. } => Some(bytes),
-    /// #         _ => None,
-    /// #     });
-    /// #     sent.flatten().collect()
-    /// # }
+    /// # use muster_swim::doctest::*;
     /// # let now = Time::ZERO;
     /// # let mut anna = member("anna", "10.0.0.1:7946")?;
     /// # anna.handle_timeout(now);

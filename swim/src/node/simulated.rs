@@ -1,12 +1,13 @@
 //! What only the simulator does with a node.
 
+use std::sync::Arc;
+
 use super::Node;
 use crate::agreement::Replica;
 use crate::history::{Cut, Lineage, Roster, RosterCache, Voter, Voters};
 use crate::ledgers::Ledgers;
 use crate::members::{Record, Records, Statement, Status, Table};
 use crate::time::Time;
-use std::sync::Arc;
 
 /// What all members know at the start of a simulated cluster that skips joining.
 #[derive(Debug)]

@@ -1,12 +1,12 @@
 //! What a member that cannot proceed alone is waiting for.
 
-use crate::agreement::{Quorum, Replica, Surroundings};
-use crate::members::Name;
 use std::fmt;
 use std::net::SocketAddr;
 
 use super::Participation;
 use super::name::Claim;
+use crate::agreement::{Quorum, Replica, Surroundings};
+use crate::members::Name;
 
 /// What a member is waiting for when it cannot make progress alone.
 ///

@@ -1,20 +1,20 @@
 //! Leaving: a member hands over its vote and what its features hold, and then sends a leave message to
 //! its buddies, who spread it.
 
+use std::collections::BTreeSet;
+use std::time::Duration;
+
 use super::name::Claim;
 use super::{Participation, Timer};
 use crate::action::Stop;
 use crate::context::Context;
-use crate::effect::Change;
-use crate::effect::{Effect, ToMembership};
+use crate::effect::{Change, Effect, ToMembership};
 use crate::history::VoterId;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Member, Name, Status};
 use crate::time::Time;
 use crate::updates::Notice;
 use crate::wire::Message;
-use std::collections::BTreeSet;
-use std::time::Duration;
 
 /// How often the departure checks whether it may go on.
 const POLL: Duration = Duration::from_millis(50);

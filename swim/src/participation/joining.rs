@@ -1,23 +1,22 @@
 //! Joining: each seed is tried until it answers, and checked now and then afterwards, so that a
 //! cluster that fell apart finds itself again.
 
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::seeds::{Seed, check_seed, host_of, is_own};
 use super::{Participation, SeedError, Timer};
 use crate::action::Action;
-use crate::agreement::Input as ToReplica;
-use crate::agreement::Quorum;
+use crate::agreement::{Input as ToReplica, Quorum};
 use crate::context::Context;
 use crate::effect::{Effect, PullEnd, ToSync};
 use crate::lifecycle::Lifecycle;
 use crate::limits;
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::transport::StreamEvent;
 use crate::wire::Frame;
-use std::collections::BTreeSet;
-use std::net::SocketAddr;
-use std::time::Duration;
 
 /// How many addresses of one seed are tried first. A name may stand for a whole cluster.
 const SEED_STREAMS: usize = 2;

@@ -6,12 +6,13 @@ mod joining;
 mod name;
 mod seeds;
 
+use std::collections::BTreeMap;
+
 use crate::action::{Action, Deadline, Stop};
 use crate::context::Context;
 use crate::effect::{Effect, ToMembership, ToParticipation};
 use crate::lifecycle::Lifecycle;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
 use crate::timers::Timers;
 use crate::transport::StreamEvent;
@@ -22,7 +23,6 @@ use joining::Attempt;
 use name::{Claim, Holder, Namesake};
 use seeds::Seeds;
 pub use seeds::{SeedError, SeedInfo};
-use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {

@@ -4,6 +4,9 @@
 //! answers. Until then nobody hears of the newcomer. A running member that hears of a newer instance
 //! of its name pings it, and gives way if it answers.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
 use super::joining::Outcome;
 use super::{Participation, SeedError, Timer};
 use crate::action::Stop;
@@ -11,13 +14,9 @@ use crate::context::Context;
 use crate::effect::ToMembership;
 use crate::lifecycle::Lifecycle;
 use crate::members::{Instance, Name, NameHash, RecordRef};
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::transport::StreamEvent;
-use crate::wire;
-use crate::wire::{Entry, Frame, Message};
-use std::net::SocketAddr;
-use std::time::Duration;
+use crate::wire::{self, Entry, Frame, Message};
 
 /// How often a node that lost its name checks whether the holder still answers.
 const RECHECK: Duration = Duration::from_secs(10);

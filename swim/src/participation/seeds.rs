@@ -1,11 +1,12 @@
 //! The list of seeds, and what is known about each.
 
-use crate::agreement::{Listing, SeedHosts};
-use crate::limits;
-use crate::wire::Refusal;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::Duration;
+
+use crate::agreement::{Listing, SeedHosts};
+use crate::limits;
+use crate::wire::Refusal;
 
 /// A seed and its status.
 ///

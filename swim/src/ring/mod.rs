@@ -6,12 +6,12 @@
 //! 2K/n, and only then are all n members searched for its replacement, so a change costs O(K) on
 //! average.
 
-use crate::limits;
-use smallvec::SmallVec;
 use std::collections::BTreeSet;
 
+use smallvec::SmallVec;
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
+use crate::limits;
 use crate::members::Name;
 
 #[cfg(test)]

@@ -4,21 +4,23 @@
 mod roles;
 mod streams;
 
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::SocketAddr;
+
+use smallvec::SmallVec;
+
 use crate::action::Deadline;
+use crate::limits;
 use crate::members::NameHash;
 use crate::outputs::Outputs;
+use crate::queue;
 use crate::stats::Stats;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
 use crate::timers::Timers;
 use crate::updates::Notice;
 use crate::wire::encryption::{Channel, KeyId};
 use crate::wire::{FrameKind, FrameReader, Message};
-use crate::{limits, queue};
-use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::net::SocketAddr;
 pub(crate) use streams::{StreamEvent, Streams};
 
 /// A datagram that is encoded only when the caller takes it, with the freshest gossip.

@@ -1,9 +1,10 @@
 //! What each kind of stream may carry, and for how long it may be idle.
 
+use std::time::Duration;
+
 use crate::limits;
 use crate::stream::Role;
 use crate::wire::FrameKind;
-use std::time::Duration;
 
 impl Role {
     /// Whether a frame of this kind may arrive. It is checked before the frame is buffered.

@@ -1,5 +1,10 @@
 //! The life of a stream: opening, the handshake, frames, and closing.
 
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use smallvec::SmallVec;
+
 use super::{Stream, Timer, Transport};
 use crate::action::Action;
 use crate::effect::Effect;
@@ -7,16 +12,13 @@ use crate::limits;
 use crate::members::RecordRef;
 use crate::outputs::Outputs;
 use crate::stats::Stats;
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::time::Time;
-use crate::wire::encode_frame;
 use crate::wire::encryption::{Channel, Crypto, Fault};
 use crate::wire::wiped::Wiped;
-use crate::wire::{ConsensusHead, DropReason, Frame, FrameKind, FrameReader, Refusal};
-use smallvec::SmallVec;
-use std::net::SocketAddr;
-use std::time::Duration;
+use crate::wire::{
+    ConsensusHead, DropReason, Frame, FrameKind, FrameReader, Refusal, encode_frame,
+};
 
 /// What the part that owns a stream is told.
 #[derive(Debug)]

@@ -38,9 +38,10 @@ use crate::time::Time;
 use case::Case;
 use hold::Removed;
 use readmission::Candidates;
+use trust::Trust;
+
 #[cfg(feature = "sim")]
 pub(crate) use readmission::wait as readmission_wait;
-use trust::Trust;
 pub(crate) use weights::FIRST_REPORTERS;
 
 /// The time that witnesses have to answer, in addition to two probe timeouts.

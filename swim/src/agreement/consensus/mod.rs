@@ -26,11 +26,7 @@ use omnipaxos::messages::ballot_leader_election::HeartbeatMsg;
 use omnipaxos::messages::sequence_paxos::PaxosMsg;
 use omnipaxos::{ClusterConfig, OmniPaxos, OmniPaxosConfig, ServerConfig};
 
-pub(crate) use outputs::{Outgoing, Output};
-pub(crate) use storage::StoredError;
-
-use crate::history::MessageId;
-use crate::history::{Cut, Voter, Voters};
+use crate::history::{Cut, MessageId, Voter, Voters};
 use crate::limits;
 use crate::members::Instance;
 use crate::time::Time;
@@ -38,12 +34,16 @@ use crate::wire::DropReason;
 use election_pace::Pace;
 use lease::Leases;
 use lease_length::LeaseLength;
-#[cfg(feature = "sim")]
-pub(crate) use lease_length::SHORTEST as SHORTEST_LEASE;
-pub(crate) use lock_leases::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
 use message::{ConsensusMessage, Facts};
 use session::{Order, Session};
 use storage::Log;
+
+pub(crate) use outputs::{Outgoing, Output};
+pub(crate) use storage::StoredError;
+
+#[cfg(feature = "sim")]
+pub(crate) use lease_length::SHORTEST as SHORTEST_LEASE;
+pub(crate) use lock_leases::{RENEWAL as LOCK_RENEWAL, longest_lock_lease};
 
 /// A voter's position in its configuration, counted from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -3,10 +3,9 @@
 use std::sync::Arc;
 
 use super::{LINEAGE, cut, name, roster_of, up};
-use crate::history::Roster;
-use crate::history::{Change, Cut, View};
-use crate::history::{CutBatch, RosterCache};
-use crate::history::{Signature, SignedHash, key_of};
+use crate::history::{
+    Change, Cut, CutBatch, Roster, RosterCache, Signature, SignedHash, View, key_of,
+};
 
 fn encoded(cut: &Cut) -> Arc<[u8]> {
     cut.encoded()

@@ -1,8 +1,7 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::history::Signature;
-use crate::history::{CatchUp, History};
+use crate::history::{CatchUp, History, Signature};
 use crate::limits;
 use crate::time::Time;
 

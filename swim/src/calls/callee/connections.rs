@@ -1,13 +1,10 @@
 //! The incoming streams of callers.
 
 use super::{Callee, CallerId};
-use crate::calls::Calls;
-use crate::calls::Context;
+use crate::calls::{Calls, Context};
 use crate::limits;
-use crate::members::Instance;
-use crate::members::Name;
-use crate::stream::Role;
-use crate::stream::StreamId;
+use crate::members::{Instance, Name};
+use crate::stream::{Role, StreamId};
 use crate::time::Time;
 use crate::wire::CallMessage;
 

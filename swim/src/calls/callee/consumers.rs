@@ -3,9 +3,8 @@
 use std::collections::VecDeque;
 
 use super::{Calls, Consumer, SLACK, Stage, Timer, expiry};
-use crate::calls::Context;
 use crate::calls::{
-    CallNews, CallOutcome, ConsumerId, NotDone, Offer, OfferError, OfferId, Unknown,
+    CallNews, CallOutcome, ConsumerId, Context, NotDone, Offer, OfferError, OfferId, Unknown,
 };
 use crate::limits;
 use crate::members::Name;

@@ -3,12 +3,10 @@
 use std::time::Duration;
 
 use super::{Stage, Timer};
-use crate::calls::Context;
-use crate::calls::{CallOutcome, Calls, NotDone};
+use crate::calls::{CallOutcome, Calls, Context, NotDone};
 use crate::limits;
 use crate::members::{Name, Status};
-use crate::stream::Role;
-use crate::stream::{StreamEnd, StreamId};
+use crate::stream::{Role, StreamEnd, StreamId};
 use crate::time::Time;
 use crate::wire::CallMessage;
 

@@ -5,8 +5,7 @@ use std::sync::Arc;
 use super::harness::{TestNode, identity};
 use super::peers::{KNOWS_NO_VIEW, Peer, peer};
 use super::{ms, name, secs};
-use crate::agreement::encode_roster;
-use crate::agreement::encoded_size_bound;
+use crate::agreement::{encode_roster, encoded_size_bound};
 use crate::config::Config;
 use crate::history::{
     Change, Cut, Epoch, Evidence, Leader, Lineage, Reason, Removal, Roster, RosterHead, Signed,

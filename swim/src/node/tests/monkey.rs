@@ -4,7 +4,6 @@
 mod agreement;
 mod steps;
 
-use crate::history::key_of;
 use proptest::prelude::*;
 
 use self::agreement::Advertised;
@@ -14,7 +13,7 @@ use super::peers::Peer;
 use super::{fullest_tags, ms};
 use crate::config::Config;
 use crate::event::State;
-use crate::history::{Lineage, View};
+use crate::history::{Lineage, View, key_of};
 use crate::members::{Incarnation, Instance, Name};
 use crate::node::{Action, Lifecycle, Memory, Node, StreamId};
 use crate::wire::{self, Frame, Message, Update};

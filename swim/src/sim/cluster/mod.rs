@@ -15,10 +15,6 @@ use std::time::Duration;
 
 use hashbrown::HashMap;
 
-pub use faults::ClockJump;
-pub use snapshots::Snapshot;
-pub(in crate::sim) use snapshots::drive_twin;
-
 use super::agenda::Agenda;
 use super::checks::{AgreementCheck, Findings, KeyGroups, LivenessCheck};
 use super::dice::Dice;
@@ -31,6 +27,10 @@ use super::trace::Trace;
 use crate::event::Event;
 use crate::history::RosterCache;
 use crate::members::Records;
+
+pub use faults::ClockJump;
+pub use snapshots::Snapshot;
+pub(in crate::sim) use snapshots::drive_twin;
 
 /// Options of a simulation.
 #[derive(Clone, Debug)]

@@ -202,8 +202,12 @@ proptest! {
     fn garbage_is_refused(bytes in prop::collection::vec(any::<u8>(), 0..200)) {
         let mut cluster = Cluster::new(3);
         let now = cluster.now;
-        let _ = cluster.consensus(1).handle_message(VoterNumber(2), written(1), &bytes, now);
-        drain(cluster.consensus(1), now);
+        prop_assume!(ConsensusMessage::read(&bytes).is_err());
+        let consensus = cluster.consensus(1);
+        drain(consensus, now);
+        let result = consensus.handle_message(VoterNumber(2), written(1), &bytes, now);
+        prop_assert_eq!(result, Err(DropReason::Malformed));
+        prop_assert!(consensus.poll_output().is_none(), "garbage has no effect");
     }
 }
 
