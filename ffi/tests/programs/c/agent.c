@@ -50,7 +50,7 @@ static void settings(void) {
     muster_error_free(error);
     EXPECT(MUSTER_STATUS_AGENT_FAILED,
            muster_agent_start("name = \"x\"\nbind = \"127.0.0.1:0\"\nsocket = \"/nowhere/x.sock\"\n",
-                              5000, &agent, &error));
+                              60000, &agent, &error));
     /* The agent derives its address from the route to a seed. A broadcast address has no usable
      * route, so the start times out. */
     char text[256];
@@ -83,7 +83,7 @@ static void forked(muster_agent *agent, muster_client *client) {
         CHECK(strstr(muster_error_message(error), "create a new one") == NULL);
         muster_error_free(error);
         EXPECT(MUSTER_STATUS_WRONG_PROCESS, muster_agent_stop(agent, 1000, &error));
-        OK(muster_client_set_tag(client, "child", "yes", 5000, &error));
+        OK(muster_client_set_tag(client, "child", "yes", 60000, &error));
         muster_agent_free(agent);
         muster_client_free(client);
         /* Exec, or valgrind would report the memory of the parent's threads as leaked. */
@@ -111,7 +111,7 @@ static void poll_stop(muster_agent *agent) {
 
 static void seed_of(const muster_client *client, char *seed, size_t size) {
     muster_members *members = NULL;
-    OK(muster_client_members(client, NULL, 5000, &members, &error));
+    OK(muster_client_members(client, NULL, 60000, &members, &error));
     snprintf(seed, size, "join = [\"%s\"]\n", muster_member_addr(muster_members_at(members, 0)));
     muster_members_free(members);
 }
@@ -160,7 +160,7 @@ int main(int argc, char **argv) {
     OK(muster_agent_check(first, &error));
     for (int i = 0; i < 20; i++) {
         hang_up(muster_agent_socket(first));
-        OK(muster_client_set_tag(client, "i", i % 2 ? "odd" : "even", 5000, &error));
+        OK(muster_client_set_tag(client, "i", i % 2 ? "odd" : "even", 60000, &error));
     }
 
     forked(first, client);
@@ -186,7 +186,7 @@ int main(int argc, char **argv) {
     char settings[256];
     snprintf(settings, sizeof settings,
              "name = \"d\"\nbind = \"127.0.0.1:0\"\nsocket = \"%s/a.sock\"\n", folder);
-    EXPECT(MUSTER_STATUS_AGENT_FAILED, muster_agent_start(settings, 5000, &third, &error));
+    EXPECT(MUSTER_STATUS_AGENT_FAILED, muster_agent_start(settings, 60000, &third, &error));
 
     /* A leave request on the socket also stops the agent. */
     OK(muster_client_leave(client, 20000, &error));

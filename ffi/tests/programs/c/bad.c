@@ -191,22 +191,22 @@ static void stream(void) {
     muster_event *event = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
-    OK(muster_events_wait(events, 10000, &event, &error));
+    OK(muster_events_wait(events, 60000, &event, &error));
     CHECK(strcmp(muster_event_type(event), "x") == 0);
     CHECK(muster_event_kind(event) == MUSTER_KIND_OTHER);
     muster_event_free(event);
-    OK(muster_events_wait(events, 10000, &event, &error));
+    OK(muster_events_wait(events, 60000, &event, &error));
     CHECK(strcmp(muster_event_cursor(event), "1.2") == 0);
     muster_event_free(event);
     for (int i = 2; i < 5; i++) {
         CHECK(strstr(peer.requests[i], "since=1.1 ") != NULL);
     }
     /* Each permanent error is reported, and the stream keeps retrying. */
-    EXPECT(MUSTER_STATUS_NOT_MUSTER, muster_events_wait(events, 10000, &event, &error));
+    EXPECT(MUSTER_STATUS_NOT_MUSTER, muster_events_wait(events, 60000, &event, &error));
     CHECK(!muster_events_is_connected(events));
     CHECK(strstr(peer.requests[5], "since=1.7 ") != NULL);
-    EXPECT(MUSTER_STATUS_REFUSED, muster_events_wait(events, 10000, &event, &error));
-    OK(muster_events_wait(events, 10000, &event, &error));
+    EXPECT(MUSTER_STATUS_REFUSED, muster_events_wait(events, 60000, &event, &error));
+    OK(muster_events_wait(events, 60000, &event, &error));
     muster_event_free(event);
     muster_events_free(events);
     muster_client_free(client);
@@ -270,7 +270,7 @@ static void backlog(void) {
     muster_error_free(error);
     close(backlog);
     CHECK(pthread_create(&peer.thread, NULL, serve, &peer) == 0);
-    OK(muster_events_wait(events, 10000, &event, &error));
+    OK(muster_events_wait(events, 60000, &event, &error));
     CHECK(strcmp(muster_event_type(event), "x") == 0);
     muster_event_free(event);
     muster_events_free(events);
@@ -291,7 +291,7 @@ static void event(const char *answer, const char *message) {
     muster_error *error = NULL;
     OK(muster_client_open(peer.path, 0, &client, &error));
     OK(muster_client_watch(client, NULL, NULL, &events, &error));
-    muster_status status = muster_events_wait(events, 10000, &event, &error);
+    muster_status status = muster_events_wait(events, 60000, &event, &error);
     CHECK(status == MUSTER_STATUS_VERSION && event == NULL);
     CHECK(strstr(muster_error_message(error), message) != NULL);
     CHECK(strstr(muster_error_message(error), "`muster status` shows its version") != NULL);

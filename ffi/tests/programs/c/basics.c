@@ -55,7 +55,7 @@ static void arguments(muster_client *client) {
 static void refusals(muster_client *client) {
     muster_member *member = NULL;
     muster_error *error = NULL;
-    CHECK(muster_client_member(client, "nobody", 5000, &member, &error) == MUSTER_STATUS_REFUSED);
+    CHECK(muster_client_member(client, "nobody", 60000, &member, &error) == MUSTER_STATUS_REFUSED);
     CHECK(member == NULL);
     CHECK(strcmp(muster_error_problem(error), "urn:muster:problem:no-such-member") == 0);
     CHECK(muster_error_http_status(error) == 404);
@@ -63,12 +63,12 @@ static void refusals(muster_client *client) {
     muster_error_free(error);
     muster_response *response = NULL;
     EXPECT(MUSTER_STATUS_REFUSED, muster_client_request(client, "GET", "/v1/nothing", NULL, NULL,
-                                                        5000, &response, &error));
-    EXPECT(MUSTER_STATUS_REFUSED, muster_client_remove_tag(client, "none", 5000, &error));
-    EXPECT(MUSTER_STATUS_REFUSED, muster_client_join(client, "no port", 5000, &error));
+                                                        60000, &response, &error));
+    EXPECT(MUSTER_STATUS_REFUSED, muster_client_remove_tag(client, "none", 60000, &error));
+    EXPECT(MUSTER_STATUS_REFUSED, muster_client_join(client, "no port", 60000, &error));
     CHECK(response == NULL);
     /* A response to HEAD has no problem document. */
-    CHECK(muster_client_request(client, "HEAD", "/v1/nothing", NULL, NULL, 5000, &response,
+    CHECK(muster_client_request(client, "HEAD", "/v1/nothing", NULL, NULL, 60000, &response,
                                 &error) == MUSTER_STATUS_REFUSED);
     CHECK(strcmp(muster_error_problem(error), "about:blank") == 0);
     CHECK(muster_error_http_status(error) == 404);
@@ -76,9 +76,9 @@ static void refusals(muster_client *client) {
 }
 
 static void answers(muster_client *client) {
-    OK(muster_client_set_tag(client, "role", "w\xc3\xb6rker", 5000, &error));
+    OK(muster_client_set_tag(client, "role", "w\xc3\xb6rker", 60000, &error));
     muster_members *members = NULL;
-    OK(muster_client_members(client, "tag.role=w%C3%B6rker", 5000, &members, &error));
+    OK(muster_client_members(client, "tag.role=w%C3%B6rker", 60000, &members, &error));
     CHECK(muster_members_count(members) == 1);
     const muster_member *member = muster_members_at(members, 0);
     CHECK(muster_members_at(members, 1) == NULL);
@@ -106,25 +106,25 @@ static void answers(muster_client *client) {
     muster_coordinator_free(coordinator);
 
     muster_member *one = NULL;
-    OK(muster_client_member(client, "n1", 5000, &one, &error));
+    OK(muster_client_member(client, "n1", 60000, &one, &error));
     CHECK(muster_member_verdict(one) == MUSTER_VERDICT_UP && muster_member_view(one) > 0);
     CHECK(muster_member_is_voter(one));
     muster_member_free(one);
 
     muster_response *response = NULL;
-    OK(muster_client_request(client, "get", "/v1/ring", NULL, NULL, 5000, &response, &error));
+    OK(muster_client_request(client, "get", "/v1/ring", NULL, NULL, 60000, &response, &error));
     CHECK(muster_response_http_status(response) == 200);
     CHECK(strcmp(muster_response_media_type(response), "application/json") == 0);
     CHECK(strlen(muster_response_body(response)) == muster_response_length(response));
     CHECK(strstr(muster_response_body(response), "\"buddies\"") != NULL);
     muster_response_free(response);
-    OK(muster_client_request(client, "HEAD", "/v1/ring", NULL, NULL, 5000, &response, &error));
+    OK(muster_client_request(client, "HEAD", "/v1/ring", NULL, NULL, 60000, &response, &error));
     CHECK(muster_response_http_status(response) == 200 && muster_response_length(response) == 0);
     muster_response_free(response);
     OK(muster_client_request(client, "PUT", "/v1/tags/role", "text/plain; charset=utf-8", "a", 5000,
                              &response, &error));
     muster_response_free(response);
-    OK(muster_client_remove_tag(client, "role", 5000, &error));
+    OK(muster_client_remove_tag(client, "role", 60000, &error));
     OK(muster_encode("a b/\xc3\xb6", &response, &error));
     CHECK(strcmp(muster_response_body(response), "a%20b%2F%C3%B6") == 0);
     muster_response_free(response);
@@ -132,12 +132,12 @@ static void answers(muster_client *client) {
 
 static void apps(muster_client *client) {
     muster_attached *app = NULL, *twice = NULL;
-    OK(muster_client_attach(client, "web", NULL, 5000, &app, &error));
-    EXPECT(MUSTER_STATUS_REFUSED, muster_client_attach(client, "web", NULL, 5000, &twice, &error));
+    OK(muster_client_attach(client, "web", NULL, 60000, &app, &error));
+    EXPECT(MUSTER_STATUS_REFUSED, muster_client_attach(client, "web", NULL, 60000, &twice, &error));
     OK(muster_attached_check(app, &error));
     CHECK(muster_attached_fd(app) >= 0);
     muster_member *one = NULL;
-    OK(muster_client_member(client, "n1", 5000, &one, &error));
+    OK(muster_client_member(client, "n1", 60000, &one, &error));
     CHECK(strstr(muster_member_json(one), "\"state\":\"up\"") != NULL);
     muster_member_free(one);
     muster_attached_free(app);

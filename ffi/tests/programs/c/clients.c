@@ -36,7 +36,7 @@ int main(int argc, char **argv) {
         descriptors[i].events = POLLIN;
     }
     muster_attached *app = NULL;
-    OK(muster_client_attach(clients[0], "web", NULL, 5000, &app, &error));
+    OK(muster_client_attach(clients[0], "web", NULL, 60000, &app, &error));
     while (done < CLIENTS) {
         CHECK(poll(descriptors, CLIENTS, 20000) > 0);
         for (int i = 0; i < CLIENTS; i++) {

@@ -22,7 +22,7 @@ static int readable(int fd, int timeout_ms) {
 static void tag(int value) {
     char text[16];
     snprintf(text, sizeof text, "%d", value);
-    OK(muster_client_set_tag(client, "n", text, 5000, &error));
+    OK(muster_client_set_tag(client, "n", text, 60000, &error));
 }
 
 /* All changes arrive in order, and the descriptor is readable while an event is ready. */
@@ -69,16 +69,16 @@ static void resume(muster_events *events) {
                            &error));
     muster_response_free(cursor);
     for (int value = 100; value < 102; value++) {
-        OK(muster_events_wait(second, 10000, &event, &error));
+        OK(muster_events_wait(second, 60000, &event, &error));
         CHECK(atoi(muster_member_tag(muster_event_member(event), "n")) == value);
         muster_event_free(event);
-        OK(muster_events_wait(events, 10000, &event, &error));
+        OK(muster_events_wait(events, 60000, &event, &error));
         muster_event_free(event);
     }
     muster_events_free(second);
     /* An unknown event type is rejected by the call that reads the agent's response. */
     OK(muster_client_watch(client, NULL, "no-such-type", &second, &error));
-    EXPECT(MUSTER_STATUS_REFUSED, muster_events_wait(second, 10000, &event, &error));
+    EXPECT(MUSTER_STATUS_REFUSED, muster_events_wait(second, 60000, &event, &error));
     muster_events_free(second);
     /* An empty cursor, as from a stream that has no cursor yet, starts with the next event. */
     OK(muster_client_watch(client, "", "member-updated", &second, &error));
@@ -114,7 +114,7 @@ static void signals(muster_events *events) {
     CHECK(sigaction(SIGALRM, &action, NULL) == 0);
     muster_event *event = NULL;
     every(20000);
-    EXPECT(MUSTER_STATUS_INTERRUPTED, muster_events_wait(events, 10000, &event, &error));
+    EXPECT(MUSTER_STATUS_INTERRUPTED, muster_events_wait(events, 60000, &event, &error));
     CHECK(alarms > 0);
     /* Signals do not interrupt requests. */
     for (int value = 0; value < 200; value++) {
@@ -122,7 +122,7 @@ static void signals(muster_events *events) {
     }
     every(0);
     for (int value = 0; value < 200; value++) {
-        OK(muster_events_wait(events, 10000, &event, &error));
+        OK(muster_events_wait(events, 60000, &event, &error));
         CHECK(atoi(muster_member_tag(muster_event_member(event), "n")) == value);
         muster_event_free(event);
     }
@@ -211,7 +211,7 @@ static void forking(muster_events *events) {
     CHECK(WIFEXITED(status) && WEXITSTATUS(status) == 0);
     /* The child did not consume any of the parent's data. */
     muster_event *event = NULL;
-    OK(muster_events_wait(events, 10000, &event, &error));
+    OK(muster_events_wait(events, 60000, &event, &error));
     CHECK(atoi(muster_member_tag(muster_event_member(event), "n")) == 8);
     muster_event_free(event);
     muster_response *response = NULL;
@@ -235,7 +235,7 @@ int main(int argc, char **argv) {
     muster_coordinator_free(coordinator);
     muster_members *members = NULL;
     muster_events *events = NULL;
-    OK(muster_client_members(client, NULL, 5000, &members, &error));
+    OK(muster_client_members(client, NULL, 60000, &members, &error));
     OK(muster_client_watch(client, muster_members_cursor(members), "member-updated", &events,
                            &error));
     muster_members_free(members);

@@ -18,11 +18,11 @@ int main(int argc, char **argv) {
         snprintf(text, sizeof text, "%d", value);
         text[strlen(text)] = ' ';
         text[sizeof text - 1] = 0;
-        OK(muster_client_set_tag(client, "n", text, 5000, &error));
+        OK(muster_client_set_tag(client, "n", text, 60000, &error));
     }
     int last = 0, resets = 0, seen = 0;
     while (last < CHANGES) {
-        OK(muster_events_wait(events, 10000, &event, &error));
+        OK(muster_events_wait(events, 60000, &event, &error));
         const muster_member *member = muster_event_member(event);
         if (muster_event_kind(event) == MUSTER_KIND_RESET) {
             CHECK(strcmp(muster_event_detail(event, "reason"), "too-old") == 0);

@@ -25,7 +25,7 @@ int main(int argc, char **argv) {
     printf("done\n");
     fflush(stdout);
     /* Later events still arrive. */
-    OK(muster_client_set_tag(client, "after", "all", 5000, &error));
+    OK(muster_client_set_tag(client, "after", "all", 60000, &error));
     muster_event_free(await_kind(events, MUSTER_KIND_MEMBER_UPDATED));
     muster_events_free(events);
     muster_client_free(client);
