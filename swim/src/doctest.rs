@@ -49,12 +49,13 @@ pub fn drain(node: &mut Node) {
 pub fn sent(node: &mut Node) -> Vec<u8> {
     while node.poll_transmit(&mut Vec::new()).is_some() {}
     while node.poll_event().is_some() {}
-    let actions = std::iter::from_fn(|| node.poll_action());
-    let sent = actions.filter_map(|action| match action {
-        Action::Send { bytes, .. } => Some(bytes),
-        _ => None,
-    });
-    sent.flatten().collect()
+    let mut sent = Vec::new();
+    while let Some(action) = node.poll_action() {
+        if let Action::Send { bytes, .. } = action {
+            sent.extend(bytes);
+        }
+    }
+    sent
 }
 
 /// Joins `bert` to `anna`.

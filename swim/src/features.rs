@@ -118,7 +118,10 @@ impl Features {
             ToFeatures::Answered(ticket, answer) if self.pending.contains_key(&ticket) => {
                 let outcome = match answer {
                     Answer::Failed(_) => CallOutcome::NotDone(NotDone::Unreached),
-                    _ => CallOutcome::Told,
+                    Answer::Current(_)
+                    | Answer::Removed(_)
+                    | Answer::Keys(_)
+                    | Answer::Protocols(_) => CallOutcome::Told,
                 };
                 self.handle(ToFeatures::Responded(ticket, outcome), versions, cx);
             }

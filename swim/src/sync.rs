@@ -4,9 +4,11 @@
 //! The puller sends its record and the digests of its buckets. The other side answers with its own
 //! digests, and its members in the buckets that differ. The puller then returns what it knows better.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
+
+use hashbrown::HashMap;
 
 use crate::action::Deadline;
 use crate::agreement::Input as ToReplica;

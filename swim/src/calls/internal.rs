@@ -45,7 +45,10 @@ impl Calls {
                 cx.emit(ToFeatures::Responded(self.internal_calls[&call], outcome));
             }
             CallNews::Over { call } if self.internal_calls.remove(&call).is_some() => {}
-            news => self.news.push_back(news),
+            CallNews::Told { .. }
+            | CallNews::Over { .. }
+            | CallNews::Offered { .. }
+            | CallNews::Begun { .. } => self.news.push_back(news),
         }
     }
 

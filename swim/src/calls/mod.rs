@@ -257,7 +257,11 @@ impl Calls {
                 self.stop_calling(cx);
                 self.stop_answering(cx);
             }
-            _ => {}
+            Change::MemberUp
+            | Change::Coordinator
+            | Change::Resigned(_)
+            | Change::AppGone(_)
+            | Change::Stopping { .. } => {}
         }
     }
 

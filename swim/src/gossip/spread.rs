@@ -254,13 +254,16 @@ impl Gossip {
     /// same updates. With few suspects, a witness may be the first to know a refutation.
     fn carries_updates(&self, message: &Message) -> bool {
         use CoordinatorMessage::{ProbeReport, ProbeRequest, Report, Reported};
-        match message {
-            Message::Coordinator(ProbeRequest { .. } | ProbeReport { .. }) => {
-                self.queue.len() <= WITH_WITNESSES
-            }
-            Message::Coordinator(Report { .. } | Reported { .. }) => false,
-            _ => true,
+        if matches!(
+            message,
+            Message::Coordinator(ProbeRequest { .. } | ProbeReport { .. })
+        ) {
+            return self.queue.len() <= WITH_WITNESSES;
         }
+        !matches!(
+            message,
+            Message::Coordinator(Report { .. } | Reported { .. })
+        )
     }
 }
 

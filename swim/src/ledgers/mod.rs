@@ -434,7 +434,10 @@ impl Feature for Ledgers {
             Change::NewInstance => self.handle_new_instance(cx),
             Change::AppGone(attachment) => self.handle_app_gone(*attachment, cx),
             Change::Stopping { .. } => self.begin_leaving(cx),
-            _ => {}
+            Change::MemberUp
+            | Change::Coordinator
+            | Change::Resigned(_)
+            | Change::Leaving { .. } => {}
         }
     }
 

@@ -259,22 +259,28 @@ impl Links {
     fn tend(&mut self, cx: &mut Context<'_>) {
         let wanted = wanted_peers(cx);
         let (members, now) = (cx.members, cx.now);
-        let is_unwanted = |name: &Name, link: &mut Link| {
+        let is_unwanted = |name: &Name, link: &Link| {
             !wanted
                 .iter()
                 .any(|peer| (&peer.name, peer.instance) == (name, link.instance))
         };
-        let is_from_unknown = |name: &Name, link: &mut Link| {
+        let is_from_unknown = |name: &Name, link: &Link| {
             let held = members.get(name.as_str()).map(|member| &member.statement);
             let is_known = held.is_some_and(|held| {
                 held.record.instance == link.instance && held.status.is_present()
             });
             !is_known && now.since(link.since) >= UNKNOWN_PEER
         };
-        let unwanted = self.outgoing.extract_if(.., is_unwanted);
-        for (_, link) in unwanted.chain(self.incoming.extract_if(.., is_from_unknown)) {
-            unlink(&link, cx);
-        }
+        let mut keep = |link: &Link, is_obsolete: bool| {
+            if is_obsolete {
+                unlink(link, cx);
+            }
+            !is_obsolete
+        };
+        self.outgoing
+            .retain(|name, link| keep(link, is_unwanted(name, link)));
+        self.incoming
+            .retain(|name, link| keep(link, is_from_unknown(name, link)));
         for peer in wanted {
             let known = self.outgoing.get(&peer.name);
             if known.is_none_or(|link| link.needs_opening(cx.now))

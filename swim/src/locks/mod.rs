@@ -408,7 +408,10 @@ impl Feature for Locks {
             Change::Stopping { may_return } | Change::Leaving { may_return } => {
                 self.stop_local(*may_return, &mut LockContext::new(cx));
             }
-            _ => {}
+            Change::MemberUp
+            | Change::MemberGone(..)
+            | Change::NewInstance
+            | Change::AppGone(_) => {}
         }
     }
 

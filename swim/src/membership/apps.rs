@@ -3,8 +3,9 @@
 //! An app counts as running while its member's record says so, and neither a leave message nor a
 //! verdict has ended that instance. Each change of either is reported once.
 
-use std::collections::HashSet;
 use std::sync::Arc;
+
+use hashbrown::HashSet;
 
 use super::{Context, Membership};
 use crate::agreement::{Replica, VisibleState};

@@ -8,8 +8,9 @@ mod merge;
 mod suspicion;
 mod views;
 
-use std::collections::HashMap;
 use std::sync::Arc;
+
+use hashbrown::HashMap;
 
 use crate::action::Deadline;
 use crate::agreement::{Input as ToReplica, Replica, Surroundings, state_with_verdict};

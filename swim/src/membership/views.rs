@@ -1,8 +1,10 @@
 //! Applies a new view to the member table, and reports each difference once.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
+
+use hashbrown::HashSet;
 
 use super::{Context, Membership, apps, notify_coordinator, with_verdict};
 use crate::agreement::{Adopted, Applied, Input as ToReplica, Replica, VisibleState};

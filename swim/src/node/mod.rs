@@ -148,6 +148,9 @@ pub struct Node {
     caught_up: Time,
 }
 
+/// Fires the earliest timer of one part.
+type Fire = fn(&mut Node);
+
 impl Node {
     /// Creates a node, which is a cluster of one until it joins another. Fails with the first
     /// setting that is out of range; [`Config::check`] lists all of them.
@@ -329,8 +332,8 @@ impl Node {
 
     /// The earliest timer, and how to fire it. Of a node that has halted, only the transport and the
     /// wait for its name go on.
-    fn next_timer(&self) -> Option<(Deadline, fn(&mut Node))> {
-        let timers: [(Option<Deadline>, fn(&mut Node)); 9] = [
+    fn next_timer(&self) -> Option<(Deadline, Fire)> {
+        let timers: [(Option<Deadline>, Fire); 9] = [
             (self.shared.transport.next_timer(), |node| {
                 context!(node).streams().handle_timeout()
             }),

@@ -359,23 +359,23 @@ impl Node {
         if !is_cut {
             self.on_header(header, from, is_superseded);
         }
-        match datagram.message {
-            _ if !self.lifecycle().is_active() => return,
-            Message::Coordinator(message) => {
-                if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
-                    let tag = header.outlook.lineage;
-                    self.with_replica(|replica, cx| {
-                        replica.on_message(message, header.from, tag, from, cx)
-                    });
-                }
+        if !self.lifecycle().is_active() {
+            return;
+        }
+        if let Message::Coordinator(message) = datagram.message {
+            if !is_superseded || matches!(message, CoordinatorMessage::Consensus { .. }) {
+                let tag = header.outlook.lineage;
+                self.with_replica(|replica, cx| {
+                    replica.on_message(message, header.from, tag, from, cx)
+                });
             }
-            message => {
-                deliver!(
-                    self.detection
-                        .handle_message(&message, (header, from), is_superseded)
-                );
-                deliver!(self.participation.handle_message(&message, header));
-            }
+        } else {
+            let message = datagram.message;
+            deliver!(
+                self.detection
+                    .handle_message(&message, (header, from), is_superseded)
+            );
+            deliver!(self.participation.handle_message(&message, header));
         }
         self.run();
         if is_cut {
@@ -472,6 +472,10 @@ impl Node {
     }
 
     /// The frames with which a peer may begin a stream.
+    #[allow(
+        clippy::wildcard_enum_match_arm,
+        reason = "a new kind of frame is rejected by default"
+    )]
     fn on_request(&mut self, stream: StreamId, request: Frame<RecordRef<'_>>) {
         match request {
             Frame::Ping {

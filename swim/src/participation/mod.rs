@@ -135,7 +135,13 @@ impl Participation {
                 self.on_leave_ack(seq, header.from, cx);
             }
             Message::Wrong { seq } => self.on_namesake_gone(seq, cx),
-            _ => {}
+            Message::Ping { .. }
+            | Message::Beat { .. }
+            | Message::BeatAck { .. }
+            | Message::Nack { .. }
+            | Message::PingRequest { .. }
+            | Message::Gossip
+            | Message::Coordinator(_) => {}
         }
     }
 
@@ -146,9 +152,9 @@ impl Participation {
         event: StreamEvent<'_>,
         cx: &mut Context<'_>,
     ) {
-        match role {
-            Role::NameCheck => self.on_name_check(stream, event, cx),
-            _ => self.on_seed_stream(stream, event, cx),
+        match role == Role::NameCheck {
+            true => self.on_name_check(stream, event, cx),
+            false => self.on_seed_stream(stream, event, cx),
         }
     }
 

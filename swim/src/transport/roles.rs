@@ -39,10 +39,12 @@ impl Role {
 
     /// How long the stream may make no progress.
     pub(super) fn idle_timeout(self) -> Duration {
-        match self {
-            Role::KeyOffer(_) => limits::KEY_PATIENCE,
-            Role::NameCheck | Role::Version => limits::HOLDER_PATIENCE,
-            _ => limits::STREAM_IDLE,
+        if matches!(self, Role::KeyOffer(_)) {
+            limits::KEY_PATIENCE
+        } else if matches!(self, Role::NameCheck | Role::Version) {
+            limits::HOLDER_PATIENCE
+        } else {
+            limits::STREAM_IDLE
         }
     }
 

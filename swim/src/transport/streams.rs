@@ -22,6 +22,7 @@ use crate::wire::{
 
 /// What the part that owns a stream is told.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "it is only ever an argument")]
 pub(crate) enum StreamEvent<'a> {
     /// The peer's kernel has accepted a stream that this node opened.
     Connected,
@@ -171,9 +172,10 @@ impl Streams<'_> {
         let Some(open) = self.transport.open.get_mut(&stream) else {
             return false;
         };
-        let key = match open.role {
-            Role::KeyOffer(position) => Some(position),
-            _ => None,
+        let key = if let Role::KeyOffer(position) = open.role {
+            Some(position)
+        } else {
+            None
         };
         let (channel, bytes) = Channel::call(crypto, key);
         open.channel = channel;
