@@ -7,8 +7,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use muster_swim::StreamEnd;
-use muster_swim::{KeyTicket, SaveTicket, StreamId};
+use muster_swim::{KeyTicket, SaveTicket, StreamEnd, StreamId};
 use smol::channel::{Receiver, Sender};
 use smol::lock::SemaphoreGuardArc;
 use smol::stream::Stream;

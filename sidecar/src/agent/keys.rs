@@ -15,12 +15,13 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use muster_swim::{Key, KeyChange, KeyError, KeyId, Keyring, Time};
+use muster_swim::{Key, KeyError, Keyring, Time};
 use zeroize::Zeroizing;
+
+use crate::clock::Clock;
 
 pub(crate) use self::file::read;
 pub(super) use self::key_manager::{KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
-use crate::clock::Clock;
 
 const GENERATION: &str = "generation";
 

@@ -1,11 +1,10 @@
 //! The agent's log messages, and the state that keeps them from repeating.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::net::SocketAddr;
 use std::sync::mpsc;
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use muster_swim::{Awaited, Dropped, SeedError, Time};
 use rustix::io::Errno;

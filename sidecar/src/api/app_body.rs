@@ -10,7 +10,7 @@ use smol::Timer;
 
 use super::app_resume;
 use super::process_watch::ProcessWatch;
-use super::stream::Stopping;
+use super::shared::Stopping;
 use crate::agent::events::ReaderId;
 use crate::agent::{AppSnapshot, Attached, Handle};
 use crate::shapes::{self, App, AttachedLine};

@@ -12,7 +12,7 @@ use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
 
-use super::stream::Stopping;
+use super::shared::Stopping;
 use crate::agent::{Attending, Calling};
 use crate::shapes::{CallSummary, Called, Offered};
 

@@ -16,8 +16,9 @@ use smol::channel::{Receiver, bounded};
 use smol::io::{AsyncRead, AsyncWrite};
 
 use super::listener::{self, Acceptor, Caller, ListenerName};
-use super::routes::{Context, Shared};
+use super::routes::Context;
 use super::server::{Bounds, serve};
+use super::shared::Shared;
 use crate::access::{Access, Peer};
 use crate::agent::events::EventLog;
 use crate::agent::{Command, CommandError, Handle, KeyCommand, Outcome, Request};

@@ -12,7 +12,7 @@ use smol::stream::Stream;
 
 use super::client_clock::ClientClock;
 use super::listener::ReadCheck;
-use super::stream::Stopping;
+use super::shared::Stopping;
 use crate::agent::{Handle, Locking};
 use crate::shapes;
 

@@ -20,7 +20,7 @@ use prometheus_client::registry::{Registry, Unit};
 
 use self::snapshot::Snapshot;
 use self::table::table;
-use super::routes::Shared;
+use super::shared::Shared;
 
 /// The two exposition formats.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -19,8 +19,10 @@ mod metrics;
 mod problem;
 mod process_watch;
 mod query;
+mod readiness;
 mod routes;
 mod server;
+mod shared;
 mod slots;
 mod socket;
 mod stream;
@@ -52,6 +54,6 @@ pub async fn serve_until(
     access: Access,
     stop: impl Future<Output = ()>,
 ) {
-    let shared = routes::Shared::new(handle, access);
+    let shared = shared::Shared::new(handle, access);
     server::run(listener, http, shared, server::Bounds::default(), stop).await;
 }

@@ -5,11 +5,10 @@ use hyper::body::Bytes;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
-    AppError, AskError, CallError, LedgerError, LockError, OfferError, RecoverError, SeedError,
-    TagError,
+    AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, OfferError, RecoverError,
+    SeedError, TagError,
 };
 
-use super::routes::keys_refused;
 use crate::access::Peer;
 use crate::agent::{CommandError, ReloadError};
 use crate::shapes;
@@ -487,4 +486,34 @@ fn from_seed_error(error: &SeedError) -> Problem {
         | SeedError::OtherKey
         | SeedError::Full => Problem::invalid(error.to_string()),
     }
+}
+
+/// Explains why the keys were not changed, and what to do.
+fn keys_refused(refusal: &KeyRefusal) -> Problem {
+    use muster_swim::KeyError;
+    let text = refusal.to_string();
+    let (kind, advice) = match refusal {
+        KeyRefusal::NoKeys => (
+            Kind::NoKeys,
+            ". To enable encryption without a restart, give every member the same --key-file and \
+             `plaintext = \"send\"`, then change that to `accept`, and then remove `plaintext`. \
+             Reload all members after each step",
+        ),
+        KeyRefusal::Busy => (Kind::KeysBusy, ""),
+        KeyRefusal::NotKept => (Kind::KeysNotKept, ""),
+        KeyRefusal::Lacking(_) => (Kind::KeyLacking, ""),
+        KeyRefusal::Needed(_) => (Kind::KeyNeeded, " with `force=true`"),
+        KeyRefusal::Key(error) => match error {
+            KeyError::Malformed | KeyError::MalformedId | KeyError::Empty | KeyError::Known(_) => {
+                (Kind::InvalidRequest, "")
+            }
+            KeyError::TooMany => (
+                Kind::KeysFull,
+                "; DELETE /v1/keys/ID?grace=0s removes a key immediately",
+            ),
+            KeyError::Unknown(_) => (Kind::NoSuchKey, ""),
+            KeyError::IsPrimary(_) | KeyError::Last(_) => (Kind::KeyNeeded, ""),
+        },
+    };
+    Problem::new(kind, format!("{text}{advice}"))
 }

@@ -4,6 +4,7 @@ mod agreed;
 mod apps;
 mod bodies;
 mod calls;
+mod context;
 mod filter;
 mod keys;
 mod ledgers;
@@ -13,27 +14,22 @@ mod state;
 mod version;
 mod waiting;
 
-use std::cell::Cell;
-use std::ops::Deref;
-use std::rc::Rc;
-use std::time::Duration;
-
-use http_body_util::Full;
 use hyper::body::{Body, Bytes};
-use hyper::header::{CONTENT_TYPE, HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::header::{HeaderMap, HeaderValue, X_CONTENT_TYPE_OPTIONS};
 use hyper::{Method, Request, Response, StatusCode};
 use muster_client::shapes::Reloaded;
 use muster_swim::AskError;
-use serde::Serialize;
 
+use self::context::{Result, json, whole};
 use super::client_clock::ClientClock;
-use super::listener::{Caller, ListenerName, ListenerTraffic, Traffic};
+use super::listener::{Caller, ListenerName, Traffic};
 use super::problem::{Kind, Problem};
 use super::query::{decode, parameters};
 use super::slots::Usage;
-use super::stream::{ResponseBody, Stopping};
-use crate::access::Access;
-use crate::agent::{Command, CommandError, Handle, Outcome};
+use super::stream::ResponseBody;
+use crate::agent::{Command, CommandError, Outcome};
+
+pub(super) use self::context::Context;
 
 /// The OpenAPI description, served at `/v1/openapi.json`.
 const DESCRIPTION: &str = include_str!("openapi.json");
@@ -126,55 +122,6 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
     ("/healthz", Endpoint::Healthz, READ),
     ("/readyz", Endpoint::Readyz, READ),
 ];
-
-/// The state that both listeners share.
-pub(super) struct Shared {
-    pub(super) handle: Handle,
-    pub(super) access: Access,
-    pub(super) started: muster_swim::Time,
-    pub(super) stopping: Stopping,
-    pub(super) listeners: ListenerTraffic,
-}
-
-/// The state of one listener's request handlers.
-pub(super) struct Context {
-    pub(super) shared: Rc<Shared>,
-    pub(super) listener: ListenerName,
-    /// The host names that are allowed in the `Host` header.
-    pub(super) hosts: Vec<String>,
-    pub(super) keep_alive: Duration,
-    pub(super) body_timeout: Duration,
-    /// The number of requests that are currently waiting.
-    pub(super) waiting: Rc<Cell<usize>>,
-    /// The limit on `waiting`.
-    pub(super) max_waiting: usize,
-}
-
-pub(super) use self::keys::refused as keys_refused;
-pub(super) use self::monitoring::why_not_ready;
-use self::version::Version;
-
-type Result<T> = std::result::Result<T, Problem>;
-
-impl Shared {
-    pub(super) fn new(handle: Handle, access: Access) -> Shared {
-        Shared {
-            started: handle.clock().now(),
-            handle,
-            access,
-            stopping: Rc::default(),
-            listeners: ListenerTraffic::default(),
-        }
-    }
-}
-
-impl Deref for Context {
-    type Target = Shared;
-
-    fn deref(&self) -> &Shared {
-        &self.shared
-    }
-}
 
 impl Context {
     pub(super) fn traffic(&self) -> &Traffic {
@@ -439,12 +386,6 @@ fn matches<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     given.next().is_none().then_some(arguments)
 }
 
-fn unknown_parameter(key: &str, known: &str) -> Problem {
-    Problem::invalid(format!(
-        "unknown parameter {key:?}; this route accepts {known}"
-    ))
-}
-
 fn no_parameters(query: &[(String, String)]) -> Result<()> {
     match query.first() {
         None => Ok(()),
@@ -453,32 +394,4 @@ fn no_parameters(query: &[(String, String)]) -> Result<()> {
             Err(Problem::invalid(detail))
         }
     }
-}
-
-fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<ResponseBody>> {
-    let text = serde_json::to_vec(document).expect("all map keys are strings");
-    Ok(whole(code, "application/json", text.into()))
-}
-
-fn whole(code: StatusCode, media_type: &'static str, text: Bytes) -> Response<ResponseBody> {
-    with_type(code, media_type, ResponseBody::Whole(Full::new(text)))
-}
-
-fn with_type(
-    code: StatusCode,
-    media_type: &'static str,
-    body: ResponseBody,
-) -> Response<ResponseBody> {
-    let mut response = Response::new(body);
-    *response.status_mut() = code;
-    response
-        .headers_mut()
-        .insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
-    response
-}
-
-fn empty(code: StatusCode) -> Response<ResponseBody> {
-    let mut response = Response::new(ResponseBody::Whole(Full::default()));
-    *response.status_mut() = code;
-    response
 }

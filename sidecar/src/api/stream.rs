@@ -1,10 +1,8 @@
 //! Response bodies: complete ones, chunked member lists, the event stream, and the streams for
 //! apps, calls and locks.
 
-use std::cell::Cell;
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -16,15 +14,13 @@ use super::app_body::AttachedBody;
 use super::call_body::{CallBody, InboxBody};
 use super::lock_body::LockBody;
 use super::member_list::{CHUNK_BYTES, MemberList};
+use super::shared::Stopping;
 use crate::agent::events::{Gap, ReaderId, Types};
 use crate::agent::{Handle, Watching};
 use crate::shapes::Cursor;
 
 /// The `retry` field: how long a client waits before it reconnects, in milliseconds.
 const RETRY_MS: u32 = 1000;
-
-/// Set when the server stops. Streams then end once they have sent everything.
-pub(super) type Stopping = Rc<Cell<bool>>;
 
 /// The body of a response.
 pub(super) enum ResponseBody {

@@ -22,8 +22,8 @@ use tempfile::TempDir;
 
 use self::client::{Reply, within};
 use super::http::{HttpListener, bind_http};
-use super::routes::Shared;
 use super::server::{Bounds, run};
+use super::shared::Shared;
 use crate::access::Access;
 use crate::agent::events::EventLog;
 use crate::agent::{Command, CommandError, Handle, Outcome, Request, outcome};

@@ -13,6 +13,7 @@ use muster_swim::Time;
 
 use super::command::{Command, Request, reply};
 use super::handle::Handle;
+
 pub(crate) use apps::AppSnapshot;
 pub(crate) use locks::Resumption;
 
@@ -31,7 +32,15 @@ impl Request {
             Command::Locks(command) => handle
                 .feature::<locks::Locks>()
                 .execute(command, answer, handle, now),
-            command => return Some(Request { command, answer }),
+            Command::SetTag { .. }
+            | Command::RemoveTag { .. }
+            | Command::Join { .. }
+            | Command::Leave
+            | Command::ConfirmView
+            | Command::Remove { .. }
+            | Command::Protocols
+            | Command::Keys(_)
+            | Command::Recover { .. } => return Some(Request { command, answer }),
         }
         None
     }

@@ -1,10 +1,9 @@
 //! Writes to storage on a separate thread, so that a slow disk never blocks the protocol.
 
 use std::cell::Cell;
-use std::io;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{io, thread};
 
 use muster_swim::{SaveTicket, Write};
 use smol::Timer;

@@ -8,7 +8,8 @@ use muster_swim::{Agreement, App, LinkState, Node, Stats, Time};
 use super::process;
 use crate::agent::StoreMetrics;
 use crate::api::listener::{ListenerName, Traffic};
-use crate::api::routes::{Shared, why_not_ready};
+use crate::api::readiness::why_not_ready;
+use crate::api::shared::Shared;
 use crate::shapes::{EVENT_TYPES, RESET, STATES};
 
 #[derive(Debug)]

@@ -5,9 +5,9 @@ use std::time::Duration;
 use hyper::{Response, StatusCode};
 use muster_swim::{Agreement, Node, Quorum, View};
 
+use super::context::{Context, Result, json, unknown_parameter};
 use super::state::no_such_member;
 use super::waiting::{switch, timeout};
-use super::{Context, Result, json, unknown_parameter};
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;

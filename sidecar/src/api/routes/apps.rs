@@ -6,7 +6,7 @@ use hyper::{Response, StatusCode};
 use muster_swim::Attachment;
 use rustix::process::Pid;
 
-use super::{Context, Result, empty, json, unknown_parameter, with_type};
+use super::context::{Context, Result, empty, json, unknown_parameter, with_type};
 use crate::agent::{AppCommand, Command, Outcome};
 use crate::api::app_body::AttachedBody;
 use crate::api::app_resume;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use smol::Timer;
 use zeroize::Zeroizing;
 
-use super::{Context, Result};
+use super::context::{Context, Result};
 use crate::api::problem::{Kind, Problem};
 use crate::shapes;
 

@@ -7,7 +7,7 @@ use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{CallError, Instance, Name, NewCall, OfferId, Target, limits};
 
-use super::{Context, Result, empty, unknown_parameter, with_type};
+use super::context::{Context, Result, empty, unknown_parameter, with_type};
 use crate::agent::{CallCommand, Command, Outcome};
 use crate::api::call_body::{CallBody, InboxBody};
 use crate::api::client_clock::ClientClock;

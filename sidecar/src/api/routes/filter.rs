@@ -2,7 +2,7 @@
 
 use muster_swim::{App, MemberInfo, State};
 
-use super::Result;
+use super::context::Result;
 use crate::api::problem::Problem;
 use crate::shapes::STATES;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use hyper::body::{Body, Bytes};
 use hyper::header::HeaderMap;
 use hyper::{Response, StatusCode};
-use muster_swim::{Key, KeyId, KeyRefusal, KeyReport};
+use muster_swim::{Key, KeyId, KeyReport};
 
+use super::context::{Context, Result, json, unknown_parameter};
 use super::waiting::switch;
-use super::{Context, Result, json, unknown_parameter};
 use crate::agent::{Command, KeyCommand, Outcome, generate_key};
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;
@@ -101,36 +101,6 @@ impl Context {
         let keys = |node: &muster_swim::Node| shapes::keys(node, holders, clock);
         json(StatusCode::OK, &self.handle.read(keys))
     }
-}
-
-/// Explains why the keys were not changed, and what to do.
-pub(in crate::api) fn refused(refusal: &KeyRefusal) -> Problem {
-    use muster_swim::KeyError;
-    let text = refusal.to_string();
-    let (kind, advice) = match refusal {
-        KeyRefusal::NoKeys => (
-            Kind::NoKeys,
-            ". To enable encryption without a restart, give every member the same --key-file and \
-             `plaintext = \"send\"`, then change that to `accept`, and then remove `plaintext`. \
-             Reload all members after each step",
-        ),
-        KeyRefusal::Busy => (Kind::KeysBusy, ""),
-        KeyRefusal::NotKept => (Kind::KeysNotKept, ""),
-        KeyRefusal::Lacking(_) => (Kind::KeyLacking, ""),
-        KeyRefusal::Needed(_) => (Kind::KeyNeeded, " with `force=true`"),
-        KeyRefusal::Key(error) => match error {
-            KeyError::Malformed | KeyError::MalformedId | KeyError::Empty | KeyError::Known(_) => {
-                (Kind::InvalidRequest, "")
-            }
-            KeyError::TooMany => (
-                Kind::KeysFull,
-                "; DELETE /v1/keys/ID?grace=0s removes a key immediately",
-            ),
-            KeyError::Unknown(_) => (Kind::NoSuchKey, ""),
-            KeyError::IsPrimary(_) | KeyError::Last(_) => (Kind::KeyNeeded, ""),
-        },
-    };
-    Problem::new(kind, format!("{text}{advice}"))
 }
 
 /// Returns the path for use in an error, unless the client may have put a key in place of its ID.

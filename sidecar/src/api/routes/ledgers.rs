@@ -10,7 +10,7 @@ use muster_swim::{
 };
 
 use super::calls::{name, number};
-use super::{Context, Result, empty, json, unknown_parameter, whole};
+use super::context::{Context, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;

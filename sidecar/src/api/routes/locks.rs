@@ -8,7 +8,7 @@ use hyper::{HeaderMap, Response, StatusCode};
 use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, Token, limits};
 
 use super::calls::{lines, name, number};
-use super::{Context, Result, empty, json, unknown_parameter};
+use super::context::{Context, Result, empty, json, unknown_parameter};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Resumption, Watching};
 use crate::api::client_clock::ClientClock;
 use crate::api::listener::ReadCheck;

@@ -2,11 +2,11 @@
 
 use hyper::header::{ACCEPT, HeaderMap};
 use hyper::{Response, StatusCode};
-use muster_swim::{Lifecycle, Node, Quorum, Time, Verdict};
 
-use super::{Context, Result, json, whole};
+use super::context::{Context, Result, json, whole};
 use crate::api::metrics::{self, Exposition};
 use crate::api::problem::{Kind, Problem};
+use crate::api::readiness::why_not_ready;
 use crate::api::stream::ResponseBody;
 use crate::shapes::Probe;
 
@@ -53,47 +53,4 @@ impl Context {
 fn passed() -> Result<Response<ResponseBody>> {
     let status = "ok".into();
     json(StatusCode::OK, &Probe { status })
-}
-
-/// Returns the reason why this member is not ready, or `None` if it is.
-pub(in crate::api) fn why_not_ready(node: &Node, now: Time) -> Option<String> {
-    match node.lifecycle() {
-        // A member that is in the view stays ready while it joins through additional seeds.
-        Lifecycle::Member | Lifecycle::Joining => {}
-        Lifecycle::Removed => {
-            return Some(
-                "another member has taken this member's name; waiting for the name to become free"
-                    .to_owned(),
-            );
-        }
-        Lifecycle::Leaving | Lifecycle::Left => {
-            return Some(
-                "this member is leaving the cluster, and the agent is stopping".to_owned(),
-            );
-        }
-    }
-    match node.agreement(now).quorum {
-        Quorum::Held => {}
-        Quorum::Forming => {
-            return Some(
-                "no cluster has formed yet: this member must reach the hosts that will form it, \
-                 or a member of an existing cluster; `muster status` shows what it is waiting for"
-                    .to_owned(),
-            );
-        }
-        Quorum::Lost => {
-            return Some(
-                "the quorum is lost: too few voters are reachable from this member, and no \
-                 decisions are made until they return"
-                    .to_owned(),
-            );
-        }
-    }
-    match node.me().verdict {
-        Some(Verdict::Up) => None,
-        Some(Verdict::Dead | Verdict::Left) => {
-            Some("this member was removed and is waiting to be readmitted".to_owned())
-        }
-        None => Some("this member is not in the agreed view yet".to_owned()),
-    }
 }

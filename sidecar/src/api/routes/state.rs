@@ -7,9 +7,10 @@ use hyper::header::{CACHE_CONTROL, HeaderMap, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{Lifecycle, Node, Quorum, Time, Verdict};
 
+use super::context::{Context, Result, json, unknown_parameter, whole, with_type};
 use super::filter::Filter;
+use super::version::Version;
 use super::waiting::{self, Freshness};
-use super::{Context, Result, Version, json, unknown_parameter, whole, with_type};
 use crate::agent::events::Types;
 use crate::agent::{Command, Paths};
 use crate::api::member_list::MemberList;

@@ -6,7 +6,7 @@ use hyper::header::HeaderValue;
 use hyper::{Response, StatusCode};
 use muster_swim::{Incarnation, Instance, MemberInfo};
 
-use super::{Context, Result, empty};
+use super::context::{Context, Result, empty};
 use crate::api::problem::Problem;
 use crate::api::stream::ResponseBody;
 use crate::shapes::Cursor;

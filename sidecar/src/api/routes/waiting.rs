@@ -8,7 +8,8 @@ use muster_swim::Node;
 use smol::Timer;
 use smol::future::or;
 
-use super::{Context, Result, Version};
+use super::context::{Context, Result};
+use super::version::Version;
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
 

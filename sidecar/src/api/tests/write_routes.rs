@@ -6,7 +6,8 @@ use hyper::body::Bytes;
 
 use crate::access::Peer;
 use crate::api::listener::{Caller, ListenerName};
-use crate::api::routes::{Context, Shared};
+use crate::api::routes::Context;
+use crate::api::shared::Shared;
 use crate::api::testing::client::{Connection, Reply, Stream, ask, get, within};
 use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, addr};
