@@ -223,7 +223,8 @@ class Cluster:
         run("ip", "link", "add", name, "up", "master", "nodes", "type", "veth", "peer", "eth0", "netns", name)
         run("ip", "route", "add", pods, "via", address)
         network = ["link set lo up", "link set eth0 up", f"address add {address}/24 dev eth0"]
-        network += [f"route add 10.201.{other}.0/24 via 10.200.0.{10 + other}" for other in range(10) if other != number]
+        others = [other for other in range(10) if other != number]
+        network += [f"route add 10.201.{other}.0/24 via 10.200.0.{10 + other}" for other in others]
         run("ip", "-netns", name, "-batch", "-", text="\n".join(network) + "\n")
         ipam = {"type": "host-local", "subnet": pods, "routes": [{"dst": "10.200.0.0/15"}]}
         bridge = {"type": "bridge", "isGateway": True, "ipam": ipam}

@@ -86,9 +86,10 @@ def trio(cluster: Callable[..., Sidecar], tmp_path: Path) -> List[Sidecar]:
     with contextlib.ExitStack() as stack:
         sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(3)]
         addresses = [f"127.0.0.1:{one.getsockname()[1]}" for one in sockets]
-    seeds = [f"--join={address}" for address in addresses]
+    # The long lease lets locks survive a restart on a slow machine too.
+    common = ["--lease=5s", *(f"--join={address}" for address in addresses)]
     sidecars = [
-        cluster(f"n{number}", f"--bind={address}", f"--data-dir={tmp_path}/n{number}", *seeds)
+        cluster(f"n{number}", f"--bind={address}", f"--data-dir={tmp_path}/n{number}", *common)
         for number, address in enumerate(addresses, 1)
     ]
     client = sidecars[0].client()

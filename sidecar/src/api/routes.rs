@@ -160,12 +160,11 @@ impl Context {
     {
         let path = request.uri().path().to_owned();
         let method = request.method().clone();
+        let path = keys::printable_path(&path);
         let changes = is_change(&method);
         let mut response = match self.dispatch(caller, request).await {
             Ok(response) => response,
-            Err(problem) => problem
-                .respond(keys::printable_path(&path))
-                .map(ResponseBody::Whole),
+            Err(problem) => problem.respond(path).map(ResponseBody::Whole),
         };
         self.traffic().count(response.status());
         if self.listener == ListenerName::Http {

@@ -8,11 +8,12 @@ use muster_client::{Attempt, Error};
 
 /// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
 /// text in `api` exactly, and must come before any shorter phrase that it contains.
-const REPLACEMENTS: [(&str, &str); 11] = [
+const REPLACEMENTS: [(&str, &str); 12] = [
     (
         "`GET /v1/coordinator?wait=true`",
         "`muster coordinator --wait`",
     ),
+    (" (`force=true` in the API)", ""),
     ("`force=true`", "`--force`"),
     ("`timeout`", "`--timeout`"),
     ("`consistent`", "`--consistent`"),
@@ -154,6 +155,8 @@ mod tests {
             ),
             "`muster coordinator --wait` waits; wait longer with `--timeout`, or leave out `--consistent`"
         );
+        let still_alive = muster_swim::AskError::StillAlive("n3".to_owned()).to_string();
+        assert!(in_cli_terms(&still_alive).ends_with("remove it anyway with --force"));
         assert_eq!(in_cli_terms("as it is"), "as it is");
     }
 

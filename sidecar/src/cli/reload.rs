@@ -8,8 +8,8 @@ use super::table::printable;
 
 pub(super) const HELP: &str = "\
 Does the same as SIGHUP, and waits for the outcome. The agent reads its settings file and its key
-file, and applies log_level, tags, key_file, key_grace and plaintext. Other settings take effect at
-the next start. If either file has an error, nothing changes and the exit status is 1.
+file, and applies log_level, tags, key_file, key_grace, plaintext and restart_grace. Other settings
+need a restart. If either file has an error, nothing changes and the exit status is 1.
 
 Examples:
   muster reload

@@ -284,3 +284,16 @@ fn keys_in_arguments_and_bad_files_are_rejected_and_not_echoed() {
     let text = refused(&output(&mut muster(&["keys", "rotate", &two])));
     assert!(text.contains("contains 2 keys"), "{text}");
 }
+
+#[test]
+fn a_key_in_place_of_its_id_is_not_logged() {
+    let dir = TestDir::new();
+    let (agent, _) = encrypted_agent(&dir);
+    let key = "AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=";
+    let mut socket = std::os::unix::net::UnixStream::connect(&agent.socket).expect("it listens");
+    let request = format!("DELETE /v1/keys/{key} HTTP/1.1\r\nHost: muster\r\n\r\n");
+    std::io::Write::write_all(&mut socket, request.as_bytes()).expect("it reads");
+    let log = &agent.running.stdout;
+    let line = log.line("the request", |line| line.contains("api-change"));
+    assert!(line.contains("status=400") && !line.contains(key), "{line}");
+}
