@@ -109,13 +109,13 @@ fn neighbour(info: &MemberInfo) -> Neighbour {
 }
 
 fn contact(info: &ContactInfo, addr: Option<SocketAddr>, clock: &Clock) -> Contact {
-    let told = |time: Option<muster_swim::Time>| time.map(|time| rfc3339(clock.wall(time)));
+    let format = |time: Option<muster_swim::Time>| time.map(|time| rfc3339(clock.wall(time)));
     Contact {
         name: info.name.to_string(),
         addr,
-        heard: told(info.heard),
-        answered: told(info.answered),
-        unanswered_since: told(info.unanswered),
+        heard: format(info.heard),
+        answered: format(info.answered),
+        unanswered_since: format(info.unanswered),
     }
 }
 

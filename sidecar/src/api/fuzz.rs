@@ -15,7 +15,7 @@ use muster_swim::{
 use smol::channel::{Receiver, bounded};
 use smol::io::{AsyncRead, AsyncWrite};
 
-use super::door::{self, Caller, Door, DoorName};
+use super::listener::{self, Acceptor, Caller, ListenerName};
 use super::routes::{Context, Shared};
 use super::server::{Bounds, serve};
 use crate::access::{Access, Peer};
@@ -31,19 +31,19 @@ const EVENTS: usize = 4;
 const TURNS: usize = 2_000;
 
 /// The user IDs with write access, with read access, and with no access.
-const CHANGES: u32 = 1001;
-const READS: u32 = 1002;
-const NEITHER: u32 = 1003;
+const WRITER: u32 = 1001;
+const READER: u32 = 1002;
+const NO_ACCESS: u32 = 1003;
 
 /// Chooses the client from the first byte of the input.
-fn caller(byte: u8) -> (Caller, DoorName) {
+fn caller(byte: u8) -> (Caller, ListenerName) {
     let uid = match byte % 4 {
-        0 => CHANGES,
-        1 => READS,
-        2 => NEITHER,
+        0 => WRITER,
+        1 => READER,
+        2 => NO_ACCESS,
         _ => {
             let from = SocketAddr::from((Ipv4Addr::LOCALHOST, 4711));
-            return (Caller::Remote(from), DoorName::Http);
+            return (Caller::Remote(from), ListenerName::Http);
         }
     };
     let peer = Peer {
@@ -52,7 +52,7 @@ fn caller(byte: u8) -> (Caller, DoorName) {
         gid: uid,
         groups: Vec::new(),
     };
-    (Caller::Local(peer), DoorName::Socket)
+    (Caller::Local(peer), ListenerName::Socket)
 }
 
 /// A member that forms a cluster by itself.
@@ -64,39 +64,42 @@ struct Member {
 /// Serves one connection. The first byte selects the client, and the second the size of the chunks
 /// in which the rest arrives.
 pub(crate) fn connection(input: &[u8]) {
-    let [who, piece, rest @ ..] = input else {
+    let [who, chunk_size, rest @ ..] = input else {
         return;
     };
-    let (caller, door) = caller(*who);
+    let (caller, listener) = caller(*who);
     let member = Member::new();
-    let context = Rc::new(member.context(door));
-    let line = Line {
+    let context = Rc::new(member.context(listener));
+    let connection = FakeConnection {
         caller: caller.clone(),
         input: rest.to_vec(),
-        piece: usize::from(*piece).max(1),
+        chunk_size: usize::from(*chunk_size).max(1),
         state: Rc::default(),
     };
-    let state = line.state.clone();
+    let state = connection.state.clone();
     let (_keep, stopped) = bounded(1);
     let bounds = Bounds::default();
     let slot = smol::future::block_on(bounds.slots().reserve());
-    let serving = serve::<Hatch>(line, slot, context.clone(), bounds, stopped);
-    let asked = member.run(serving, &state);
+    let serving = serve::<FakeListener>(connection, slot, context.clone(), bounds, stopped);
+    let requested = member.run(serving, &state);
     let output = state.output.borrow();
-    assert!(!output.starts_with(b"HTTP/1.1 500"), "nobody fails");
-    let [fine, ..] = &context.traffic().answers;
+    assert!(
+        !output.starts_with(b"HTTP/1.1 500"),
+        "the server returned status 500"
+    );
+    let [succeeded, ..] = &context.traffic().answers;
     let uid = caller.peer().map(|peer| peer.uid);
-    if uid != Some(CHANGES) {
-        assert!(!asked.changed, "{caller:?} may not change things");
+    if uid != Some(WRITER) {
+        assert!(!requested.changed, "{caller:?} may not change things");
     }
-    if uid == Some(NEITHER) {
-        assert_eq!(fine.get(), 0, "{caller:?} may not read");
+    if uid == Some(NO_ACCESS) {
+        assert_eq!(succeeded.get(), 0, "{caller:?} may not read");
     }
 }
 
 /// What the connection requested from the agent's loop.
 #[derive(Default)]
-struct Asked {
+struct Requested {
     changed: bool,
 }
 
@@ -129,21 +132,21 @@ impl Member {
         member
     }
 
-    fn context(&self, door: DoorName) -> Context {
+    fn context(&self, listener: ListenerName) -> Context {
         let access = Access {
-            allow_users: vec![CHANGES.to_string()],
-            read_users: vec![READS.to_string()],
+            allow_users: vec![WRITER.to_string()],
+            read_users: vec![READER.to_string()],
             ..Access::default()
         };
         let bounds = Bounds::default();
         Context {
             shared: Rc::new(Shared::new(self.handle.clone(), access)),
-            door,
+            listener,
             hosts: vec!["muster.example".to_owned()],
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
             waiting: Rc::default(),
-            waiting_most: bounds.waiting,
+            max_waiting: bounds.waiting,
         }
     }
 
@@ -163,32 +166,33 @@ impl Member {
     }
 
     /// Serves the connection until it makes no more progress, and then closes the client's end.
-    fn run(&self, serving: impl Future<Output = ()>, state: &State) -> Asked {
+    fn run(&self, serving: impl Future<Output = ()>, state: &State) -> Requested {
         let woken = Arc::new(Woken(AtomicBool::new(true)));
         let waker = Waker::from(woken.clone());
         let mut poller = Poller::from_waker(&waker);
-        let (mut serving, mut asked) = (pin!(serving), Asked::default());
+        let (mut serving, mut requested) = (pin!(serving), Requested::default());
         for _ in 0..TURNS {
-            let moved = state.moved();
+            let progress = state.progress();
             if serving.as_mut().poll(&mut poller).is_ready() {
                 break;
             }
-            let carried_out = self.carry_out(&mut asked);
-            let goes_on = woken.0.swap(false, Ordering::Relaxed) || state.moved() != moved;
-            if !carried_out && !goes_on && state.ended.replace(true) {
+            let executed = self.execute_commands(&mut requested);
+            let has_progressed =
+                woken.0.swap(false, Ordering::Relaxed) || state.progress() != progress;
+            if !executed && !has_progressed && state.ended.replace(true) {
                 break;
             }
         }
-        asked
+        requested
     }
 
     /// Executes pending commands as far as a single member can. Returns whether there were any.
-    fn carry_out(&self, asked: &mut Asked) -> bool {
+    fn execute_commands(&self, requested: &mut Requested) -> bool {
         let mut any = false;
         while let Ok(Request { command, answer }) = self.requests.try_recv() {
             any = true;
             let reads = [Command::ConfirmView, Command::Keys(KeyCommand::Look)];
-            asked.changed |= !reads.contains(&command);
+            requested.changed |= !reads.contains(&command);
             if let Command::Calls(command) = command {
                 let now = self.handle.clock().now();
                 let mut clients = self.handle.clients();
@@ -253,13 +257,13 @@ impl Wake for Woken {
 }
 
 /// A listener that never accepts, because the fuzz target creates the connection itself.
-struct Hatch;
+struct FakeListener;
 
 /// An in-memory connection.
-pub(super) struct Line {
+pub(super) struct FakeConnection {
     caller: Caller,
     input: Vec<u8>,
-    piece: usize,
+    chunk_size: usize,
     state: Rc<State>,
 }
 
@@ -273,36 +277,36 @@ struct State {
 }
 
 impl State {
-    fn moved(&self) -> (usize, usize) {
+    fn progress(&self) -> (usize, usize) {
         (self.read.get(), self.output.borrow().len())
     }
 }
 
-impl Door for Hatch {
-    type Stream = Line;
-    const NAME: DoorName = DoorName::Socket;
+impl Acceptor for FakeListener {
+    type Stream = FakeConnection;
+    const NAME: ListenerName = ListenerName::Socket;
 
-    async fn accept(&self) -> io::Result<Line> {
+    async fn accept(&self) -> io::Result<FakeConnection> {
         std::future::pending().await
     }
 
-    fn caller(stream: &Line) -> io::Result<Caller> {
+    fn caller(stream: &FakeConnection) -> io::Result<Caller> {
         Ok(stream.caller.clone())
     }
 
-    fn line(_: &Line) -> Option<door::Line> {
+    fn read_check(_: &FakeConnection) -> Option<listener::ReadCheck> {
         None
     }
 }
 
-impl AsyncRead for Line {
+impl AsyncRead for FakeConnection {
     fn poll_read(
         self: Pin<&mut Self>,
         _: &mut Poller<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         let rest = &self.input[self.state.read.get()..];
-        let count = rest.len().min(self.piece).min(buffer.len());
+        let count = rest.len().min(self.chunk_size).min(buffer.len());
         if count == 0 && !self.state.ended.get() {
             return Poll::Pending;
         }
@@ -312,7 +316,7 @@ impl AsyncRead for Line {
     }
 }
 
-impl AsyncWrite for Line {
+impl AsyncWrite for FakeConnection {
     fn poll_write(
         self: Pin<&mut Self>,
         _: &mut Poller<'_>,

@@ -58,17 +58,17 @@ pub fn bind_http(addr: SocketAddr, hosts: &[String]) -> Result<HttpListener, Htt
 
 /// Rejects a request that a page of another site may have sent.
 pub(super) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
-    let asked = asked_host(head)?;
-    for host in head.uri.authority().into_iter().chain(&asked) {
+    let requested = host_header(head)?;
+    for host in head.uri.authority().into_iter().chain(&requested) {
         check_host(host.host(), hosts)?;
     }
-    check_origin(&head.headers, asked.as_ref())?;
+    check_origin(&head.headers, requested.as_ref())?;
     check_site(&head.headers)
 }
 
 /// The request's single `Host`. HTTP/1.0 does not require one, and health checks often omit it.
 /// Browsers always send it, so such a request cannot be a case of DNS rebinding.
-fn asked_host(head: &Parts) -> Result<Option<Authority>, Problem> {
+fn host_header(head: &Parts) -> Result<Option<Authority>, Problem> {
     if head.version == Version::HTTP_10 && !head.headers.contains_key(HOST) {
         return Ok(None);
     }
@@ -104,11 +104,11 @@ fn check_host(host: &str, hosts: &[String]) -> Result<(), Problem> {
 }
 
 /// Allows only same-origin requests.
-fn check_origin(headers: &HeaderMap, asked: Option<&Authority>) -> Result<(), Problem> {
+fn check_origin(headers: &HeaderMap, requested: Option<&Authority>) -> Result<(), Problem> {
     let own = |origin: &HeaderValue| {
         let text = origin.to_str().unwrap_or_default();
         let (_, site) = text.split_once("://").unwrap_or_default();
-        asked.is_some_and(|asked| site.eq_ignore_ascii_case(asked.as_str()))
+        requested.is_some_and(|requested| site.eq_ignore_ascii_case(requested.as_str()))
     };
     match headers.get_all(ORIGIN).iter().find(|origin| !own(origin)) {
         None => Ok(()),

@@ -72,7 +72,7 @@ enum Samples {
 
 impl Exposition {
     /// Chooses the format from the request's `Accept` headers (RFC 9110, 12.5.1).
-    pub(super) fn asked_for<'a>(accept: impl Iterator<Item = &'a str>) -> Exposition {
+    pub(super) fn negotiate<'a>(accept: impl Iterator<Item = &'a str>) -> Exposition {
         let mut ranges = accept.flat_map(|field| field.split(','));
         match ranges.any(|range| is_wanted(range, "application/openmetrics-text")) {
             true => Exposition::OpenMetrics,
@@ -130,7 +130,7 @@ impl Metric {
             return Ok(());
         }
         let unit = self.unit.as_ref();
-        let kind = self.kind.of_library();
+        let kind = self.kind.metric_type();
         let mut place = encoder.encode_descriptor(self.name, self.help, unit, kind)?;
         match samples {
             Samples::None => Ok(()),
@@ -180,7 +180,7 @@ impl Number {
 }
 
 impl Kind {
-    fn of_library(self) -> MetricType {
+    fn metric_type(self) -> MetricType {
         match self {
             Kind::Counter => MetricType::Counter,
             Kind::Gauge => MetricType::Gauge,

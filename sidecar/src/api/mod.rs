@@ -4,17 +4,17 @@
 //! clients. `server` accepts and limits connections, `routes` handles requests, `stream` has the
 //! response bodies, and `metrics` renders the Prometheus metrics.
 
+mod app_body;
 mod app_resume;
-mod attached;
-mod calling;
+mod call_body;
 mod client_clock;
 mod connection;
-mod door;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod http;
-mod listing;
-mod locking;
+mod listener;
+mod lock_body;
+mod member_list;
 mod metrics;
 mod problem;
 mod process_watch;

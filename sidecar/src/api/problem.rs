@@ -183,7 +183,7 @@ impl Problem {
 
     /// Builds the response to a request for `path`.
     pub(super) fn respond(&self, path: Option<&str>) -> Response<Full<Bytes>> {
-        let (status, (id, title)) = (self.kind.status(), self.kind.words());
+        let (status, (id, title)) = (self.kind.status(), self.kind.id_and_title());
         let document = shapes::Problem {
             kind: format!("urn:muster:problem:{id}").into(),
             title: title.into(),
@@ -267,7 +267,7 @@ impl Kind {
     }
 
     /// The problem's ID and title.
-    fn words(self) -> (&'static str, &'static str) {
+    fn id_and_title(self) -> (&'static str, &'static str) {
         match self {
             Kind::InvalidRequest => ("invalid-request", "Invalid request"),
             Kind::NotAllowed => ("not-allowed", "Permission denied"),

@@ -8,8 +8,8 @@ mod filter;
 mod keys;
 mod ledgers;
 mod locks;
-mod probes;
-mod reading;
+mod monitoring;
+mod state;
 mod version;
 mod waiting;
 
@@ -27,11 +27,11 @@ use muster_swim::AskError;
 use serde::Serialize;
 
 use super::client_clock::ClientClock;
-use super::door::{Caller, DoorName, Doors, Traffic};
+use super::listener::{Caller, ListenerName, ListenerTraffic, Traffic};
 use super::problem::{Kind, Problem};
 use super::query::{decode, parameters};
 use super::slots::Usage;
-use super::stream::{Answer, Stopping};
+use super::stream::{ResponseBody, Stopping};
 use crate::access::Access;
 use crate::agent::{Command, CommandError, Handle, Outcome};
 
@@ -133,13 +133,13 @@ pub(super) struct Shared {
     pub(super) access: Access,
     pub(super) started: muster_swim::Time,
     pub(super) stopping: Stopping,
-    pub(super) doors: Doors,
+    pub(super) listeners: ListenerTraffic,
 }
 
 /// The state of one listener's request handlers.
 pub(super) struct Context {
     pub(super) shared: Rc<Shared>,
-    pub(super) door: DoorName,
+    pub(super) listener: ListenerName,
     /// The host names that are allowed in the `Host` header.
     pub(super) hosts: Vec<String>,
     pub(super) keep_alive: Duration,
@@ -147,11 +147,11 @@ pub(super) struct Context {
     /// The number of requests that are currently waiting.
     pub(super) waiting: Rc<Cell<usize>>,
     /// The limit on `waiting`.
-    pub(super) waiting_most: usize,
+    pub(super) max_waiting: usize,
 }
 
 pub(super) use self::keys::refused as keys_refused;
-pub(super) use self::probes::why_not_ready;
+pub(super) use self::monitoring::why_not_ready;
 use self::version::Version;
 
 type Result<T> = std::result::Result<T, Problem>;
@@ -163,7 +163,7 @@ impl Shared {
             handle,
             access,
             stopping: Rc::default(),
-            doors: Doors::default(),
+            listeners: ListenerTraffic::default(),
         }
     }
 }
@@ -178,7 +178,7 @@ impl Deref for Context {
 
 impl Context {
     pub(super) fn traffic(&self) -> &Traffic {
-        self.doors.traffic(self.door)
+        self.listeners.traffic(self.listener)
     }
 
     /// The limit that a request counts against.
@@ -203,7 +203,11 @@ impl Context {
     }
 
     /// Handles one request. An error becomes a problem document.
-    pub(super) async fn answer<B>(&self, caller: &Caller, request: Request<B>) -> Response<Answer>
+    pub(super) async fn answer<B>(
+        &self,
+        caller: &Caller,
+        request: Request<B>,
+    ) -> Response<ResponseBody>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -212,11 +216,13 @@ impl Context {
         let changes = is_change(&method);
         let mut response = match self.dispatch(caller, request).await {
             Ok(response) => response,
-            Err(problem) => problem.respond(keys::sayable(&path)).map(Answer::Whole),
+            Err(problem) => problem
+                .respond(keys::printable_path(&path))
+                .map(ResponseBody::Whole),
         };
         self.traffic().count(response.status());
-        if self.door == DoorName::Http {
-            close_to_other_sites(response.headers_mut());
+        if self.listener == ListenerName::Http {
+            add_browser_protections(response.headers_mut());
         }
         let status = response.status().as_u16();
         let (uid, pid) = (caller.peer().map(|p| p.uid), caller.peer().map(|p| p.pid));
@@ -229,7 +235,11 @@ impl Context {
         response
     }
 
-    async fn dispatch<B>(&self, caller: &Caller, request: Request<B>) -> Result<Response<Answer>>
+    async fn dispatch<B>(
+        &self,
+        caller: &Caller,
+        request: Request<B>,
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -248,7 +258,7 @@ impl Context {
         }
         let deletes = head.method == Method::DELETE;
         let posts = head.method == Method::POST;
-        let takes_none = match endpoint {
+        let takes_no_parameters = match endpoint {
             Endpoint::Members
             | Endpoint::Member
             | Endpoint::Events
@@ -282,11 +292,11 @@ impl Context {
             | Endpoint::Healthz
             | Endpoint::Readyz => true,
         };
-        if takes_none {
+        if takes_no_parameters {
             no_parameters(&query)?;
         }
         match endpoint {
-            Endpoint::Status => self.whole_status().await,
+            Endpoint::Status => self.status_with_protocols().await,
             Endpoint::Members => self.members(&query).await,
             Endpoint::Member if deletes => self.remove(argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,
@@ -326,9 +336,9 @@ impl Context {
             Endpoint::Ledger if deletes => self.drop_ledger(&argument, &second, &query).await,
             Endpoint::Ledger => self.ledger(&argument, &second, &query).await,
             Endpoint::Locks => self.locks().await,
-            Endpoint::Lock if posts => self.want_lock(&argument, &query, &head).await,
-            Endpoint::Lock if deletes => self.take_lock(&argument, &query).await,
-            Endpoint::Lock => self.held_lock(&argument).await,
+            Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
+            Endpoint::Lock if deletes => self.revoke_lock(&argument, &query).await,
+            Endpoint::Lock => self.show_lock(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
             Endpoint::Join => {
                 let seeds = self.seeds(&head.headers, body).await?;
@@ -376,7 +386,7 @@ impl Context {
 }
 
 /// Tells browsers not to load the response into other sites, or to guess its content type.
-fn close_to_other_sites(headers: &mut HeaderMap) {
+fn add_browser_protections(headers: &mut HeaderMap) {
     headers.insert(
         "cross-origin-resource-policy",
         HeaderValue::from_static("same-origin"),
@@ -445,16 +455,20 @@ fn no_parameters(query: &[(String, String)]) -> Result<()> {
     }
 }
 
-fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<Answer>> {
+fn json(code: StatusCode, document: &impl Serialize) -> Result<Response<ResponseBody>> {
     let text = serde_json::to_vec(document).expect("all map keys are strings");
     Ok(whole(code, "application/json", text.into()))
 }
 
-fn whole(code: StatusCode, media_type: &'static str, text: Bytes) -> Response<Answer> {
-    with_type(code, media_type, Answer::Whole(Full::new(text)))
+fn whole(code: StatusCode, media_type: &'static str, text: Bytes) -> Response<ResponseBody> {
+    with_type(code, media_type, ResponseBody::Whole(Full::new(text)))
 }
 
-fn with_type(code: StatusCode, media_type: &'static str, body: Answer) -> Response<Answer> {
+fn with_type(
+    code: StatusCode,
+    media_type: &'static str,
+    body: ResponseBody,
+) -> Response<ResponseBody> {
     let mut response = Response::new(body);
     *response.status_mut() = code;
     response
@@ -463,8 +477,8 @@ fn with_type(code: StatusCode, media_type: &'static str, body: Answer) -> Respon
     response
 }
 
-fn empty(code: StatusCode) -> Response<Answer> {
-    let mut response = Response::new(Answer::Whole(Full::default()));
+fn empty(code: StatusCode) -> Response<ResponseBody> {
+    let mut response = Response::new(ResponseBody::Whole(Full::default()));
     *response.status_mut() = code;
     response
 }

@@ -19,13 +19,13 @@ use smol::future::{or, yield_now};
 use smol::{LocalExecutor, Timer};
 use smol_hyper::rt::FuturesIo;
 
-use super::door::{Caller, Door, DoorName};
 use super::http::HttpListener;
+use super::listener::{Acceptor, Caller, ListenerName};
 use super::problem::{Kind, Problem};
 use super::routes::{Context, Shared};
 use super::slots::{Slot, Slots, Usage};
 use super::socket::Listener;
-use super::stream::Answer;
+use super::stream::ResponseBody;
 use super::timer::SmolTimer;
 use crate::agent::AcceptErrorLog;
 
@@ -33,7 +33,7 @@ use crate::agent::AcceptErrorLog;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     /// The limit on connections for short requests, and separately on event streams. Further
-    /// requests are rejected, unless their path is in [`VITAL`].
+    /// requests are rejected, unless their path is in [`ALWAYS_SERVED`].
     pub(super) connections: usize,
     /// Connections that hold a lock, an attachment, an inbox or a call.
     pub(super) sessions: usize,
@@ -61,7 +61,7 @@ const HEADERS: usize = 64;
 
 /// The paths that are served even over the connection limit, so that many readers cannot make a
 /// health check fail and cause a restart.
-const VITAL: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics"];
+const ALWAYS_SERVED: [&str; 4] = ["/healthz", "/readyz", "/v1/status", "/metrics"];
 
 /// How long a connection over the limit is kept open.
 const REFUSAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -114,19 +114,23 @@ pub(super) async fn run(
     let server = |name, hosts, bounds| {
         Server::new(&shared, name, hosts, bounds, stopped.clone(), alive.clone())
     };
-    let local = server(DoorName::Socket, Vec::new(), bounds);
+    let local = server(ListenerName::Socket, Vec::new(), bounds);
     let hosts = http.as_ref().map(|http| http.hosts.clone());
-    let remote = server(DoorName::Http, hosts.unwrap_or_default(), bounds.of_http());
+    let remote = server(
+        ListenerName::Http,
+        hosts.unwrap_or_default(),
+        bounds.for_tcp(),
+    );
     drop((stopped, alive));
     let serving = async {
-        let local_door = local.accept(&executor, &socket);
-        let remote_door = async {
+        let accept_local = local.accept(&executor, &socket);
+        let accept_remote = async {
             match &http {
                 Some(http) => remote.accept(&executor, http).await,
                 None => std::future::pending().await,
             }
         };
-        or(or(local_door, remote_door), stop).await;
+        or(or(accept_local, accept_remote), stop).await;
         drop((socket, http, local, remote, stop_sender));
         stopping.set(true);
         handle.log().borrow_mut().wake();
@@ -141,7 +145,7 @@ pub(super) async fn run(
 
 impl Bounds {
     /// The TCP listener has lower limits, so that remote clients leave resources for local ones.
-    fn of_http(self) -> Bounds {
+    fn for_tcp(self) -> Bounds {
         Bounds {
             connections: self.connections.div_ceil(4),
             waiting: self.waiting.div_ceil(4),
@@ -174,7 +178,7 @@ struct Server {
 impl Server {
     fn new(
         shared: &Rc<Shared>,
-        door: DoorName,
+        listener: ListenerName,
         hosts: Vec<String>,
         bounds: Bounds,
         stopped: Receiver<Infallible>,
@@ -182,12 +186,12 @@ impl Server {
     ) -> Server {
         let context = Context {
             shared: shared.clone(),
-            door,
+            listener,
             hosts,
             keep_alive: bounds.keep_alive,
             body_timeout: bounds.body_timeout,
             waiting: Rc::default(),
-            waiting_most: bounds.waiting,
+            max_waiting: bounds.waiting,
         };
         Server {
             context: Rc::new(context),
@@ -198,14 +202,14 @@ impl Server {
     }
 
     /// Accepts connections forever.
-    async fn accept<'a, D: Door>(&self, executor: &LocalExecutor<'a>, door: &D) {
+    async fn accept<'a, D: Acceptor>(&self, executor: &LocalExecutor<'a>, listener: &D) {
         let slots = self.bounds.slots();
         let mut watch = AcceptErrorLog::default();
         loop {
             let slot = slots.reserve().await;
-            let stream = match door.accept().await {
+            let stream = match listener.accept().await {
                 Ok(stream) => stream,
-                Err(error) if gave_up(&error) => continue,
+                Err(error) if is_client_error(&error) => continue,
                 Err(error) => {
                     let now = self.context.handle.clock().now();
                     watch.failed(D::NAME.as_str(), &error, now);
@@ -227,7 +231,7 @@ impl Server {
 }
 
 /// Whether the error concerns only one client, so the next can be accepted immediately.
-fn gave_up(error: &io::Error) -> bool {
+fn is_client_error(error: &io::Error) -> bool {
     let of_client = [
         io::ErrorKind::ConnectionAborted,
         io::ErrorKind::ConnectionReset,
@@ -237,7 +241,7 @@ fn gave_up(error: &io::Error) -> bool {
 }
 
 /// Serves one connection until it closes.
-pub(super) async fn serve<D: Door>(
+pub(super) async fn serve<D: Acceptor>(
     stream: D::Stream,
     slot: Slot,
     context: Rc<Context>,
@@ -252,13 +256,13 @@ pub(super) async fn serve<D: Door>(
             return;
         }
     };
-    let _open = Open::new(&context);
-    let line = D::line(&stream);
-    let has_asked = Cell::new(false);
+    let _open = OpenConnection::new(&context);
+    let read_check = D::read_check(&stream);
+    let has_request = Cell::new(false);
     let service = service_fn(|mut request: Request<Incoming>| {
-        has_asked.set(true);
-        if let Some(line) = line.clone() {
-            request.extensions_mut().insert(line);
+        has_request.set(true);
+        if let Some(read_check) = read_check.clone() {
+            request.extensions_mut().insert(read_check);
         }
         let answer = answer(&context, &caller, &slot, request);
         async move { Ok::<_, Infallible>(answer.await) }
@@ -291,7 +295,7 @@ pub(super) async fn serve<D: Door>(
             connection.await
         }
     };
-    if slot.is_overflow() && !has_asked.get() {
+    if slot.is_overflow() && !has_request.get() {
         count_refusal(&context);
     }
     if let Err(error) = result {
@@ -302,41 +306,41 @@ pub(super) async fn serve<D: Door>(
 }
 
 /// Counts a connection as open until it is dropped.
-struct Open<'a>(&'a Context);
+struct OpenConnection<'a>(&'a Context);
 
-impl Open<'_> {
-    fn new(context: &Context) -> Open<'_> {
+impl OpenConnection<'_> {
+    fn new(context: &Context) -> OpenConnection<'_> {
         let open = &context.traffic().connections;
         open.set(open.get() + 1);
-        Open(context)
+        OpenConnection(context)
     }
 }
 
-impl Drop for Open<'_> {
+impl Drop for OpenConnection<'_> {
     fn drop(&mut self) {
         let open = &self.0.traffic().connections;
         open.set(open.get() - 1);
     }
 }
 
-/// Over the limit, serves only the paths in [`VITAL`], and then closes the connection.
+/// Over the limit, serves only the paths in [`ALWAYS_SERVED`], and then closes the connection.
 async fn answer(
     context: &Context,
     caller: &Caller,
     slot: &Slot,
     request: Request<Incoming>,
-) -> Response<Answer> {
+) -> Response<ResponseBody> {
     let Err(detail) = slot.claim(context.usage(caller, &request)) else {
         return context.answer(caller, request).await;
     };
-    let mut response = if VITAL.contains(&request.uri().path()) {
+    let mut response = if ALWAYS_SERVED.contains(&request.uri().path()) {
         context.answer(caller, request).await
     } else {
         count_refusal(context);
         let problem = Problem::new(Kind::TooManyConnections, detail);
         problem
             .respond(Some(request.uri().path()))
-            .map(Answer::Whole)
+            .map(ResponseBody::Whole)
     };
     let close = HeaderValue::from_static("close");
     response.headers_mut().insert(CONNECTION, close);

@@ -123,8 +123,8 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
             bytes,
         });
     }
-    let _lock = lock_folder(path)?;
-    clear(path)?;
+    let _lock = lock_directory(path)?;
+    remove_stale(path)?;
     let system = |step| move |error: io::Error| system(path, step, error);
     let socket = ProcessLocal::open(|| unbound().map(UnixListener::from));
     let socket = socket.map_err(system("create a socket"))?;
@@ -135,14 +135,14 @@ pub fn bind(path: &Path, access: &Access) -> Result<Listener, SocketError> {
         SocketAddrUnix::new(path).map_err(|error| system("use this path")(error.into()))?;
     net::bind(&socket, &address).map_err(|error| system("bind")(error.into()))?;
     let file = SocketFile::new(path).map_err(system("stat the new file"))?;
-    open_to(path, access)?;
+    set_permissions(path, access)?;
     net::listen(&socket, BACKLOG).map_err(|error| system("listen")(error.into()))?;
     let inner = Async::new(socket).map_err(system("register it for polling"))?;
     Ok(Listener { _file: file, inner })
 }
 
 /// Opens and locks the directory of `path`, so that only one starting agent at a time inspects it.
-fn lock_folder(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
+fn lock_directory(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
     let folder = match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         Some(_) | None => Path::new("."),
@@ -170,7 +170,7 @@ fn lock_folder(path: &Path) -> Result<ProcessLocal<File>, SocketError> {
 }
 
 /// Ensures that `path` does not exist, by removing a stale socket.
-fn clear(path: &Path) -> Result<(), SocketError> {
+fn remove_stale(path: &Path) -> Result<(), SocketError> {
     let kind = match fs::symlink_metadata(path) {
         Ok(metadata) => metadata.file_type(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -223,7 +223,7 @@ fn holder(connection: &OwnedFd) -> String {
 
 /// Sets the group and mode of the new file. The group comes first, so that the mode never grants
 /// access to the wrong group.
-fn open_to(path: &Path, access: &Access) -> Result<(), SocketError> {
+fn set_permissions(path: &Path, access: &Access) -> Result<(), SocketError> {
     if let Some(group) = &access.group {
         let id = rustix::process::Gid::from_raw(group_id(group)?);
         let step =

@@ -12,10 +12,10 @@ use http_body_util::Full;
 use hyper::body::{Body, Bytes, Frame, SizeHint};
 use smol::Timer;
 
-use super::attached::AttachedBody;
-use super::calling::{CallBody, InboxBody};
-use super::listing::{Listing, PIECE_BYTES};
-use super::locking::LockBody;
+use super::app_body::AttachedBody;
+use super::call_body::{CallBody, InboxBody};
+use super::lock_body::LockBody;
+use super::member_list::{CHUNK_BYTES, MemberList};
 use crate::agent::events::{Gap, ReaderId, Types};
 use crate::agent::{Handle, Watching};
 use crate::shapes::Cursor;
@@ -27,9 +27,9 @@ const RETRY_MS: u32 = 1000;
 pub(super) type Stopping = Rc<Cell<bool>>;
 
 /// The body of a response.
-pub(super) enum Answer {
+pub(super) enum ResponseBody {
     Whole(Full<Bytes>),
-    Pieces(Pieces),
+    Chunked(Chunked),
     Events(Box<EventStream>),
     Attached(Box<AttachedBody>),
     Call(Box<CallBody>),
@@ -37,7 +37,7 @@ pub(super) enum Answer {
     Lock(Box<LockBody>),
 }
 
-impl Body for Answer {
+impl Body for ResponseBody {
     type Data = Bytes;
     type Error = Infallible;
 
@@ -46,49 +46,49 @@ impl Body for Answer {
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
         let chunk = match self.get_mut() {
-            Answer::Whole(whole) => return Pin::new(whole).poll_frame(context),
-            Answer::Pieces(pieces) => ready!(pieces.poll_next(context)),
-            Answer::Events(events) => ready!(events.poll_next(context)),
-            Answer::Attached(attached) => ready!(attached.poll_next(context)),
-            Answer::Call(call) => ready!(call.poll_next(context)),
-            Answer::Inbox(inbox) => ready!(inbox.poll_next(context)),
-            Answer::Lock(lock) => ready!(lock.poll_next(context)),
+            ResponseBody::Whole(whole) => return Pin::new(whole).poll_frame(context),
+            ResponseBody::Chunked(pieces) => ready!(pieces.poll_next(context)),
+            ResponseBody::Events(events) => ready!(events.poll_next(context)),
+            ResponseBody::Attached(attached) => ready!(attached.poll_next(context)),
+            ResponseBody::Call(call) => ready!(call.poll_next(context)),
+            ResponseBody::Inbox(inbox) => ready!(inbox.poll_next(context)),
+            ResponseBody::Lock(lock) => ready!(lock.poll_next(context)),
         };
         Poll::Ready(chunk.map(|chunk| Ok(Frame::data(Bytes::from(chunk)))))
     }
 
     fn is_end_stream(&self) -> bool {
         match self {
-            Answer::Whole(whole) => whole.is_end_stream(),
-            Answer::Pieces(pieces) => pieces.first.is_none() && pieces.listing.is_done(),
-            Answer::Events(_)
-            | Answer::Attached(_)
-            | Answer::Call(_)
-            | Answer::Inbox(_)
-            | Answer::Lock(_) => false,
+            ResponseBody::Whole(whole) => whole.is_end_stream(),
+            ResponseBody::Chunked(pieces) => pieces.first.is_none() && pieces.listing.is_done(),
+            ResponseBody::Events(_)
+            | ResponseBody::Attached(_)
+            | ResponseBody::Call(_)
+            | ResponseBody::Inbox(_)
+            | ResponseBody::Lock(_) => false,
         }
     }
 
     fn size_hint(&self) -> SizeHint {
         match self {
-            Answer::Whole(whole) => whole.size_hint(),
-            Answer::Pieces(_)
-            | Answer::Events(_)
-            | Answer::Attached(_)
-            | Answer::Call(_)
-            | Answer::Inbox(_)
-            | Answer::Lock(_) => SizeHint::default(),
+            ResponseBody::Whole(whole) => whole.size_hint(),
+            ResponseBody::Chunked(_)
+            | ResponseBody::Events(_)
+            | ResponseBody::Attached(_)
+            | ResponseBody::Call(_)
+            | ResponseBody::Inbox(_)
+            | ResponseBody::Lock(_) => SizeHint::default(),
         }
     }
 }
 
 /// Yields to the rest of the thread between chunks, however fast the client reads.
 #[derive(Debug, Default)]
-struct Turns {
+struct Yielder {
     taken: bool,
 }
 
-impl Turns {
+impl Yielder {
     /// Returns `Ready` on every second call.
     fn poll_next(&mut self, context: &Context<'_>) -> Poll<()> {
         self.taken = !self.taken;
@@ -101,25 +101,25 @@ impl Turns {
 }
 
 /// A member list as a chunked body.
-pub(super) struct Pieces {
+pub(super) struct Chunked {
     first: Option<Vec<u8>>,
-    listing: Listing,
-    turns: Turns,
+    listing: MemberList,
+    yielder: Yielder,
 }
 
-impl Pieces {
+impl Chunked {
     /// `first` is the chunk that the route has already serialized.
-    pub(super) fn new(first: Vec<u8>, listing: Listing) -> Pieces {
-        Pieces {
+    pub(super) fn new(first: Vec<u8>, listing: MemberList) -> Chunked {
+        Chunked {
             first: Some(first),
             listing,
-            turns: Turns::default(),
+            yielder: Yielder::default(),
         }
     }
 
     fn poll_next(&mut self, context: &Context<'_>) -> Poll<Option<Vec<u8>>> {
-        ready!(self.turns.poll_next(context));
-        Poll::Ready(self.first.take().or_else(|| self.listing.next_piece()))
+        ready!(self.yielder.poll_next(context));
+        Poll::Ready(self.first.take().or_else(|| self.listing.next_chunk()))
     }
 }
 
@@ -129,9 +129,9 @@ pub(super) struct EventStream {
     handle: Handle,
     reader: ReaderId,
     types: Types,
-    place: Place,
+    position: Position,
     greeting: Option<Vec<u8>>,
-    turns: Turns,
+    yielder: Yielder,
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
@@ -139,13 +139,13 @@ pub(super) struct EventStream {
     _watching: Option<Watching>,
 }
 
-enum Place {
+enum Position {
     /// After the event with this sequence number.
     After(u64),
     /// Events were missed, so a snapshot must be sent.
     Lost(Gap),
     /// Sending a snapshot, after which the stream continues after this sequence number.
-    Snapshot(Listing, u64),
+    Snapshot(MemberList, u64),
 }
 
 impl EventStream {
@@ -159,22 +159,22 @@ impl EventStream {
     ) -> EventStream {
         let mut log = handle.log().borrow_mut();
         let now = log.cursor();
-        let place = match since.map(|cursor| log.resume(cursor)) {
-            None => Place::After(now.seq),
-            Some(Ok(seq)) => Place::After(seq),
-            Some(Err(gap)) => Place::Lost(gap),
+        let position = match since.map(|cursor| log.resume(cursor)) {
+            None => Position::After(now.seq),
+            Some(Ok(seq)) => Position::After(seq),
+            Some(Err(gap)) => Position::Lost(gap),
         };
-        let greeting = match (&place, since) {
-            (Place::After(_), None) => format!("retry: {RETRY_MS}\nid: {now}\n\n"),
+        let greeting = match (&position, since) {
+            (Position::After(_), None) => format!("retry: {RETRY_MS}\nid: {now}\n\n"),
             _ => format!("retry: {RETRY_MS}\n\n"),
         };
         EventStream {
             reader: log.add_reader(),
             handle: handle.clone(),
             types,
-            place,
+            position,
             greeting: Some(greeting.into_bytes()),
-            turns: Turns::default(),
+            yielder: Yielder::default(),
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
@@ -183,7 +183,7 @@ impl EventStream {
     }
 
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        ready!(self.turns.poll_next(context));
+        ready!(self.yielder.poll_next(context));
         let chunk = match self.greeting.take() {
             Some(greeting) => Some(greeting),
             None => self.next_chunk(),
@@ -192,33 +192,33 @@ impl EventStream {
             self.keep_alive.set_after(self.keep_alive_interval);
             return Poll::Ready(Some(chunk));
         }
-        self.turns = Turns::default();
+        self.yielder = Yielder::default();
         self.poll_idle(context)
     }
 
     /// Returns the next chunk, or `None` if there is no matching event yet.
     fn next_chunk(&mut self) -> Option<Vec<u8>> {
         loop {
-            match &mut self.place {
-                Place::Lost(gap) => {
-                    let (listing, cursor) = Listing::reset(&self.handle, gap.as_str());
-                    self.place = Place::Snapshot(listing, cursor.seq);
+            match &mut self.position {
+                Position::Lost(gap) => {
+                    let (listing, cursor) = MemberList::reset(&self.handle, gap.as_str());
+                    self.position = Position::Snapshot(listing, cursor.seq);
                 }
-                Place::Snapshot(listing, then) => match listing.next_piece() {
+                Position::Snapshot(listing, then) => match listing.next_chunk() {
                     Some(piece) => return Some(piece),
-                    None => self.place = Place::After(*then),
+                    None => self.position = Position::After(*then),
                 },
-                Place::After(seq) => {
+                Position::After(seq) => {
                     let mut chunk = Vec::new();
                     let log = self.handle.log().borrow();
-                    match log.copy_after(*seq, &self.types, &mut chunk, PIECE_BYTES) {
+                    match log.copy_after(*seq, &self.types, &mut chunk, CHUNK_BYTES) {
                         Ok(seen) => {
                             *seq = seen;
                             return (!chunk.is_empty()).then_some(chunk);
                         }
                         Err(gap) => {
                             drop(log);
-                            self.place = Place::Lost(gap);
+                            self.position = Position::Lost(gap);
                         }
                     }
                 }
@@ -231,7 +231,7 @@ impl EventStream {
     fn poll_idle(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
         let mut log = self.handle.log().borrow_mut();
         let last = log.cursor();
-        let Place::After(seq) = self.place else {
+        let Position::After(seq) = self.position else {
             unreachable!("a stream that lost its place has a snapshot to send");
         };
         if seq < last.seq {

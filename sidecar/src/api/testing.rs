@@ -44,7 +44,7 @@ pub(crate) struct World {
     requests: Receiver<Request>,
     asked: RefCell<VecDeque<Request>>,
     /// The requests that are waiting for the result of a key command.
-    keying: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
+    key_requests: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
     _folder: TempDir,
 }
 
@@ -129,7 +129,7 @@ impl World {
             net: RefCell::default(),
             requests,
             asked: RefCell::default(),
-            keying: RefCell::default(),
+            key_requests: RefCell::default(),
             _folder: folder,
         };
         world.drain(0);
@@ -182,7 +182,7 @@ impl World {
         let began = self.handle.clock().now();
         while !self.handle.read(has_left) {
             let waited = self.handle.clock().now().since(began);
-            assert!(waited < Duration::from_secs(10), "{name} says no goodbye");
+            assert!(waited < Duration::from_secs(10), "{name} did not leave");
             std::thread::yield_now();
             self.call(number, |node, now| node.handle_timeout(now));
             self.settle();
@@ -241,22 +241,24 @@ impl World {
             run(listener, http, shared, self.bounds, stopped).await;
             std::future::pending().await
         };
-        let commands = async { or(self.carry_out(), self.lose()).await };
+        let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };
         let client = async { client(&executor).await };
         smol::block_on(executor.run(or(or(client, server), commands)))
     }
 
     /// Executes commands as the agent's loop does.
-    async fn carry_out<T>(&self) -> T {
+    async fn execute_commands<T>(&self) -> T {
         while let Ok(request) = self.requests.recv().await {
-            if is_question(&request.command) {
+            if needs_other_members(&request.command) {
                 self.asked.borrow_mut().push_back(request);
                 continue;
             }
             if let Command::Keys(command) = request.command {
                 let change = command.with_grace(Duration::from_secs(3600));
                 let ticket = self.call(0, |node, now| node.change_keys(change, now));
-                self.keying.borrow_mut().insert(ticket, request.answer);
+                self.key_requests
+                    .borrow_mut()
+                    .insert(ticket, request.answer);
                 self.settle();
                 continue;
             }
@@ -287,7 +289,7 @@ impl World {
     }
 
     /// Cleans up after dropped requests as the agent's loop does.
-    async fn lose<T>(&self) -> T {
+    async fn clean_up_dropped<T>(&self) -> T {
         let lost = self.handle.lost();
         while let Ok(lost) = lost.recv().await {
             let now = self.handle.clock().now();
@@ -325,7 +327,7 @@ impl World {
                 let began = self.handle.clock().now();
                 while !self.net.borrow().stopped {
                     let waited = self.handle.clock().now().since(began);
-                    assert!(waited < Duration::from_secs(10), "it says no goodbye");
+                    assert!(waited < Duration::from_secs(10), "n0 did not leave");
                     std::thread::yield_now();
                     self.call(0, |node, now| node.handle_timeout(now));
                     self.settle();
@@ -340,15 +342,15 @@ impl World {
             | Command::Ledgers(_)
             | Command::Locks(_)
             | Command::Keys(_) => {
-                unreachable!("they are answered later, some by the test")
+                unreachable!("these commands are answered asynchronously")
             }
         }
         Ok(Outcome::Done)
     }
 
     /// Waits for the next request to the coordinator, which the test must answer.
-    pub(crate) async fn question(&self) -> Request {
-        within("a question", async {
+    pub(crate) async fn next_request(&self) -> Request {
+        within("a request to the coordinator", async {
             loop {
                 if let Some(request) = self.asked.borrow_mut().pop_front() {
                     return request;
@@ -370,8 +372,8 @@ impl World {
             let Request {
                 command,
                 answer: place,
-            } = self.question().await;
-            place.try_send(answer).expect("somebody waits for it");
+            } = self.next_request().await;
+            place.try_send(answer).expect("the request is still open");
             command
         };
         zip(request, coordinator).await
@@ -481,8 +483,10 @@ impl World {
                 self.call(of, |node, now| node.handle_keys_kept(ticket, true, now));
             }
             Action::Answered { ticket, answer } => {
-                if let Some(place) = self.keying.borrow_mut().remove(&ticket) {
-                    place.try_send(outcome(answer)).expect("somebody waits");
+                if let Some(place) = self.key_requests.borrow_mut().remove(&ticket) {
+                    place
+                        .try_send(outcome(answer))
+                        .expect("the request is still open");
                 }
             }
             Action::Save { .. } => {}
@@ -498,7 +502,7 @@ impl World {
 }
 
 /// Whether other members would answer the command. Here the test does.
-fn is_question(command: &Command) -> bool {
+fn needs_other_members(command: &Command) -> bool {
     match command {
         Command::ConfirmView
         | Command::Remove { .. }

@@ -63,26 +63,26 @@ fn hearing(case: &OpenCase, clock: &Clock) -> Hearing {
     Hearing {
         instance: case.instance.0,
         since: rfc3339(begun),
-        testimonies: testimonies.map(|word| testimony(word, begun)).collect(),
+        testimonies: testimonies.map(|report| testimony(report, begun)).collect(),
     }
 }
 
 /// Converts an observer's report. `begun` is the time of the case's first report.
-fn testimony(word: &muster_swim::Testimony, begun: SystemTime) -> Testimony {
-    let after = Duration::from_millis(word.after_ms.into());
-    let (finding, silence) = match word.finding {
+fn testimony(report: &muster_swim::Testimony, begun: SystemTime) -> Testimony {
+    let after = Duration::from_millis(report.after_ms.into());
+    let (finding, silence) = match report.finding {
         Finding::Reached => ("reached", None),
         Finding::Unreached(silence) => ("unreached", Some(silence.as_str().into())),
         Finding::NoTestimony => ("no-testimony", None),
     };
     Testimony {
-        by: word.by.to_string(),
-        asked: word.asked,
+        by: report.by.to_string(),
+        asked: report.asked,
         finding: finding.into(),
         silence,
         at: rfc3339(begun + after),
-        after_ms: word.after_ms,
-        weight: word.weight,
+        after_ms: report.after_ms,
+        weight: report.weight,
     }
 }
 
@@ -102,6 +102,6 @@ fn case(file: &CaseFile, clock: &Clock) -> Case {
             Reason::Unreached | Reason::Disputed | Reason::DegradedTooLong => None,
         },
         took_ms: evidence.took_ms,
-        testimonies: testimonies.map(|word| testimony(word, begun)).collect(),
+        testimonies: testimonies.map(|report| testimony(report, begun)).collect(),
     }
 }

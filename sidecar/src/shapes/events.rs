@@ -31,8 +31,8 @@ fn details(kind: &EventKind) -> Details {
         | EventKind::CoordinatorChanged
         | EventKind::QuorumLost
         | EventKind::SelfReadmitted => none,
-        EventKind::AppUp { app, as_was } => of_app(app, as_was),
-        EventKind::AppHealth { app, is_now } => of_app(app, is_now),
+        EventKind::AppUp { app, as_was } => app_details(app, as_was),
+        EventKind::AppHealth { app, is_now } => app_details(app, is_now),
         EventKind::AppDown {
             app,
             attachment,
@@ -40,13 +40,13 @@ fn details(kind: &EventKind) -> Details {
         } => Details {
             app: Some(app.to_string()),
             attachment: Some(attachment.0),
-            ..of_end(*cause)
+            ..app_down_details(*cause)
         },
         EventKind::Degraded { evidence } => Details {
             grounds: evidence.as_deref().map(grounds),
             ..none
         },
-        EventKind::Dead { cause } => of_death(cause),
+        EventKind::Dead { cause } => dead_details(cause),
         EventKind::QuorumRegained { recovered } => Details {
             recovered: Some(*recovered),
             ..none
@@ -56,7 +56,7 @@ fn details(kind: &EventKind) -> Details {
             silence: silence.map(|silence| silence.as_str().into()),
             ..none
         },
-        EventKind::Unreachable { cause } => of_silence(cause),
+        EventKind::Unreachable { cause } => unreachable_details(cause),
         EventKind::SelfRemoved { cause } => match cause {
             RemovedCause::Verdict { view } => Details {
                 cause: Some("verdict".into()),
@@ -73,14 +73,14 @@ fn details(kind: &EventKind) -> Details {
     }
 }
 
-fn caused(word: &'static str) -> Details {
+fn with_cause(word: &'static str) -> Details {
     Details {
         cause: Some(word.into()),
         ..Details::default()
     }
 }
 
-fn of_app(name: &str, app: &muster_swim::App) -> Details {
+fn app_details(name: &str, app: &muster_swim::App) -> Details {
     let App { health, note, .. } = apps::app(app);
     Details {
         app: Some(name.to_owned()),
@@ -91,52 +91,52 @@ fn of_app(name: &str, app: &muster_swim::App) -> Details {
     }
 }
 
-fn of_end(cause: AppDownCause) -> Details {
-    let caused = caused(cause.as_str());
+fn app_down_details(cause: AppDownCause) -> Details {
+    let with_cause = with_cause(cause.as_str());
     match cause {
         AppDownCause::Ended(ending) => Details {
             status: apps::status_of(ending),
             signal: apps::signal_of(ending),
-            ..caused
+            ..with_cause
         },
         AppDownCause::MemberReplaced { instance } => Details {
             instance: Some(instance.0),
-            ..caused
+            ..with_cause
         },
-        AppDownCause::Unknown | AppDownCause::MemberDead | AppDownCause::MemberLeft => caused,
+        AppDownCause::Unknown | AppDownCause::MemberDead | AppDownCause::MemberLeft => with_cause,
     }
 }
 
-fn of_silence(cause: &UnreachableCause) -> Details {
+fn unreachable_details(cause: &UnreachableCause) -> Details {
     match cause {
         UnreachableCause::Timeout { accusers } => Details {
             accusers: Some(accusers.iter().map(ToString::to_string).collect()),
-            ..caused("timeout")
+            ..with_cause("timeout")
         },
         UnreachableCause::Told { by } => Details {
             by: Some(by.to_string()),
-            ..caused("told")
+            ..with_cause("told")
         },
         UnreachableCause::Superseded { instance } => Details {
             instance: Some(instance.0),
-            ..caused("superseded")
+            ..with_cause("superseded")
         },
-        UnreachableCause::Goodbye => caused("goodbye"),
-        UnreachableCause::Verdict => caused("verdict"),
+        UnreachableCause::Goodbye => with_cause("goodbye"),
+        UnreachableCause::Verdict => with_cause("verdict"),
     }
 }
 
-fn of_death(cause: &DeadCause) -> Details {
+fn dead_details(cause: &DeadCause) -> Details {
     match cause {
         DeadCause::Convicted { evidence } => Details {
             grounds: Some(grounds(evidence)),
-            ..caused("convicted")
+            ..with_cause("convicted")
         },
         DeadCause::Replaced { instance } => Details {
             instance: Some(instance.0),
-            ..caused("replaced")
+            ..with_cause("replaced")
         },
-        DeadCause::Unknown => caused("unknown"),
+        DeadCause::Unknown => with_cause("unknown"),
     }
 }
 

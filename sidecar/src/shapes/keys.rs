@@ -37,7 +37,7 @@ pub fn keys(node: &Node, holders: &[KeyHolder], clock: &Clock) -> Keys {
                 keys.len() - 1
             });
             keys[place].held_by.push(name.clone());
-            if at == 0 && seals(held) {
+            if at == 0 && encrypts(held) {
                 keys[place].used_by.push(name.clone());
             }
         }
@@ -58,7 +58,7 @@ pub fn keys(node: &Node, holders: &[KeyHolder], clock: &Clock) -> Keys {
     }
 }
 
-fn seals(held: &HeldKeys) -> bool {
+fn encrypts(held: &HeldKeys) -> bool {
     match held.plaintext {
         Plaintext::Refuse | Plaintext::Accept => true,
         Plaintext::Send => false,

@@ -32,7 +32,7 @@ pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
         },
         LockNews::Lost { cause, .. } => LockLine {
             reason: Some(cause.as_str().into()),
-            detail: Some(why(*cause).to_owned()),
+            detail: Some(lost_detail(*cause).to_owned()),
             ..line("lost")
         },
         LockNews::Refused { error, .. } => {
@@ -52,7 +52,7 @@ pub fn lock_line(news: &LockNews, clock: &Clock) -> Option<LockLine> {
 }
 
 /// The `detail` for a lost lock.
-fn why(cause: LostCause) -> &'static str {
+fn lost_detail(cause: LostCause) -> &'static str {
     match cause {
         LostCause::Freed => "it was released",
         LostCause::Unread => {

@@ -91,7 +91,7 @@ fn the_shape_of_a_member_keeps_its_order() {
 }
 
 #[test]
-fn what_a_newer_server_adds_is_read_over() {
+fn unknown_fields_and_values_are_accepted() {
     let event = World::new(1).some_event();
     let mut document = serde_json::to_value(&event).expect("JSON");
     document["new"] = json!({"a": [1]});
@@ -114,7 +114,7 @@ fn what_a_newer_server_adds_is_read_over() {
 }
 
 #[test]
-fn details_stand_beside_the_other_fields_of_an_event() {
+fn details_are_flattened_into_the_event() {
     let instance = muster_swim::Instance(5);
     let unreachable = |cause| EventKind::Unreachable { cause };
     let cases = [
@@ -302,7 +302,7 @@ fn agreement() -> Agreement {
 }
 
 #[test]
-fn the_coordinator_is_told_with_its_lease_by_itself_alone() {
+fn only_the_coordinator_reports_its_lease() {
     let told = |agreement: &Agreement, me: &str| {
         let coordinator = coordinator(agreement, &name(me));
         serde_json::to_value(coordinator).expect("JSON")
@@ -329,14 +329,14 @@ fn the_coordinator_is_told_with_its_lease_by_itself_alone() {
 }
 
 #[test]
-fn a_lineage_has_sixteen_digits_and_how_often_it_was_rebuilt() {
+fn a_lineage_has_sixteen_digits_and_the_recovery_count() {
     let word = |family, generation| lineage_word(Lineage { family, generation });
     assert_eq!(word(0xab, 0), "00000000000000ab0000");
     assert_eq!(word(u64::MAX, u32::MAX), "ffffffffffffffffffffffff");
 }
 
 #[test]
-fn a_verdict_is_told_with_its_view() {
+fn a_verdict_includes_its_view() {
     let world = World::new(1);
     let info = muster_swim::MemberInfo {
         state: State::Dead,

@@ -19,7 +19,7 @@ fn refusal(target: &str, fields: &[(&str, &str)]) -> Option<Kind> {
 }
 
 #[test]
-fn only_addresses_and_own_names_are_answered() {
+fn only_ip_addresses_and_allowed_host_names_are_accepted() {
     for host in [
         "127.0.0.1",
         "127.0.0.1:7980",

@@ -6,7 +6,7 @@ use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
 /// The CPU time used so far, in seconds.
-pub(super) fn processor_seconds() -> f64 {
+pub(super) fn cpu_seconds() -> f64 {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     #[allow(
         clippy::cast_precision_loss,
@@ -31,6 +31,6 @@ pub(super) fn open_descriptors() -> Option<u64> {
 }
 
 /// The open file limit, or `None` if there is none.
-pub(super) fn most_descriptors() -> Option<u64> {
+pub(super) fn max_descriptors() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }

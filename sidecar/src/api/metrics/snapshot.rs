@@ -7,7 +7,7 @@ use muster_swim::{Agreement, App, LinkState, Node, Stats, Time};
 
 use super::process;
 use crate::agent::StoreMetrics;
-use crate::api::door::{DoorName, Traffic};
+use crate::api::listener::{ListenerName, Traffic};
 use crate::api::routes::{Shared, why_not_ready};
 use crate::shapes::{EVENT_TYPES, RESET, STATES};
 
@@ -38,18 +38,18 @@ pub(super) struct Snapshot {
     pub(super) kept_events: usize,
     pub(super) kept_event_bytes: usize,
     pub(super) subscribers: usize,
-    pub(super) doors: Vec<(DoorName, TrafficNow)>,
+    pub(super) listeners: Vec<(ListenerName, TrafficSnapshot)>,
     pub(super) store: Option<StoreMetrics>,
     pub(super) start: Duration,
-    pub(super) processor_seconds: f64,
+    pub(super) cpu_seconds: f64,
     pub(super) resident_bytes: Option<u64>,
     pub(super) open_descriptors: Option<u64>,
-    pub(super) most_descriptors: Option<u64>,
+    pub(super) max_descriptors: Option<u64>,
 }
 
 /// A snapshot of one listener's counters.
 #[derive(Debug)]
-pub(super) struct TrafficNow {
+pub(super) struct TrafficSnapshot {
     pub(super) connections: usize,
     pub(super) refused: u64,
     pub(super) answers: Vec<(&'static str, u64)>,
@@ -66,7 +66,7 @@ impl Snapshot {
         let (kept_events, kept_event_bytes) = log.kept();
         let kinds = EVENT_TYPES.into_iter().filter(|kind| *kind != RESET);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
-        let doors = DoorName::ALL.map(|name| (name, shared.doors.traffic(name).into()));
+        let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
         let ready = shared.handle.waits_for().is_none();
         shared.handle.read(|node| Snapshot {
             is_ready: ready && why_not_ready(node, now).is_none(),
@@ -75,13 +75,13 @@ impl Snapshot {
             kept_events,
             kept_event_bytes,
             subscribers: log.readers(),
-            doors: doors.into(),
+            listeners: listeners.into(),
             store: shared.handle.store().cloned(),
             start: start.unwrap_or_default(),
-            processor_seconds: process::processor_seconds(),
+            cpu_seconds: process::cpu_seconds(),
             resident_bytes: process::resident_bytes(),
             open_descriptors: process::open_descriptors(),
-            most_descriptors: process::most_descriptors(),
+            max_descriptors: process::max_descriptors(),
             ..Snapshot::of_node(node, now)
         })
     }
@@ -128,13 +128,13 @@ impl Snapshot {
             kept_events: 0,
             kept_event_bytes: 0,
             subscribers: 0,
-            doors: Vec::new(),
+            listeners: Vec::new(),
             store: None,
             start: Duration::ZERO,
-            processor_seconds: 0.0,
+            cpu_seconds: 0.0,
             resident_bytes: None,
             open_descriptors: None,
-            most_descriptors: None,
+            max_descriptors: None,
         }
     }
 
@@ -177,10 +177,10 @@ fn links(node: &Node) -> Vec<(&'static str, usize)> {
     counts.into()
 }
 
-impl From<&Traffic> for TrafficNow {
-    fn from(traffic: &Traffic) -> TrafficNow {
+impl From<&Traffic> for TrafficSnapshot {
+    fn from(traffic: &Traffic) -> TrafficSnapshot {
         let counts = traffic.answers.iter().map(std::cell::Cell::get);
-        TrafficNow {
+        TrafficSnapshot {
             connections: traffic.connections.get(),
             refused: traffic.refused.get(),
             answers: Traffic::CLASSES.into_iter().zip(counts).collect(),

@@ -6,7 +6,7 @@ use muster_swim::stats::Counted;
 use muster_swim::{Quorum, Role, Stats};
 use prometheus_client::registry::Unit;
 
-use super::snapshot::{Snapshot, TrafficNow};
+use super::snapshot::{Snapshot, TrafficSnapshot};
 use super::{Kind, Metric, Read, Samples};
 use crate::agent::StoreMetrics;
 
@@ -213,12 +213,12 @@ static TABLE: &[Metric] = &[
     metric!(
         Gauge "muster_connections"
         "Open API connections, by listener: the UNIX socket or TCP",
-        |s| doors(s, |door| wide(door.connections))
+        |s| listeners(s, |listener| wide(listener.connections))
     ),
     metric!(
         Counter "muster_connections_refused"
         "API connections rejected because too many were open, by listener",
-        |s| doors(s, |door| door.refused)
+        |s| listeners(s, |listener| listener.refused)
     ),
     metric!(
         Counter "muster_http_responses"
@@ -258,7 +258,7 @@ static TABLE: &[Metric] = &[
     metric!(
         Counter "process_cpu" in Seconds
         "User and system CPU time used",
-        |s| Samples::One(s.processor_seconds)
+        |s| Samples::One(s.cpu_seconds)
     ),
     metric!(
         Gauge "process_resident_memory" in Bytes
@@ -273,7 +273,7 @@ static TABLE: &[Metric] = &[
     metric!(
         Gauge "process_max_fds"
         "Limit on open file descriptors",
-        |s| optional(s.most_descriptors)
+        |s| optional(s.max_descriptors)
     ),
 ];
 
@@ -328,17 +328,21 @@ fn probes(stats: &Stats) -> Samples {
     each("outcome", outcomes)
 }
 
-fn doors(snapshot: &Snapshot, read: fn(&TrafficNow) -> u64) -> Samples {
-    let doors = snapshot.doors.iter();
+fn listeners(snapshot: &Snapshot, read: fn(&TrafficSnapshot) -> u64) -> Samples {
+    let listeners = snapshot.listeners.iter();
     each(
         "door",
-        doors.map(|(name, door)| (name.as_str(), read(door))),
+        listeners.map(|(name, listener)| (name.as_str(), read(listener))),
     )
 }
 
 fn answers(snapshot: &Snapshot) -> Samples {
     let mut sums: Vec<(&str, u64)> = Vec::new();
-    for (class, number) in snapshot.doors.iter().flat_map(|(_, door)| &door.answers) {
+    for (class, number) in snapshot
+        .listeners
+        .iter()
+        .flat_map(|(_, listener)| &listener.answers)
+    {
         match sums.iter_mut().find(|(known, _)| known == class) {
             Some((_, sum)) => *sum += number,
             None => sums.push((class, *number)),

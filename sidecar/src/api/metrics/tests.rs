@@ -8,7 +8,7 @@ use crate::api::testing::World;
 use crate::api::testing::client::{Stream, ask, get, within};
 
 #[test]
-fn the_manual_has_every_metric_in_the_words_of_the_table() {
+fn the_manual_lists_every_metric_with_its_help_text() {
     let page = fs::read_to_string("../docs/metrics.md").expect("the page is there");
     for metric in table() {
         let (start, end) = (
@@ -19,13 +19,13 @@ fn the_manual_has_every_metric_in_the_words_of_the_table() {
         let is_there = lines.any(|line| line.starts_with(&start) && line.ends_with(&end));
         assert!(
             is_there,
-            "write the page anew with tests/pages: it lacks {start}"
+            "regenerate the page with tests/pages: it lacks {start}"
         );
     }
 }
 
 #[test]
-fn names_are_of_their_kind_and_unique() {
+fn metric_names_are_valid_and_unique() {
     let mut seen = BTreeSet::new();
     for metric in table() {
         let name = metric.full_name();
@@ -63,7 +63,7 @@ fn needs_store(name: &str) -> bool {
 }
 
 #[test]
-fn who_refuses_openmetrics_does_not_get_it() {
+fn the_accept_header_selects_the_format() {
     for (accept, expected) in [
         (&[][..], Exposition::Prometheus),
         (&["*/*"], Exposition::Prometheus),
@@ -85,13 +85,13 @@ fn who_refuses_openmetrics_does_not_get_it() {
             Exposition::Prometheus,
         ),
     ] {
-        let found = Exposition::asked_for(accept.iter().copied());
+        let found = Exposition::negotiate(accept.iter().copied());
         assert_eq!(found, expected, "{accept:?}");
     }
 }
 
 #[test]
-fn every_metric_is_scraped_in_both_texts() {
+fn every_metric_is_scraped_in_both_formats() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |_| {
@@ -137,7 +137,7 @@ fn every_metric_is_scraped_in_both_texts() {
 fn aliases_have_the_same_samples_as_their_metrics() {
     let world = World::new(100);
     let shared = Shared::new(world.handle.clone(), world.access.clone());
-    shared.doors.socket.count(hyper::StatusCode::NOT_FOUND);
+    shared.listeners.socket.count(hyper::StatusCode::NOT_FOUND);
     let mut snapshot = Snapshot::take(&shared);
     snapshot.agreement.memory_failed = true;
     let mut registry = Registry::default();
@@ -156,7 +156,7 @@ fn aliases_have_the_same_samples_as_their_metrics() {
 }
 
 #[test]
-fn metrics_tell_what_the_status_does() {
+fn metrics_agree_with_the_status() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |_| {

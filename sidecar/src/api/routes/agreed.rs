@@ -5,12 +5,12 @@ use std::time::Duration;
 use hyper::{Response, StatusCode};
 use muster_swim::{Agreement, Node, Quorum, View};
 
-use super::reading::no_such_member;
+use super::state::no_such_member;
 use super::waiting::{switch, timeout};
 use super::{Context, Result, json, unknown_parameter};
 use crate::agent::{Command, Outcome};
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes;
 
 /// The default time to wait for a coordinator.
@@ -20,7 +20,10 @@ const COORDINATOR: Duration = Duration::from_secs(30);
 const REMOVAL: Duration = Duration::from_secs(60);
 
 impl Context {
-    pub(super) async fn coordinator(&self, query: &[(String, String)]) -> Result<Response<Answer>> {
+    pub(super) async fn coordinator(
+        &self,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
         let (mut waits, mut longest) = (false, COORDINATOR);
         for (key, value) in query {
             match key.as_str() {
@@ -60,7 +63,7 @@ impl Context {
         Problem::new(Kind::NoCoordinator, detail).paused(paused)
     }
 
-    pub(super) fn evidence(&self, name: &str) -> Result<Response<Answer>> {
+    pub(super) fn evidence(&self, name: &str) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         let (member, evidence) = self.handle.read(|node| {
             let (member, files) = (node.member(name), node.case_files(name));
@@ -93,7 +96,7 @@ impl Context {
         &self,
         name: String,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let mut force = false;
         for (key, value) in query {
             match key.as_str() {

@@ -8,11 +8,11 @@ use rustix::process::Pid;
 
 use super::{Context, Result, empty, json, unknown_parameter, with_type};
 use crate::agent::{AppCommand, Command, Outcome};
+use crate::api::app_body::AttachedBody;
 use crate::api::app_resume;
-use crate::api::attached::AttachedBody;
 use crate::api::problem::Problem;
 use crate::api::process_watch::ProcessWatch;
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes::{self, HEALTHS};
 
 /// The size limit of request bodies, except for health reports.
@@ -26,7 +26,7 @@ const LINES: &str = "application/x-ndjson";
 
 impl Context {
     /// Lists this member's apps, optionally filtered by name.
-    pub(super) fn apps(&self, query: &[(String, String)]) -> Result<Response<Answer>> {
+    pub(super) fn apps(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
         if let Some((key, _)) = query.iter().find(|(key, _)| key != "name") {
             return Err(unknown_parameter(key, "name"));
         }
@@ -44,7 +44,7 @@ impl Context {
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -82,7 +82,7 @@ impl Context {
             keep_alive,
             stopping,
         );
-        let body = Answer::Attached(Box::new(body));
+        let body = ResponseBody::Attached(Box::new(body));
         let mut response = with_type(StatusCode::OK, LINES, body);
         let headers = response.headers_mut();
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -95,7 +95,7 @@ impl Context {
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -120,18 +120,18 @@ impl Context {
         app: String,
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
         let example = r#"{"health":"warning","note":"queue long"}"#;
-        let said: shapes::Health = self.document(headers, body, REPORT_BYTES, example).await?;
-        let Some(health) = shapes::health(&said) else {
-            let (given, known) = (said.health, HEALTHS.join(", "));
+        let report: shapes::Health = self.document(headers, body, REPORT_BYTES, example).await?;
+        let Some(health) = shapes::health(&report) else {
+            let (given, known) = (report.health, HEALTHS.join(", "));
             let detail = format!("invalid health {given:?}; use one of {known}");
             return Err(Problem::invalid(detail));
         };
-        let note = said.note;
+        let note = report.note;
         self.command(Command::App(AppCommand::Report { app, health, note }))
             .await?;
         Ok(empty(StatusCode::NO_CONTENT))

@@ -9,10 +9,10 @@ use muster_swim::{CallError, Instance, Name, NewCall, OfferId, Target, limits};
 
 use super::{Context, Result, empty, unknown_parameter, with_type};
 use crate::agent::{CallCommand, Command, Outcome};
-use crate::api::calling::{CallBody, InboxBody};
+use crate::api::call_body::{CallBody, InboxBody};
 use crate::api::client_clock::ClientClock;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 
 /// The default deadline of a call.
 const DEADLINE: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ impl Context {
         query: &[(String, String)],
         clock: ClientClock,
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -79,7 +79,7 @@ impl Context {
         let Outcome::Calling(calling) = self.command(command).await? else {
             unreachable!("a call command returns a guard")
         };
-        let mut response = lines(Answer::Call(Box::new(CallBody::new(calling))));
+        let mut response = lines(ResponseBody::Call(Box::new(CallBody::new(calling))));
         // A wrong clock may have expired the call. If it can still start, its outcome matters more
         // than a clock check.
         if is_expired {
@@ -93,7 +93,7 @@ impl Context {
         &self,
         topic: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         if topic.starts_with(limits::OWN_TOPICS) {
             return Err(Problem::invalid(CallError::Reserved.to_string()));
         }
@@ -114,11 +114,11 @@ impl Context {
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = InboxBody::new(attending, keep_alive, stopping);
-        Ok(lines(Answer::Inbox(Box::new(body))))
+        Ok(lines(ResponseBody::Inbox(Box::new(body))))
     }
 
     /// Marks a call as started. From now on, a failure makes its outcome `unknown`.
-    pub(super) async fn begin_call(&self, id: &str) -> Result<Response<Answer>> {
+    pub(super) async fn begin_call(&self, id: &str) -> Result<Response<ResponseBody>> {
         let offer = OfferId(number("the call's ID", id)?);
         let command = Command::Calls(CallCommand::Begin(offer));
         self.command(command).await?;
@@ -131,7 +131,7 @@ impl Context {
         id: &str,
         query: &[(String, String)],
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -158,7 +158,7 @@ impl Context {
     }
 }
 
-pub(super) fn lines(body: Answer) -> Response<Answer> {
+pub(super) fn lines(body: ResponseBody) -> Response<ResponseBody> {
     let mut response = with_type(StatusCode::OK, LINES, body);
     let headers = response.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

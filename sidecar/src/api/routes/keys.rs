@@ -12,7 +12,7 @@ use super::waiting::switch;
 use super::{Context, Result, json, unknown_parameter};
 use crate::agent::{Command, KeyCommand, Outcome, generate_key};
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::settings::key_grace;
 use crate::shapes;
 
@@ -21,7 +21,7 @@ const CHANGE: Duration = Duration::from_secs(60);
 
 impl Context {
     /// Lists the keyring, and the members that have each key.
-    pub(super) async fn keys(&self) -> Result<Response<Answer>> {
+    pub(super) async fn keys(&self) -> Result<Response<ResponseBody>> {
         let has_none = self.handle.read(|node| node.keyring().is_none());
         if has_none {
             return self.show_keys(&[]);
@@ -31,7 +31,11 @@ impl Context {
 
     /// Installs the key in the body on all members. Without a body, generates one and never shows
     /// it.
-    pub(super) async fn add_key<B>(&self, headers: &HeaderMap, body: B) -> Result<Response<Answer>>
+    pub(super) async fn add_key<B>(
+        &self,
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -51,12 +55,12 @@ impl Context {
     }
 
     /// Distributes one of this member's keys to all members.
-    pub(super) async fn spread_key(&self, id: &str) -> Result<Response<Answer>> {
+    pub(super) async fn spread_key(&self, id: &str) -> Result<Response<ResponseBody>> {
         self.change_keys(KeyCommand::Spread(key_id(id)?)).await
     }
 
     /// Makes all members encrypt with a key.
-    pub(super) async fn use_key(&self, id: &str) -> Result<Response<Answer>> {
+    pub(super) async fn use_key(&self, id: &str) -> Result<Response<ResponseBody>> {
         self.change_keys(KeyCommand::Use(key_id(id)?)).await
     }
 
@@ -65,11 +69,11 @@ impl Context {
         &self,
         id: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let (id, mut grace, mut force) = (key_id(id)?, None, false);
         for (key, value) in query {
             match key.as_str() {
-                "grace" => grace = Some(how_long(value)?),
+                "grace" => grace = Some(parse_grace(value)?),
                 "force" => force = switch(key, value)?,
                 _ => return Err(unknown_parameter(key, "grace and force")),
             }
@@ -78,7 +82,7 @@ impl Context {
             .await
     }
 
-    async fn change_keys(&self, command: KeyCommand) -> Result<Response<Answer>> {
+    async fn change_keys(&self, command: KeyCommand) -> Result<Response<ResponseBody>> {
         let late = || {
             let detail = "some members did not report their keys in time; check GET /v1/keys \
                 before you retry";
@@ -92,7 +96,7 @@ impl Context {
         self.show_keys(&holders)
     }
 
-    fn show_keys(&self, holders: &[muster_swim::KeyHolder]) -> Result<Response<Answer>> {
+    fn show_keys(&self, holders: &[muster_swim::KeyHolder]) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         let keys = |node: &muster_swim::Node| shapes::keys(node, holders, clock);
         json(StatusCode::OK, &self.handle.read(keys))
@@ -130,7 +134,7 @@ pub(in crate::api) fn refused(refusal: &KeyRefusal) -> Problem {
 }
 
 /// Returns the path for use in an error, unless the client may have put a key in place of its ID.
-pub(super) fn sayable(path: &str) -> Option<&str> {
+pub(super) fn printable_path(path: &str) -> Option<&str> {
     let id = path.strip_prefix("/v1/keys/");
     let id = id.map(|id| id.strip_suffix("/primary").unwrap_or(id));
     id.is_none_or(|id| key_id(id).is_ok()).then_some(path)
@@ -141,7 +145,7 @@ fn key_id(text: &str) -> Result<KeyId> {
         .map_err(|error: muster_swim::KeyError| Problem::invalid(error.to_string()))
 }
 
-fn how_long(text: &str) -> Result<Duration> {
+fn parse_grace(text: &str) -> Result<Duration> {
     key_grace(text).ok_or_else(|| {
         let allowed = "a duration from 0s to 30d, such as 12h or 1d";
         Problem::invalid(format!("`grace` must be {allowed}, not {text:?}"))

@@ -13,7 +13,7 @@ use super::calls::{name, number};
 use super::{Context, Result, empty, json, unknown_parameter, whole};
 use crate::agent::{Command, LedgerCommand, Outcome};
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes::{LeftLedger, LeftLedgers, WrittenLedger};
 
 /// The default number of copies on other members.
@@ -35,7 +35,7 @@ impl Context {
         query: &[(String, String)],
         headers: &HeaderMap,
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -117,7 +117,7 @@ impl Context {
     pub(super) async fn left_ledgers(
         &self,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         for (key, value) in query {
             match (key.as_str(), value.as_str()) {
                 ("state", "dead") => {}
@@ -151,7 +151,7 @@ impl Context {
         member: &str,
         of: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let pick = pick(member, of, query)?;
         match self.ask_ledgers(LedgerCommand::Read(pick)).await? {
             LedgerAnswer::Read { id, version, body } => {
@@ -179,7 +179,7 @@ impl Context {
         member: &str,
         of: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let pick = pick(member, of, query)?;
         self.ask_ledgers(LedgerCommand::Drop(pick)).await?;
         Ok(empty(StatusCode::NO_CONTENT))

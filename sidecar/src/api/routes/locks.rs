@@ -11,10 +11,10 @@ use super::calls::{lines, name, number};
 use super::{Context, Result, empty, json, unknown_parameter};
 use crate::agent::{Command, CommandError, LockCommand, Outcome, Resumption, Watching};
 use crate::api::client_clock::ClientClock;
-use crate::api::door::Line;
-use crate::api::locking::LockBody;
+use crate::api::listener::ReadCheck;
+use crate::api::lock_body::LockBody;
 use crate::api::problem::Problem;
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes;
 
 /// Longer than any lease.
@@ -23,13 +23,13 @@ const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 impl Context {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
     /// reported as an HTTP error instead.
-    pub(super) async fn want_lock(
+    pub(super) async fn acquire_lock(
         &self,
         of: &str,
         query: &[(String, String)],
         head: &Parts,
-    ) -> Result<Response<Answer>> {
-        let line = head.extensions.get::<Line>().cloned();
+    ) -> Result<Response<ResponseBody>> {
+        let read_check = head.extensions.get::<ReadCheck>().cloned();
         let clock = ClientClock::of(&head.headers)?;
         let (mut secret, mut until) = (None, None);
         let mut lock = NewLock {
@@ -76,11 +76,11 @@ impl Context {
         let body = LockBody::new(
             &self.handle,
             (locking, first),
-            (line, clock),
+            (read_check, clock),
             keep_alive,
             stopping,
         );
-        let mut response = lines(Answer::Lock(Box::new(body)));
+        let mut response = lines(ResponseBody::Lock(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
     }
@@ -102,7 +102,7 @@ impl Context {
     }
 
     /// Lists the locks and their holders.
-    pub(super) async fn locks(&self) -> Result<Response<Answer>> {
+    pub(super) async fn locks(&self) -> Result<Response<ResponseBody>> {
         let locks = self.list_locks(LockCommand::List(None)).await?;
         let clock = self.handle.clock();
         let locks = locks.iter().map(|lock| shapes::lock(lock, clock)).collect();
@@ -127,7 +127,7 @@ impl Context {
     }
 
     /// Returns one lock, with its earlier holders.
-    pub(super) async fn held_lock(&self, of: &str) -> Result<Response<Answer>> {
+    pub(super) async fn show_lock(&self, of: &str) -> Result<Response<ResponseBody>> {
         let of = name("lock name", of)?;
         let locks = self.list_locks(LockCommand::List(Some(of))).await?;
         let lock = locks
@@ -142,7 +142,7 @@ impl Context {
         of: &str,
         query: &[(String, String)],
         body: B,
-    ) -> Result<Response<Answer>>
+    ) -> Result<Response<ResponseBody>>
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
@@ -160,11 +160,11 @@ impl Context {
     }
 
     /// Revokes a lock.
-    pub(super) async fn take_lock(
+    pub(super) async fn revoke_lock(
         &self,
         of: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let (name, token) = (name("lock name", of)?, token(query)?);
         let command = LockCommand::Take { name, token };
         self.command(Command::Locks(command)).await?;

@@ -8,7 +8,7 @@ use muster_swim::{Incarnation, Instance, MemberInfo};
 
 use super::{Context, Result, empty};
 use crate::api::problem::Problem;
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes::Cursor;
 
 /// The response header with the version that includes a change.
@@ -48,7 +48,7 @@ impl fmt::Display for Version {
 
 impl Context {
     /// The response to a change of this member's record, with the new version.
-    pub(super) fn published(&self) -> Response<Answer> {
+    pub(super) fn published(&self) -> Response<ResponseBody> {
         let version = self.handle.read(|node| Version::of(&node.me()));
         let value = HeaderValue::from_str(&version.to_string());
         let mut response = empty(StatusCode::NO_CONTENT);

@@ -56,9 +56,9 @@ impl Freshness {
 }
 
 /// Counts a request as waiting until it is dropped.
-struct Place(Rc<Cell<usize>>);
+struct WaitGuard(Rc<Cell<usize>>);
 
-impl Drop for Place {
+impl Drop for WaitGuard {
     fn drop(&mut self) {
         self.0.set(self.0.get() - 1);
     }
@@ -66,7 +66,7 @@ impl Drop for Place {
 
 impl Context {
     /// Waits until this member's view satisfies `freshness`.
-    pub(super) async fn be_fresh(&self, freshness: &Freshness) -> Result<()> {
+    pub(super) async fn wait_until_fresh(&self, freshness: &Freshness) -> Result<()> {
         let Freshness {
             at_least,
             consistent,
@@ -77,7 +77,7 @@ impl Context {
         if !consistent && is_reached() {
             return Ok(());
         }
-        let unsaid = |after: &str| {
+        let unconfirmed = |after: &str| {
             let detail = format!(
                 "the coordinator did not confirm the latest view{after}; retry, or omit \
                  `consistent` to read this agent's own view"
@@ -90,7 +90,7 @@ impl Context {
                 // The usual warning that the request may still take effect does not apply to a
                 // read.
                 answer.map_err(|problem| match problem.is(Kind::Unanswered) {
-                    true => unsaid(""),
+                    true => unconfirmed(""),
                     false => problem,
                 })?;
             }
@@ -100,7 +100,7 @@ impl Context {
         let waited = humantime::format_duration(timeout);
         let late = || {
             if is_reached() {
-                return unsaid(&format!(" within {waited}"));
+                return unconfirmed(&format!(" within {waited}"));
             }
             let known = self.handle.read(view);
             let detail = format!(
@@ -113,7 +113,12 @@ impl Context {
     }
 
     /// Waits until this member knows the given version of a member, or a later one.
-    pub(super) async fn know(&self, name: &str, wanted: Version, timeout: Duration) -> Result<()> {
+    pub(super) async fn wait_for_version(
+        &self,
+        name: &str,
+        wanted: Version,
+        timeout: Duration,
+    ) -> Result<()> {
         let known = |node: &Node| node.member(name).as_ref().map(Version::of);
         let is_reached = |node: &Node| (known(node) >= Some(wanted)).then_some(());
         if self.handle.read(is_reached).is_some() {
@@ -143,8 +148,8 @@ impl Context {
         self.wait(timeout, self.command(command), late).await
     }
 
-    /// Waits until `look` returns a value, or the agent stops.
-    pub(super) async fn until<T>(&self, mut look: impl FnMut(&Node) -> Option<T>) -> Result<T> {
+    /// Waits until `check` returns a value, or the agent stops.
+    pub(super) async fn until<T>(&self, mut check: impl FnMut(&Node) -> Option<T>) -> Result<T> {
         let stopping = || {
             let error = crate::agent::CommandError::Stopping;
             Problem::new(Kind::Stopping, error.to_string())
@@ -152,7 +157,7 @@ impl Context {
         self.handle
             .until(|node| match self.stopping.get() {
                 true => Some(Err(stopping())),
-                false => look(node).map(Ok),
+                false => check(node).map(Ok),
             })
             .await
     }
@@ -164,7 +169,7 @@ impl Context {
         work: impl Future<Output = Result<T>>,
         late: impl FnOnce() -> Problem,
     ) -> Result<T> {
-        let _place = self.place()?;
+        let _guard = self.start_waiting()?;
         let late = async {
             Timer::after(timeout).await;
             Err(late())
@@ -172,14 +177,14 @@ impl Context {
         or(work, late).await
     }
 
-    fn place(&self) -> Result<Place> {
-        if self.waiting.get() >= self.waiting_most {
-            let most = self.waiting_most;
+    fn start_waiting(&self) -> Result<WaitGuard> {
+        if self.waiting.get() >= self.max_waiting {
+            let most = self.max_waiting;
             let detail = format!("{most} requests are already waiting; try again in a moment");
             return Err(Problem::new(Kind::TooManyWaiting, detail));
         }
         self.waiting.set(self.waiting.get() + 1);
-        Ok(Place(Rc::clone(&self.waiting)))
+        Ok(WaitGuard(Rc::clone(&self.waiting)))
     }
 }
 

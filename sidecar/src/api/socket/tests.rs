@@ -16,7 +16,7 @@ fn bind_default(path: &Path) -> Result<Listener, SocketError> {
 }
 
 #[test]
-fn the_file_has_its_mode_and_goes_with_the_listener() {
+fn the_file_has_its_mode_and_is_removed_on_drop() {
     let (_folder, path) = folder();
     for mode in [0o660, 0o600, 0o666] {
         let listener = bind(
@@ -63,7 +63,7 @@ fn a_stale_file_is_replaced() {
 }
 
 #[test]
-fn one_in_use_names_its_holder() {
+fn a_socket_in_use_names_the_listening_process() {
     let (_folder, path) = folder();
     let _listener = bind_default(&path).expect("free");
     let error = bind_default(&path).expect_err("in use").to_string();
@@ -78,7 +78,7 @@ fn one_in_use_names_its_holder() {
 }
 
 #[test]
-fn one_that_is_too_busy_to_accept_is_in_use() {
+fn a_full_backlog_or_another_socket_type_counts_as_in_use() {
     let (_folder, path) = folder();
     let socket = unbound().expect("a socket");
     net::bind(&socket, &SocketAddrUnix::new(&path).expect("short")).expect("free");
@@ -93,7 +93,7 @@ fn one_that_is_too_busy_to_accept_is_in_use() {
 }
 
 #[test]
-fn what_is_no_socket_is_left_alone() {
+fn other_file_types_are_not_deleted() {
     let (folder, path) = folder();
     fs::write(&path, "precious").expect("written");
     let error = bind_default(&path).expect_err("a file").to_string();
@@ -110,7 +110,7 @@ fn what_is_no_socket_is_left_alone() {
 }
 
 #[test]
-fn paths_have_a_length_and_a_folder() {
+fn long_paths_and_missing_directories_are_rejected() {
     let (folder, _) = folder();
     let room = PATH_BYTES - folder.path().as_os_str().len() - 1;
     drop(bind_default(&folder.path().join("x".repeat(room))).expect("just fits"));
@@ -143,7 +143,7 @@ fn the_file_of_a_successor_stays() {
 }
 
 #[test]
-fn of_many_starters_exactly_one_wins() {
+fn exactly_one_concurrent_bind_succeeds() {
     for _ in 0..20 {
         let (_folder, path) = folder();
         drop(std::os::unix::net::UnixListener::bind(&path).expect("a stale one to fight for"));
@@ -169,7 +169,7 @@ fn of_many_starters_exactly_one_wins() {
 }
 
 #[test]
-fn a_lock_that_is_not_released_is_named() {
+fn a_locked_directory_is_reported() {
     let (folder, path) = folder();
     let lock = File::open(folder.path()).expect("a folder");
     flock(&lock, FlockOperation::LockExclusive).expect("free");

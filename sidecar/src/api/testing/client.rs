@@ -12,7 +12,7 @@ use smol::future::or;
 use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol::{Async, Timer};
 
-use super::openapi::check_answer;
+use super::openapi::check_response;
 
 /// Only a broken test takes this long.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -49,7 +49,7 @@ impl Connection {
     pub(crate) async fn open(path: &Path) -> Connection {
         let stream = Async::<UnixStream>::connect(path)
             .await
-            .expect("somebody listens");
+            .expect("the server is listening");
         Connection {
             stream: Box::new(stream),
             buffer: Vec::new(),
@@ -59,7 +59,7 @@ impl Connection {
     pub(crate) async fn open_tcp(addr: SocketAddr) -> Connection {
         let stream = Async::<TcpStream>::connect(addr)
             .await
-            .expect("somebody listens");
+            .expect("the server is listening");
         Connection {
             stream: Box::new(stream),
             buffer: Vec::new(),
@@ -220,7 +220,7 @@ pub(crate) async fn ask(
     let mut connection = Connection::open(socket).await;
     connection.ask(method, path, headers, body).await;
     let reply = connection.read_reply(method).await;
-    check_answer(method, path, &reply);
+    check_response(method, path, &reply);
     reply
 }
 
@@ -251,7 +251,7 @@ impl Stream {
         connection.ask("GET", &path, headers, b"").await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
-        check_answer("GET", &path, &head);
+        check_response("GET", &path, &head);
         Stream {
             connection,
             text: String::new(),

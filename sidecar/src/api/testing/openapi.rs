@@ -42,7 +42,7 @@ pub(crate) fn paths() -> impl Iterator<Item = (&'static str, &'static Value)> {
 }
 
 /// Panics unless the response's status, content type and body match the description.
-pub(crate) fn check_answer(method: &str, target: &str, reply: &Reply) {
+pub(crate) fn check_response(method: &str, target: &str, reply: &Reply) {
     let path = target.split('?').next().unwrap_or_default();
     let Some((pattern, item)) = paths().find(|(pattern, _)| fits(pattern, path)) else {
         assert_eq!(reply.status, 404, "{path} is not described");
@@ -128,7 +128,7 @@ fn check(schema: &Value, value: &Value) {
         .collect();
     assert!(
         errors.is_empty(),
-        "it is not as sidecar/src/api/openapi.json has it: {errors:#?} in {value:#}"
+        "does not match sidecar/src/api/openapi.json: {errors:#?} in {value:#}"
     );
 }
 

@@ -10,7 +10,7 @@ use crate::shapes::{Members, Removed, Status};
 const JSON: &str = "Content-Type: application/json\r\n";
 
 #[test]
-fn without_a_coordinator_there_is_a_problem_that_says_so() {
+fn a_missing_coordinator_is_reported_as_a_problem() {
     let world = World::new(100);
     world.run(async |_| {
         for path in [
@@ -32,7 +32,7 @@ fn without_a_coordinator_there_is_a_problem_that_says_so() {
 }
 
 #[test]
-fn a_view_that_does_not_come_is_told_with_the_one_that_is_known() {
+fn a_view_timeout_reports_the_current_view() {
     let world = World::new(100);
     world.run(async |_| {
         let members: Members = get(&world.path, "/v1/members?at_least=0").await.json();
@@ -128,7 +128,7 @@ fn a_removal_is_answered_with_its_view() {
 }
 
 #[test]
-fn a_quorum_is_rebuilt_from_named_survivors_or_it_is_said_why_not() {
+fn recovery_uses_the_listed_survivors_or_reports_why_it_failed() {
     let world = World::new(100);
     let recover = |body: &'static str| {
         let path = world.path.clone();
@@ -182,7 +182,7 @@ fn a_quorum_is_rebuilt_from_named_survivors_or_it_is_said_why_not() {
 }
 
 #[test]
-fn of_whom_nothing_is_known_it_is_said() {
+fn missing_evidence_differs_from_an_unknown_member() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |_| {

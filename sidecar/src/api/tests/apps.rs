@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, Message, Stream, ask, get, within};
-use crate::api::testing::openapi::{check_answer, check_schema};
+use crate::api::testing::openapi::{check_response, check_schema};
 use crate::shapes::{Apps, Member, Members};
 
 const JSON: &str = "Content-Type: application/json\r\n";
@@ -27,7 +27,7 @@ impl Held {
             .await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
-        check_answer("POST", &path, &head);
+        check_response("POST", &path, &head);
         let mut held = Held(connection);
         let line = held.line().await.expect("the first line");
         (held, line)
@@ -62,15 +62,15 @@ async fn next(stream: &mut Stream) -> (String, Value) {
 }
 
 fn up(app: &str, attachment: u64) -> (String, Value) {
-    let told = json!({"app": app, "attachment": attachment, "health": "passing"});
-    ("app-up".to_owned(), told)
+    let expected = json!({"app": app, "attachment": attachment, "health": "passing"});
+    ("app-up".to_owned(), expected)
 }
 
 fn down(app: &str, attachment: u64, how: Value) -> (String, Value) {
-    let mut told = json!({"app": app, "attachment": attachment});
-    let fields = told.as_object_mut().expect("an object");
+    let mut expected = json!({"app": app, "attachment": attachment});
+    let fields = expected.as_object_mut().expect("an object");
     fields.extend(how.as_object().expect("an object").clone());
-    ("app-down".to_owned(), told)
+    ("app-down".to_owned(), expected)
 }
 
 async fn end(world: &World, app: &str, body: &str) -> u16 {
@@ -80,7 +80,7 @@ async fn end(world: &World, app: &str, body: &str) -> u16 {
 }
 
 #[test]
-fn an_app_lives_as_long_as_its_request() {
+fn an_app_is_up_while_its_request_is_open() {
     let world = World::new(100);
     world.run(async |_| {
         let mut stream = Stream::open(&world.path, "", "").await;
@@ -117,8 +117,9 @@ fn a_resumed_app_comes_up_with_its_last_health() {
         stream.next_block().await;
         let header = format!("Muster-Resume: {resume}\r\n");
         let _held = Held::attach_with(&world, "web", &header, "").await;
-        let told = json!({"app": "web", "attachment": 2, "health": "failing", "note": "no disk"});
-        assert_eq!(next(&mut stream).await, ("app-up".to_owned(), told));
+        let expected =
+            json!({"app": "web", "attachment": 2, "health": "failing", "note": "no disk"});
+        assert_eq!(next(&mut stream).await, ("app-up".to_owned(), expected));
 
         for (method, path, header) in [
             ("POST", "/v1/apps/db", "Muster-Resume: old\r\n"),
@@ -131,7 +132,7 @@ fn a_resumed_app_comes_up_with_its_last_health() {
 }
 
 #[test]
-fn who_knows_how_an_app_ended_says_it() {
+fn delete_reports_how_an_app_ended() {
     let world = World::new(100);
     world.run(async |_| {
         let mut stream = Stream::open(&world.path, "", "").await;
@@ -170,7 +171,7 @@ fn who_knows_how_an_app_ended_says_it() {
                 (&last["state"], &last["ended"]),
                 (&json!("down"), &how["cause"])
             );
-            assert_eq!(held.line().await, None, "the answer ends with the app");
+            assert_eq!(held.line().await, None, "the response ends with the app");
         }
         // Closing the connection does not report the app's end a second time.
         ask(&world.path, "PUT", "/v1/tags/a", "", b"1").await;
@@ -229,14 +230,14 @@ fn an_app_reports_its_health() {
             assert_eq!(put(warning).await.status, 204);
         }
         assert_eq!(put(r#"{"health":"failing"}"#).await.status, 204);
-        let told =
+        let expected =
             json!({"app": "web", "attachment": 1, "health": "warning", "note": "queue long"});
-        assert_eq!(next(&mut stream).await, ("app-health".to_owned(), told));
-        let told = json!({"app": "web", "attachment": 1, "health": "failing"});
+        assert_eq!(next(&mut stream).await, ("app-health".to_owned(), expected));
+        let expected = json!({"app": "web", "attachment": 1, "health": "failing"});
         assert_eq!(
             next(&mut stream).await,
-            ("app-health".to_owned(), told),
-            "told once each"
+            ("app-health".to_owned(), expected),
+            "each change is published once"
         );
         let apps: Apps = get(&world.path, "/v1/apps").await.json();
         assert_eq!(apps.apps["web"].health.as_deref(), Some("failing"));
@@ -259,7 +260,7 @@ fn an_app_reports_its_health() {
 }
 
 #[test]
-fn that_an_app_fails_is_told_whatever_its_note_is() {
+fn failing_health_is_published_even_with_an_oversized_note() {
     let world = World::new(100);
     world.run(async |_| {
         let mut held = Vec::new();
@@ -287,7 +288,7 @@ fn that_an_app_fails_is_told_whatever_its_note_is() {
 }
 
 #[test]
-fn what_cannot_be_attached_or_ended_is_refused() {
+fn invalid_attach_and_delete_requests_are_rejected() {
     let world = World::new(100);
     world.run(async |_| {
         let (_held, _) = Held::attach(&world, "web", "").await;
@@ -370,7 +371,7 @@ fn what_cannot_be_attached_or_ended_is_refused() {
 }
 
 #[test]
-fn a_member_has_so_many_apps_and_no_more() {
+fn the_number_of_apps_is_limited() {
     let world = World::new(100);
     world.run(async |_| {
         let mut held = Vec::new();
@@ -399,7 +400,7 @@ fn a_member_has_so_many_apps_and_no_more() {
 }
 
 #[test]
-fn who_goes_away_before_the_answer_leaves_nothing_behind() {
+fn an_early_disconnect_leaves_no_app_attached() {
     let world = World::new(100);
     world.run(async |_| {
         for _ in 0..20 {
@@ -420,7 +421,7 @@ fn who_goes_away_before_the_answer_leaves_nothing_behind() {
 }
 
 #[test]
-fn the_apps_of_others_are_with_their_members_and_end_with_them() {
+fn remote_apps_are_listed_with_their_member_and_end_with_it() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.add_peer(&[]);
@@ -437,12 +438,12 @@ fn the_apps_of_others_are_with_their_members_and_end_with_them() {
         let mut stream = Stream::open(&world.path, "?types=app-down", "").await;
         stream.next_block().await;
         world.peer_leaves(1);
-        let told = stream.next().await.expect("an event").data;
+        let data = stream.next().await.expect("an event").data;
         assert_eq!(
-            (&told["cause"], &told["member"]["name"]),
+            (&data["cause"], &data["member"]["name"]),
             (&json!("member-left"), &json!("n1"))
         );
-        let app = &told["member"]["apps"]["web"];
+        let app = &data["member"]["apps"]["web"];
         assert_eq!(
             (&app["state"], &app["ended"]),
             (&json!("down"), &json!("member-left"))
@@ -452,7 +453,7 @@ fn the_apps_of_others_are_with_their_members_and_end_with_them() {
 }
 
 #[test]
-fn whole_numbers_may_be_written_with_a_point() {
+fn integers_may_have_a_decimal_point() {
     const JSON: &str = "Content-Type: application/json\r\n";
     let world = World::new(100);
     let path = &world.path;

@@ -52,7 +52,7 @@ fn long_lived_requests_have_limits_of_their_own() {
 }
 
 #[test]
-fn nonsense_is_refused_and_hurts_nobody() {
+fn malformed_http_is_rejected_without_affecting_other_clients() {
     let world = World::new(100);
     let many = format!("GET /v1/status HTTP/1.1\r\n{}\r\n", "a: b\r\n".repeat(1000));
     let long = format!(
@@ -97,7 +97,7 @@ fn nonsense_is_refused_and_hurts_nobody() {
 }
 
 #[test]
-fn any_half_of_a_request_is_harmless() {
+fn a_truncated_request_has_no_effect() {
     let world = World::new(100);
     let body = br#"{"seeds":["127.0.0.1:7001"]}"#;
     let request = [
@@ -140,7 +140,7 @@ fn every_changed_byte_of_a_request_is_harmless() {
 }
 
 #[test]
-fn one_connection_takes_requests_in_a_row_also_when_sent_ahead() {
+fn pipelined_requests_are_answered_in_order() {
     let world = World::new(100);
     world.run(async |_| {
         let mut connection = Connection::open(&world.path).await;
@@ -156,7 +156,7 @@ fn one_connection_takes_requests_in_a_row_also_when_sent_ahead() {
 }
 
 #[test]
-fn who_connects_and_says_nothing_is_dropped() {
+fn idle_connections_are_closed() {
     let mut world = World::new(100);
     world.bounds.head_timeout = Duration::from_millis(50);
     world.run(async |_| {
@@ -177,7 +177,7 @@ fn who_connects_and_says_nothing_is_dropped() {
 }
 
 #[test]
-fn a_body_that_does_not_come_is_not_waited_for() {
+fn an_incomplete_body_times_out() {
     let mut world = World::new(100);
     world.bounds.body_timeout = Duration::from_millis(50);
     world.run(async |_| {
@@ -195,7 +195,7 @@ fn a_body_that_does_not_come_is_not_waited_for() {
 }
 
 #[test]
-fn one_connection_too_many_is_told_so_and_a_place_is_free_again() {
+fn connections_over_the_limit_are_rejected_until_a_slot_is_free() {
     let world = World::new(100);
     world.run(async |_| {
         let idle = idle_connections(&world).await;
@@ -221,7 +221,7 @@ fn one_connection_too_many_is_told_so_and_a_place_is_free_again() {
 }
 
 #[test]
-fn however_many_read_health_checks_are_answered() {
+fn health_checks_are_served_over_the_connection_limit() {
     let mut world = World::new(100);
     world.bounds.connections = 4;
     let vital = ["/healthz", "/readyz", "/v1/status", "/metrics"];
@@ -250,7 +250,7 @@ fn however_many_read_health_checks_are_answered() {
 }
 
 #[test]
-fn who_asks_for_much_and_reads_nothing_holds_nobody_up() {
+fn a_client_that_does_not_read_does_not_block_others() {
     let world = World::new(100);
     for _ in 0..150 {
         world.add_peer(&[("note", &"x".repeat(900))]);

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask, within};
-use crate::api::testing::openapi::{check_answer, check_schema};
+use crate::api::testing::openapi::{check_response, check_schema};
 
 /// A request whose response is JSON lines.
 struct Lines(Connection, &'static str);
@@ -15,7 +15,7 @@ impl Lines {
         connection.ask("POST", path, "", body).await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
-        check_answer("POST", path, &head);
+        check_response("POST", path, &head);
         Lines(connection, schema)
     }
 
@@ -90,7 +90,7 @@ fn a_call_gets_the_answer_of_its_consumer() {
 }
 
 #[test]
-fn a_call_says_that_nobody_is_there() {
+fn a_call_without_a_consumer_is_not_done() {
     let world = World::new(100);
     world.run(async |_| {
         let mut call = Lines::call(&world, "n0/kill", b"").await;
@@ -102,7 +102,7 @@ fn a_call_says_that_nobody_is_there() {
 }
 
 #[test]
-fn what_a_dead_consumer_had_begun_is_unknown() {
+fn a_dead_consumer_makes_only_a_started_call_unknown() {
     let world = World::new(100);
     world.run(async |_| {
         for (begins, outcome) in [
@@ -131,7 +131,7 @@ fn what_a_dead_consumer_had_begun_is_unknown() {
 }
 
 #[test]
-fn a_body_has_an_end() {
+fn bodies_and_answers_have_a_size_limit() {
     let world = World::new(100);
     world.run(async |_| {
         let mut inbox = Lines::inbox(&world, "%C3%BCben").await;
@@ -156,7 +156,7 @@ fn a_body_has_an_end() {
 }
 
 #[test]
-fn words_that_are_none_are_refused() {
+fn invalid_targets_and_parameters_are_rejected() {
     let world = World::new(100);
     world.run(async |_| {
         for (path, named) in [

@@ -9,7 +9,7 @@ use smol::net::TcpStream;
 
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Reply, Stream, get, within};
-use crate::api::testing::openapi::check_answer;
+use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, stopper};
 use crate::shapes::Status;
 
@@ -19,7 +19,7 @@ async fn ask(addr: SocketAddr, method: &str, path: &str, fields: &str) -> Reply 
     let head = format!("{method} {path} HTTP/1.1\r\n{fields}\r\n");
     connection.send(head.as_bytes()).await;
     let reply = connection.read_reply(method).await;
-    check_answer(method, path, &reply);
+    check_response(method, path, &reply);
     reply
 }
 
@@ -28,7 +28,7 @@ async fn read(addr: SocketAddr, path: &str) -> Reply {
 }
 
 #[test]
-fn the_tcp_address_reads_what_the_socket_does() {
+fn the_tcp_listener_serves_the_same_data_as_the_socket() {
     let world = World::new(100);
     world.add_peer(&[]);
     let addr = world.open_http(&[]);
@@ -82,7 +82,7 @@ fn nothing_is_changed_over_tcp() {
 }
 
 #[test]
-fn pages_of_other_sites_learn_nothing() {
+fn cross_site_requests_are_rejected_on_every_route() {
     let world = World::new(100);
     let addr = world.open_http(&["muster.example"]);
     world.run(async |_| {
@@ -136,7 +136,7 @@ fn pages_of_other_sites_learn_nothing() {
 }
 
 #[test]
-fn connections_over_tcp_are_bounded_and_leave_the_socket_room() {
+fn tcp_connections_have_their_own_limit() {
     let mut world = World::new(100);
     world.bounds.connections = 8;
     let addr = world.open_http(&[]);

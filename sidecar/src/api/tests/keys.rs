@@ -3,7 +3,7 @@
 use muster_swim::Plaintext;
 
 use crate::api::testing::client::{Connection, Reply, ask, get};
-use crate::api::testing::openapi::check_answer;
+use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, key};
 use crate::shapes::Keys;
 
@@ -36,7 +36,7 @@ fn refused(reply: &Reply) -> (u16, String, String) {
 }
 
 #[test]
-fn without_a_key_it_is_said_that_nothing_is_sealed_and_what_to_do() {
+fn without_a_key_the_error_explains_how_to_enable_encryption() {
     let world = World::new(100);
     world.run(async |_| {
         let keys: Keys = get(&world.path, "/v1/keys").await.json();
@@ -131,7 +131,7 @@ fn a_member_without_the_key_is_named() {
 }
 
 #[test]
-fn what_cannot_be_done_to_a_ring_is_refused_with_the_reason() {
+fn invalid_key_changes_are_rejected_with_a_reason() {
     let world = world(&[1]);
     let (first, second) = (id(1), id(2));
     let cases = [
@@ -211,7 +211,7 @@ fn what_cannot_be_done_to_a_ring_is_refused_with_the_reason() {
 }
 
 #[test]
-fn a_body_that_is_no_key_is_refused_and_not_said_again() {
+fn an_invalid_key_is_rejected_and_not_echoed() {
     let world = world(&[1]);
     let good = key(2).reveal();
     let long = "A".repeat(65);
@@ -264,7 +264,7 @@ fn keys_are_neither_shown_nor_changed_over_tcp() {
             let head = format!("{method} {target} HTTP/1.1\r\nHost: {addr}\r\n\r\n");
             connection.send(head.as_bytes()).await;
             let reply = connection.read_reply(method).await;
-            check_answer(method, target, &reply);
+            check_response(method, target, &reply);
             assert_eq!(reply.status, 403, "{method} {target}");
             if method == "GET" {
                 let (kind, detail) = reply.problem();

@@ -14,7 +14,7 @@ fn name(text: &str) -> Name {
 }
 
 #[test]
-fn what_is_asked_reaches_the_member_as_it_was_meant() {
+fn parameters_and_bodies_reach_the_member_unchanged() {
     let world = World::new(10);
     world.run(async |_| {
         let id = LedgerId {
@@ -63,7 +63,7 @@ fn what_is_asked_reaches_the_member_as_it_was_meant() {
 }
 
 #[test]
-fn a_refusal_says_which_it_is() {
+fn each_ledger_error_has_its_own_problem_type() {
     let world = World::new(10);
     let (member, of) = (name("m3"), name("web"));
     let lost = LedgerError::Lost {

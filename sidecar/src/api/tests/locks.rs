@@ -4,27 +4,27 @@ use serde_json::{Value, json};
 
 use crate::api::testing::World;
 use crate::api::testing::client::{Connection, ask, get, within};
-use crate::api::testing::openapi::{check_answer, check_schema};
+use crate::api::testing::openapi::{check_response, check_schema};
 
 /// A client that holds a lock or waits for it.
 struct Program(Connection);
 
 impl Program {
-    async fn wants(world: &World, lock: &str) -> Program {
-        Program::wants_with(world, lock, "").await
+    async fn request(world: &World, lock: &str) -> Program {
+        Program::request_with(world, lock, "").await
     }
 
-    async fn wants_with(world: &World, lock: &str, headers: &str) -> Program {
+    async fn request_with(world: &World, lock: &str, headers: &str) -> Program {
         let mut connection = Connection::open(&world.path).await;
         let path = format!("/v1/locks/{lock}");
         connection.ask("POST", &path, headers, b"").await;
         let head = connection.read_head().await;
         assert_eq!(head.status, 200, "{head:?}");
-        check_answer("POST", &path, &head);
+        check_response("POST", &path, &head);
         Program(connection)
     }
 
-    async fn hears(&mut self) -> Value {
+    async fn next_line(&mut self) -> Value {
         loop {
             let chunk = within("a line", self.0.read_chunk()).await;
             let chunk = chunk.expect("the lock is wanted");
@@ -38,11 +38,11 @@ impl Program {
 }
 
 #[test]
-fn the_next_one_has_the_lock_once_the_request_is_closed() {
+fn closing_the_request_passes_the_lock_to_the_next_waiter() {
     let world = World::deciding(10);
     world.run(async |_| {
-        let mut first = Program::wants(&world, "a%20b?value=here&app=web").await;
-        let held = first.hears().await;
+        let mut first = Program::request(&world, "a%20b?value=here&app=web").await;
+        let held = first.next_line().await;
         assert_eq!(held["state"], "held");
         let (token, until) = (held["token"].as_u64(), held["until"].as_f64());
         let now = crate::clock::since_boot().as_secs_f64();
@@ -50,9 +50,9 @@ fn the_next_one_has_the_lock_once_the_request_is_closed() {
             until.is_some_and(|until| until > now + 2.0 && until < now + 5.0),
             "{held}"
         );
-        let mut second = Program::wants(&world, "a%20b").await;
+        let mut second = Program::request(&world, "a%20b").await;
         let waits = json!({"state": "waiting", "ahead": 0, "holder": "n0"});
-        assert_eq!(second.hears().await, waits);
+        assert_eq!(second.next_line().await, waits);
 
         let lock: Value = get(&world.path, "/v1/locks/a%20b").await.json();
         assert_eq!(lock["holder"]["app"], "web");
@@ -69,7 +69,7 @@ fn the_next_one_has_the_lock_once_the_request_is_closed() {
         assert_eq!(locks["locks"][0]["value"], "there");
 
         drop(first);
-        let held = second.hears().await;
+        let held = second.next_line().await;
         assert!(held["token"].as_u64() > token, "{held}");
         assert_eq!(
             ask(&world.path, "PUT", &publish, "", b"mine").await.status,
@@ -84,10 +84,10 @@ fn the_next_one_has_the_lock_once_the_request_is_closed() {
 fn only_a_client_that_will_resume_is_sent_a_secret() {
     let world = World::deciding(10);
     world.run(async |_| {
-        let mut plain = Program::wants(&world, "plain").await;
-        assert_eq!(plain.hears().await.get("secret"), None);
-        let mut program = Program::wants_with(&world, "job", "Muster-Resume: new\r\n").await;
-        let held = program.hears().await;
+        let mut plain = Program::request(&world, "plain").await;
+        assert_eq!(plain.next_line().await.get("secret"), None);
+        let mut program = Program::request_with(&world, "job", "Muster-Resume: new\r\n").await;
+        let held = program.next_line().await;
         let secret = held["secret"].as_str().expect("it has a secret");
         let (token, until) = (&held["token"], &held["until"]);
         for (query, status) in [
@@ -105,11 +105,11 @@ fn only_a_client_that_will_resume_is_sent_a_secret() {
 }
 
 #[test]
-fn who_does_not_get_it_is_told_by_the_status() {
+fn an_immediate_refusal_is_an_http_error() {
     let world = World::deciding(10);
     world.run(async |_| {
-        let mut first = Program::wants(&world, "broker").await;
-        first.hears().await;
+        let mut first = Program::request(&world, "broker").await;
+        first.next_line().await;
         let long = format!("broker?value={}", "v".repeat(257));
         for (lock, status, word) in [
             ("broker?timeout=0s", 409, "lock-held"),

@@ -26,7 +26,7 @@ async fn waiter(world: &World, path: &str) -> Connection {
 }
 
 #[test]
-fn who_waits_holds_nobody_up_and_is_forgotten_when_it_goes_away() {
+fn waiting_requests_do_not_block_others_and_end_on_disconnect() {
     let world = World::new(100);
     world.run(async |_| {
         let mut waiters = Vec::new();
@@ -44,7 +44,7 @@ fn who_waits_holds_nobody_up_and_is_forgotten_when_it_goes_away() {
 }
 
 #[test]
-fn who_changed_a_tag_can_wait_until_another_member_has_it() {
+fn a_client_can_wait_for_the_incarnation_of_a_tag_change() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |_| {
@@ -79,7 +79,7 @@ fn who_changed_a_tag_can_wait_until_another_member_has_it() {
 }
 
 #[test]
-fn so_many_may_wait_and_no_more() {
+fn the_number_of_waiting_requests_is_limited() {
     let mut world = World::new(100);
     world.bounds.waiting = 2;
     world.run(async |_| {
@@ -103,7 +103,7 @@ fn so_many_may_wait_and_no_more() {
 }
 
 #[test]
-fn who_waits_is_told_when_the_agent_stops() {
+fn waiting_requests_fail_when_the_agent_stops() {
     let world = World::new(100);
     let (stop, stopped) = stopper();
     let client = async |_: &smol::LocalExecutor<'_>| {
@@ -125,7 +125,7 @@ fn who_waits_is_told_when_the_agent_stops() {
 }
 
 #[test]
-fn who_waits_looks_again_when_what_is_agreed_changed() {
+fn a_wait_is_checked_again_when_the_state_changes() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |executor| {

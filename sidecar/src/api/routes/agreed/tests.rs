@@ -4,11 +4,11 @@ use muster_swim::{Agreement, Epoch, Name, Quorum, Role, View};
 
 use super::without_coordinator;
 
-fn told(quorum: Quorum, waited: Option<Duration>) -> String {
-    told_of(quorum, Some(false), waited)
+fn detail(quorum: Quorum, waited: Option<Duration>) -> String {
+    detail_with(quorum, Some(false), waited)
 }
 
-fn told_of(quorum: Quorum, paused: Option<bool>, waited: Option<Duration>) -> String {
+fn detail_with(quorum: Quorum, paused: Option<bool>, waited: Option<Duration>) -> String {
     let known = |name| Name::new(name).expect("a name");
     let agreement = Agreement {
         lineage: None,
@@ -29,7 +29,7 @@ fn told_of(quorum: Quorum, paused: Option<bool>, waited: Option<Duration>) -> St
 #[test]
 fn while_the_quorum_is_held_another_coordinator_is_soon_elected() {
     assert_eq!(
-        told(Quorum::Held, None),
+        detail(Quorum::Held, None),
         "there is no coordinator now (quorum: held): the term of the last one (epoch 4) has \
          ended, and a new one is usually elected within 3 s; `GET /v1/coordinator?wait=true` waits for one"
     );
@@ -37,8 +37,8 @@ fn while_the_quorum_is_held_another_coordinator_is_soon_elected() {
 
 /// A coordinator that briefly loses contact with the voters stops deciding, but may resume.
 #[test]
-fn a_coordinator_that_pauses_is_not_called_over() {
-    let text = told_of(Quorum::Held, Some(true), None);
+fn a_paused_coordinator_is_not_reported_as_ended() {
+    let text = detail_with(Quorum::Held, Some(true), None);
     assert!(
         text.contains("(epoch 4) has paused, and usually resumes or is replaced"),
         "{text}"
@@ -46,21 +46,21 @@ fn a_coordinator_that_pauses_is_not_called_over() {
 }
 
 #[test]
-fn when_the_quorum_is_lost_the_voters_and_the_way_out_are_named() {
-    let text = told(Quorum::Lost, None);
+fn a_lost_quorum_lists_the_voters_and_the_remedies() {
+    let text = detail(Quorum::Lost, None);
     assert!(text.contains("(quorum: lost)"), "{text}");
     assert!(text.contains("the voters (n1, n2, n3)"), "{text}");
     let place = |word| text.find(word).expect("it is named");
     assert!(place("network") < place("`muster recover`"), "{text}");
-    assert!(!told(Quorum::Forming, None).contains("recover"));
+    assert!(!detail(Quorum::Forming, None).contains("recover"));
 }
 
 #[test]
-fn who_waited_in_vain_is_told_how_long() {
-    let text = told(Quorum::Forming, Some(Duration::from_secs(1)));
+fn a_timeout_reports_how_long_the_request_waited() {
+    let text = detail(Quorum::Forming, Some(Duration::from_secs(1)));
     assert!(text.contains("none was elected within 1s"), "{text}");
     assert!(text.ends_with("wait longer with `timeout`"), "{text}");
     assert!(!text.contains("wait=true"), "{text}");
-    let text = told(Quorum::Held, Some(Duration::ZERO));
+    let text = detail(Quorum::Held, Some(Duration::ZERO));
     assert!(text.contains("none was elected within 0s"), "{text}");
 }

@@ -17,11 +17,11 @@ use super::socket::Listener;
 use crate::access::{Access, Peer};
 
 /// A listener that the server can accept connections from.
-pub(super) trait Door {
+pub(super) trait Acceptor {
     type Stream: AsyncRead + AsyncWrite + Unpin + 'static;
 
     /// The listener's name in metrics and logs.
-    const NAME: DoorName;
+    const NAME: ListenerName;
 
     async fn accept(&self) -> io::Result<Self::Stream>;
 
@@ -29,14 +29,14 @@ pub(super) trait Door {
     fn caller(stream: &Self::Stream) -> io::Result<Caller>;
 
     /// Returns a way to check whether the client is reading, if the kernel can report that.
-    fn line(stream: &Self::Stream) -> Option<Line>;
+    fn read_check(stream: &Self::Stream) -> Option<ReadCheck>;
 }
 
 /// Checks whether a client is reading its connection. A lock is renewed only while it is.
 #[derive(Clone, Debug)]
-pub(super) struct Line(Connection<UnixStream>);
+pub(super) struct ReadCheck(Connection<UnixStream>);
 
-impl Line {
+impl ReadCheck {
     /// Whether the client has read everything that was written.
     pub(super) fn is_read(&self) -> bool {
         muster_peer::unread(&self.0).is_ok_and(|bytes| bytes == 0)
@@ -44,7 +44,7 @@ impl Line {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum DoorName {
+pub(super) enum ListenerName {
     Socket,
     Http,
 }
@@ -71,14 +71,14 @@ pub(super) struct Traffic {
 
 /// The counters of both listeners.
 #[derive(Debug, Default)]
-pub(super) struct Doors {
+pub(super) struct ListenerTraffic {
     pub(super) socket: Traffic,
     pub(super) http: Traffic,
 }
 
-impl Door for Listener {
+impl Acceptor for Listener {
     type Stream = Connection<UnixStream>;
-    const NAME: DoorName = DoorName::Socket;
+    const NAME: ListenerName = ListenerName::Socket;
 
     async fn accept(&self) -> io::Result<Connection<UnixStream>> {
         Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await
@@ -88,14 +88,14 @@ impl Door for Listener {
         Peer::of(stream).map(Caller::Local)
     }
 
-    fn line(stream: &Connection<UnixStream>) -> Option<Line> {
-        Some(Line(stream.clone()))
+    fn read_check(stream: &Connection<UnixStream>) -> Option<ReadCheck> {
+        Some(ReadCheck(stream.clone()))
     }
 }
 
-impl Door for HttpListener {
+impl Acceptor for HttpListener {
     type Stream = Connection<TcpStream>;
-    const NAME: DoorName = DoorName::Http;
+    const NAME: ListenerName = ListenerName::Http;
 
     async fn accept(&self) -> io::Result<Connection<TcpStream>> {
         let stream = Connection::accept(&self.inner, |listener| Ok(listener.accept()?.0)).await?;
@@ -108,19 +108,19 @@ impl Door for HttpListener {
         stream.socket().peer_addr().map(Caller::Remote)
     }
 
-    fn line(_: &Connection<TcpStream>) -> Option<Line> {
+    fn read_check(_: &Connection<TcpStream>) -> Option<ReadCheck> {
         None
     }
 }
 
-impl DoorName {
-    pub(super) const ALL: [DoorName; 2] = [DoorName::Socket, DoorName::Http];
+impl ListenerName {
+    pub(super) const ALL: [ListenerName; 2] = [ListenerName::Socket, ListenerName::Http];
 
     /// The name in metrics and logs.
     pub(super) fn as_str(self) -> &'static str {
         match self {
-            DoorName::Socket => "socket",
-            DoorName::Http => "http",
+            ListenerName::Socket => "socket",
+            ListenerName::Http => "http",
         }
     }
 }
@@ -185,23 +185,23 @@ impl Traffic {
     pub(super) const CLASSES: [&str; 3] = ["2xx", "4xx", "5xx"];
 
     pub(super) fn count(&self, status: StatusCode) {
-        let [fine, refused, failed] = &self.answers;
+        let [succeeded, refused, failed] = &self.answers;
         let counter = if status.is_server_error() {
             failed
         } else if status.is_client_error() {
             refused
         } else {
-            fine
+            succeeded
         };
         counter.set(counter.get() + 1);
     }
 }
 
-impl Doors {
-    pub(super) fn traffic(&self, name: DoorName) -> &Traffic {
+impl ListenerTraffic {
+    pub(super) fn traffic(&self, name: ListenerName) -> &Traffic {
         match name {
-            DoorName::Socket => &self.socket,
-            DoorName::Http => &self.http,
+            ListenerName::Socket => &self.socket,
+            ListenerName::Http => &self.http,
         }
     }
 }

@@ -21,7 +21,7 @@ pub(super) struct CallBody {
     _calling: Calling,
     news: Pin<Box<Receiver<CallNews>>>,
     summary: CallSummary,
-    over: bool,
+    is_finished: bool,
 }
 
 /// Sends one line for each call that is offered to the consumer.
@@ -39,12 +39,12 @@ impl CallBody {
             news: Box::pin(calling.news()),
             _calling: calling,
             summary: CallSummary::default(),
-            over: false,
+            is_finished: false,
         }
     }
 
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        if self.over {
+        if self.is_finished {
             return Poll::Ready(None);
         }
         let news = ready!(self.news.as_mut().poll_next(context));
@@ -62,7 +62,7 @@ impl CallBody {
             };
             return Poll::Ready(Some(line(&called)));
         }
-        self.over = true;
+        self.is_finished = true;
         // The summary is omitted if the agent stopped before all outcomes were known.
         Poll::Ready(news.map(|_| line(&self.summary)))
     }
@@ -70,7 +70,7 @@ impl CallBody {
     fn count(&mut self, outcome: CallOutcome) -> Called {
         let summary = &mut self.summary;
         summary.asked += 1;
-        let (count, outcome, reason, said) = match outcome {
+        let (count, outcome, reason, reply) = match outcome {
             CallOutcome::Answered { status, body } => (
                 &mut summary.answered,
                 "answered",
@@ -86,8 +86,8 @@ impl CallBody {
             }
         };
         *count += 1;
-        let (status, body) = said.unzip();
-        let (answer, answer_base64) = body.map(text_of).unwrap_or_default();
+        let (status, body) = reply.unzip();
+        let (answer, answer_base64) = body.map(text_or_base64).unwrap_or_default();
         Called {
             outcome: outcome.into(),
             reason: reason.map(Into::into),
@@ -120,7 +120,7 @@ impl InboxBody {
         }
         if let Poll::Ready(offer) = self.offers.as_mut().poll_next(context) {
             return Poll::Ready(offer.map(|offer| {
-                let (body, body_base64) = text_of(offer.body);
+                let (body, body_base64) = text_or_base64(offer.body);
                 line(&Offered {
                     id: offer.id.0,
                     from: offer.from.to_string(),
@@ -138,7 +138,7 @@ impl InboxBody {
 }
 
 /// Returns the bytes as text if they are valid UTF-8, and otherwise in base64.
-fn text_of(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
+fn text_or_base64(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
     match String::from_utf8(bytes) {
         Ok(text) => (Some(text), None),
         Err(error) => (None, Some(Base64::encode_string(error.as_bytes()))),

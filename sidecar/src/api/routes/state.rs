@@ -12,9 +12,9 @@ use super::waiting::{self, Freshness};
 use super::{Context, Result, Version, json, unknown_parameter, whole, with_type};
 use crate::agent::events::Types;
 use crate::agent::{Command, Paths};
-use crate::api::listing::Listing;
+use crate::api::member_list::MemberList;
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::{Answer, EventStream, Pieces};
+use crate::api::stream::{Chunked, EventStream, ResponseBody};
 use crate::clock::Clock;
 use crate::shapes::{self, Cursor, EVENT_TYPES, STATES};
 
@@ -24,7 +24,7 @@ const VOTERS: Duration = Duration::from_millis(300);
 impl Context {
     /// Returns the status, including the voters' protocol versions. Each instance of a voter is
     /// queried only once.
-    pub(super) async fn whole_status(&self) -> Result<Response<Answer>> {
+    pub(super) async fn status_with_protocols(&self) -> Result<Response<ResponseBody>> {
         if self.handle.read(Node::has_new_voters) {
             let late = || Problem::new(Kind::Unanswered, "not all voters answered in time");
             // Voters that do not respond in time are left out.
@@ -36,7 +36,7 @@ impl Context {
         self.status(StatusCode::OK)
     }
 
-    pub(super) fn status(&self, code: StatusCode) -> Result<Response<Answer>> {
+    pub(super) fn status(&self, code: StatusCode) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         json(
             code,
@@ -47,13 +47,16 @@ impl Context {
         )
     }
 
-    pub(super) fn ring(&self) -> Result<Response<Answer>> {
+    pub(super) fn ring(&self) -> Result<Response<ResponseBody>> {
         let clock = self.handle.clock();
         let rings = self.handle.read(|node| shapes::rings(node, clock));
         json(StatusCode::OK, &rings)
     }
 
-    pub(super) async fn members(&self, query: &[(String, String)]) -> Result<Response<Answer>> {
+    pub(super) async fn members(
+        &self,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
         let mut filter = Filter::default();
         let mut freshness = Freshness::default();
         for (key, value) in query {
@@ -62,13 +65,13 @@ impl Context {
                 return Err(unknown_parameter(key, known));
             }
         }
-        self.be_fresh(&freshness).await?;
-        let mut listing = Listing::members(&self.handle, |info| filter.passes(info));
-        let first = listing.next_piece().unwrap_or_default();
+        self.wait_until_fresh(&freshness).await?;
+        let mut listing = MemberList::members(&self.handle, |info| filter.passes(info));
+        let first = listing.next_chunk().unwrap_or_default();
         if listing.is_done() {
             return Ok(whole(StatusCode::OK, "application/json", first.into()));
         }
-        let body = Answer::Pieces(Pieces::new(first, listing));
+        let body = ResponseBody::Chunked(Chunked::new(first, listing));
         Ok(with_type(StatusCode::OK, "application/json", body))
     }
 
@@ -76,7 +79,7 @@ impl Context {
         &self,
         name: &str,
         query: &[(String, String)],
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let (mut wanted, mut timeout) = (None, waiting::VIEW);
         for (key, value) in query {
             match key.as_str() {
@@ -86,7 +89,7 @@ impl Context {
             }
         }
         if let Some(wanted) = wanted {
-            self.know(name, wanted, timeout).await?;
+            self.wait_for_version(name, wanted, timeout).await?;
         }
         let Some(info) = self.handle.read(|node| node.member(name)) else {
             return Err(no_such_member(name));
@@ -98,7 +101,7 @@ impl Context {
         &self,
         query: &[(String, String)],
         headers: &HeaderMap,
-    ) -> Result<Response<Answer>> {
+    ) -> Result<Response<ResponseBody>> {
         let mut since = None;
         let mut types = Types::all();
         for (key, value) in query {
@@ -120,7 +123,7 @@ impl Context {
         };
         let (types, stopping) = ((types, watching), self.stopping.clone());
         let stream = EventStream::new(&self.handle, since, types, self.keep_alive, stopping);
-        let body = Answer::Events(Box::new(stream));
+        let body = ResponseBody::Events(Box::new(stream));
         let mut response = with_type(StatusCode::OK, "text/event-stream", body);
         response
             .headers_mut()

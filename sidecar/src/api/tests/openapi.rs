@@ -11,12 +11,12 @@ use crate::agent::Outcome;
 use crate::agent::ReloadError;
 use crate::api::routes::ROUTES;
 use crate::api::testing::client::{Connection, Stream, ask, get};
-use crate::api::testing::openapi::{DESCRIPTION, check_answer, check_schema, paths, seen};
+use crate::api::testing::openapi::{DESCRIPTION, check_response, check_schema, paths, seen};
 use crate::api::testing::{World, addr, key};
 use crate::shapes::{ENDINGS, EVENT_TYPES, HEALTHS, KEY_STATES, PLAINTEXTS, STATES};
 
 #[test]
-fn the_file_has_every_route_and_no_other() {
+fn the_description_has_exactly_the_served_routes() {
     let served: BTreeSet<(String, String)> = ROUTES
         .iter()
         .flat_map(|(path, _, methods)| {
@@ -36,7 +36,7 @@ fn the_file_has_every_route_and_no_other() {
 }
 
 #[test]
-fn the_file_has_the_words_of_the_program() {
+fn the_description_has_the_same_enum_values_as_the_code() {
     let words = |pointer: &str| -> Vec<String> {
         let list = DESCRIPTION
             .pointer(pointer)
@@ -76,7 +76,7 @@ fn the_file_has_the_words_of_the_program() {
 }
 
 #[test]
-fn the_server_hands_out_the_file() {
+fn the_server_serves_the_description() {
     let world = World::new(100);
     world.run(async |_| {
         let served: Value = get(&world.path, "/v1/openapi.json").await.json();
@@ -96,7 +96,7 @@ fn try_locks() {
         let mut held = Connection::open(path).await;
         held.ask("POST", "/v1/locks/broker?value=here", "", b"")
             .await;
-        check_answer("POST", "/v1/locks/broker", &held.read_head().await);
+        check_response("POST", "/v1/locks/broker", &held.read_head().await);
         let line = held.read_chunk().await.expect("a line");
         let line: Value = serde_json::from_slice(&line).expect("JSON");
         check_schema("LockLine", &line);
@@ -148,17 +148,17 @@ fn every_operation_answers_as_described() {
         let mut attached = Connection::open(path).await;
         attached.ask("POST", "/v1/apps/web", "", b"").await;
         let head = attached.read_head().await;
-        check_answer("POST", "/v1/apps/web", &head);
+        check_response("POST", "/v1/apps/web", &head);
         let health = br#"{"health":"warning","note":"queue long"}"#;
         ask(path, "PUT", "/v1/apps/web/health", JSON, health).await;
         get(path, "/v1/apps").await;
         ask(path, "DELETE", "/v1/apps/web", JSON, br#"{"status":3}"#).await;
         let mut inbox = Connection::open(path).await;
         inbox.ask("POST", "/v1/inbox/kill", "", b"").await;
-        check_answer("POST", "/v1/inbox/kill", &inbox.read_head().await);
+        check_response("POST", "/v1/inbox/kill", &inbox.read_head().await);
         let mut call = Connection::open(path).await;
         call.ask("POST", "/v1/calls/n0/kill", "", b"").await;
-        check_answer("POST", "/v1/calls/n0/kill", &call.read_head().await);
+        check_response("POST", "/v1/calls/n0/kill", &call.read_head().await);
         let offered = inbox.read_chunk().await.expect("the call");
         let offered: Value = serde_json::from_slice(&offered).expect("JSON");
         for step in ["begin", "answer"] {

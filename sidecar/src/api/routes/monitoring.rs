@@ -7,32 +7,32 @@ use muster_swim::{Lifecycle, Node, Quorum, Time, Verdict};
 use super::{Context, Result, json, whole};
 use crate::api::metrics::{self, Exposition};
 use crate::api::problem::{Kind, Problem};
-use crate::api::stream::Answer;
+use crate::api::stream::ResponseBody;
 use crate::shapes::Probe;
 
 impl Context {
     /// Renders the metrics in the format that the scraper accepts.
-    pub(super) fn metrics(&self, headers: &HeaderMap) -> Response<Answer> {
+    pub(super) fn metrics(&self, headers: &HeaderMap) -> Response<ResponseBody> {
         let accept = headers.get_all(ACCEPT).iter();
-        let exposition = Exposition::asked_for(accept.filter_map(|value| value.to_str().ok()));
+        let exposition = Exposition::negotiate(accept.filter_map(|value| value.to_str().ok()));
         let text = metrics::render(&self.shared, exposition);
         whole(StatusCode::OK, exposition.media_type(), text.into())
     }
 
     /// The liveness check. An agent that fails it should be restarted.
-    pub(super) fn healthz(&self) -> Result<Response<Answer>> {
+    pub(super) fn healthz(&self) -> Result<Response<ResponseBody>> {
         if self.handle.is_stuck() {
             let detail = "the protocol loop is far behind schedule; check the load on this host, \
                 and restart the agent if this persists";
             return Err(Problem::new(Kind::Stuck, detail));
         }
-        fine()
+        passed()
     }
 
     /// The readiness check: whether this member belongs to a cluster that has a quorum.
-    pub(super) fn readyz(&self) -> Result<Response<Answer>> {
+    pub(super) fn readyz(&self) -> Result<Response<ResponseBody>> {
         match self.not_ready() {
-            None => fine(),
+            None => passed(),
             Some(why) => Err(Problem::new(Kind::NotReady, why)),
         }
     }
@@ -50,7 +50,7 @@ impl Context {
 }
 
 /// The response to a health check that passed.
-fn fine() -> Result<Response<Answer>> {
+fn passed() -> Result<Response<ResponseBody>> {
     let status = "ok".into();
     json(StatusCode::OK, &Probe { status })
 }

@@ -95,7 +95,7 @@ fn a_list_and_the_events_after_its_cursor_leave_nothing_out() {
 }
 
 #[test]
-fn a_gap_starts_with_a_snapshot_and_goes_on_right_after_it() {
+fn a_gap_sends_a_snapshot_and_continues_after_it() {
     let world = World::new(10);
     world.add_peer(&[]);
     world.publish(50);
@@ -133,7 +133,7 @@ fn a_gap_starts_with_a_snapshot_and_goes_on_right_after_it() {
 }
 
 #[test]
-fn types_filter_and_the_cursor_moves_on_all_the_same() {
+fn the_cursor_advances_past_filtered_events() {
     let mut world = World::new(20_000);
     world.bounds.keep_alive = Duration::from_millis(20);
     world.run(async |_| {
@@ -146,19 +146,19 @@ fn types_filter_and_the_cursor_moves_on_all_the_same() {
         assert_eq!(event.event, "member-reachable");
         world.publish(7);
         let last = world.handle.log().borrow().cursor().to_string();
-        let mut block = stream.next_block().await.expect("a sign of life");
+        let mut block = stream.next_block().await.expect("a keep-alive");
         while block.id != last {
             assert_eq!(
                 (block.comment.as_str(), block.event.as_str()),
                 ("keep-alive", "")
             );
-            block = stream.next_block().await.expect("a sign of life");
+            block = stream.next_block().await.expect("a keep-alive");
         }
     });
 }
 
 #[test]
-fn a_reader_that_falls_behind_costs_others_nothing_and_is_told() {
+fn a_slow_reader_gets_a_reset_and_does_not_delay_others() {
     const EVENTS: usize = 40_000;
     let world = World::new(1000);
     world.run(async |executor| {

@@ -23,7 +23,7 @@ fn five() -> World {
 }
 
 #[test]
-fn status_tells_who_and_how() {
+fn status_reports_identity_lifecycle_and_member_counts() {
     let world = five();
     world.run(async |_| {
         let status: Status = get(&world.path, "/v1/status").await.json();
@@ -93,7 +93,7 @@ fn filters_pick_members() {
 }
 
 #[test]
-fn what_is_not_understood_is_named_with_what_would_be() {
+fn an_invalid_parameter_is_reported_with_the_valid_values() {
     let world = World::new(100);
     let cases = [
         (
@@ -174,7 +174,7 @@ fn the_ring_names_every_buddy_once() {
 }
 
 #[test]
-fn alone_on_the_ring() {
+fn a_single_member_has_no_buddies() {
     let world = World::new(100);
     world.run(async |_| {
         let rings: Rings = get(&world.path, "/v1/ring").await.json();
@@ -250,7 +250,7 @@ fn other_paths_and_methods_are_refused() {
 }
 
 #[test]
-fn a_long_list_comes_in_pieces_and_whole() {
+fn a_long_list_is_chunked_and_complete() {
     let world = World::new(100);
     for _ in 0..150 {
         world.add_peer(&[("note", &"x".repeat(900))]);

@@ -5,10 +5,10 @@ use hyper::Request;
 use hyper::body::Bytes;
 
 use crate::access::Peer;
-use crate::api::door::{Caller, DoorName};
+use crate::api::listener::{Caller, ListenerName};
 use crate::api::routes::{Context, Shared};
 use crate::api::testing::client::{Connection, Reply, Stream, ask, get, within};
-use crate::api::testing::openapi::check_answer;
+use crate::api::testing::openapi::check_response;
 use crate::api::testing::{World, addr};
 use crate::shapes::{Member, Status};
 
@@ -137,7 +137,7 @@ fn join_tries_more_seeds() {
 }
 
 #[test]
-fn leave_answers_once_the_goodbye_is_through() {
+fn leave_responds_after_the_member_has_left() {
     let world = World::new(100);
     world.add_peer(&[]);
     world.run(async |_| {
@@ -171,12 +171,12 @@ fn a_change_is_seen_by_readers_and_streams_alike() {
 async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
     let context = Context {
         shared: Shared::new(world.handle.clone(), world.access.clone()).into(),
-        door: DoorName::Socket,
+        listener: ListenerName::Socket,
         hosts: Vec::new(),
         keep_alive: world.bounds.keep_alive,
         body_timeout: world.bounds.body_timeout,
         waiting: Default::default(),
-        waiting_most: world.bounds.waiting,
+        max_waiting: world.bounds.waiting,
     };
     let request = Request::builder().method(method).uri(path);
     let request = request
@@ -197,12 +197,12 @@ async fn ask_as(world: &World, peer: &Peer, method: &str, path: &str) -> Reply {
         headers: headers.collect(),
         body: body.collect().await.expect("a body").to_bytes().into(),
     };
-    check_answer(method, path, &reply);
+    check_response(method, path, &reply);
     reply
 }
 
 #[test]
-fn strangers_read_and_do_not_change() {
+fn other_users_can_read_but_not_write() {
     let own = rustix::process::geteuid().as_raw();
     let stranger = Peer {
         pid: 0,
@@ -252,7 +252,7 @@ fn strangers_read_and_do_not_change() {
 }
 
 #[test]
-fn readers_may_be_listed() {
+fn read_access_can_be_limited_to_a_list() {
     let own = rustix::process::geteuid().as_raw();
     let of = |uid, gid| Peer {
         pid: 0,

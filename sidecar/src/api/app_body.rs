@@ -41,8 +41,8 @@ pub(super) struct AttachedBody {
     will_resume: bool,
     /// The last snapshot that was sent.
     snapshot: Option<AppSnapshot>,
-    greeted: bool,
-    over: bool,
+    has_sent_first_line: bool,
+    is_finished: bool,
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
@@ -67,8 +67,8 @@ impl AttachedBody {
             reader: handle.log().borrow_mut().add_reader(),
             will_resume,
             snapshot: None,
-            greeted: false,
-            over: false,
+            has_sent_first_line: false,
+            is_finished: false,
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
             stopping,
@@ -76,10 +76,10 @@ impl AttachedBody {
     }
 
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        if self.over {
+        if self.is_finished {
             return Poll::Ready(None);
         }
-        let app = self.look();
+        let app = self.current_state();
         let snapshot = self.will_resume.then(|| {
             let attachment = Attachment(self.attachment);
             self.handle
@@ -87,11 +87,11 @@ impl AttachedBody {
         });
         let before = std::mem::replace(&mut self.snapshot, snapshot.flatten());
         let has_changed = self.snapshot.is_some() && self.snapshot != before;
-        if !std::mem::replace(&mut self.greeted, true) || has_changed {
+        if !std::mem::replace(&mut self.has_sent_first_line, true) || has_changed {
             return Poll::Ready(Some(self.line(app)));
         }
         if app.state == "down" {
-            self.over = true;
+            self.is_finished = true;
             return Poll::Ready(Some(self.line(app)));
         }
         if self.stopping.get() {
@@ -116,7 +116,7 @@ impl AttachedBody {
     }
 
     /// The app's current state.
-    fn look(&self) -> App {
+    fn current_state(&self) -> App {
         let held = self.handle.read(|node| {
             let held = node.apps().get(&self.name);
             let held = held.filter(|held| held.attachment.0 == self.attachment);

@@ -11,14 +11,14 @@ use smol::channel::Receiver;
 use smol::stream::Stream;
 
 use super::client_clock::ClientClock;
-use super::door::Line;
+use super::listener::ReadCheck;
 use super::stream::Stopping;
 use crate::agent::{Handle, Locking};
 use crate::shapes;
 
 /// The first and the longest delay between checks whether the client has read the last line.
-const LOOK: Duration = Duration::from_millis(1);
-const LOOK_MAX: Duration = Duration::from_millis(50);
+const FIRST_READ_CHECK: Duration = Duration::from_millis(1);
+const MAX_READ_CHECK_DELAY: Duration = Duration::from_millis(50);
 
 /// Sends one line for each change of state and each renewal. The lock is renewed only after the
 /// client has read the last line, so a suspended client loses it.
@@ -27,17 +27,17 @@ pub(super) struct LockBody {
     locking: Locking,
     news: Pin<Box<Receiver<LockNews>>>,
     first: Option<LockNews>,
-    line: Option<Line>,
+    read_check: Option<ReadCheck>,
     client_clock: ClientClock,
     /// The timer for the next check whether the last line was read, and the delay after that.
-    look: Option<(Timer, Duration)>,
+    next_check: Option<(Timer, Duration)>,
     /// When the lease expires unless it is renewed.
     until: Time,
     /// Set once the lock is lost. It ends the response when the lease expires.
-    ends: Option<Timer>,
+    expiry: Option<Timer>,
     keep_alive: Timer,
     keep_alive_interval: Duration,
-    over: bool,
+    is_finished: bool,
     stopping: Stopping,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
@@ -56,7 +56,7 @@ impl LockBody {
     pub(super) fn new(
         handle: &Handle,
         (locking, first): (Locking, LockNews),
-        (line, client_clock): (Option<Line>, ClientClock),
+        (read_check, client_clock): (Option<ReadCheck>, ClientClock),
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> LockBody {
@@ -65,21 +65,21 @@ impl LockBody {
             news: Box::pin(locking.news()),
             locking,
             first: Some(first),
-            line,
+            read_check,
             client_clock,
-            look: None,
+            next_check: None,
             until: Time::ZERO,
-            ends: None,
+            expiry: None,
             keep_alive: Timer::after(keep_alive_interval),
             keep_alive_interval,
-            over: false,
+            is_finished: false,
             stopping,
             secret: None,
         }
     }
 
     pub(super) fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Vec<u8>>> {
-        if self.over {
+        if self.is_finished {
             return Poll::Ready(None);
         }
         let next = match self.first.take() {
@@ -87,40 +87,40 @@ impl LockBody {
             None => self.news.as_mut().poll_next(context),
         };
         match next {
-            Poll::Ready(Some(news)) => return Poll::Ready(self.tell(&news)),
+            Poll::Ready(Some(news)) => return Poll::Ready(self.handle_update(&news)),
             Poll::Ready(None) => {
-                self.over = true;
+                self.is_finished = true;
                 return Poll::Ready(None);
             }
             Poll::Pending if self.stopping.get() => return Poll::Ready(None),
             Poll::Pending => {}
         }
-        if let Some(ends) = &mut self.ends
-            && Pin::new(ends).poll(context).is_ready()
+        if let Some(expiry) = &mut self.expiry
+            && Pin::new(expiry).poll(context).is_ready()
         {
-            self.over = true;
+            self.is_finished = true;
             return Poll::Ready(None);
         }
-        self.look_whether_read(context);
+        self.poll_read_check(context);
         ready!(pin!(&mut self.keep_alive).poll(context));
         self.keep_alive.set_after(self.keep_alive_interval);
         Poll::Ready(Some(b"\n".to_vec()))
     }
 
-    fn tell(&mut self, news: &LockNews) -> Option<Vec<u8>> {
-        self.look = None;
+    fn handle_update(&mut self, news: &LockNews) -> Option<Vec<u8>> {
+        self.next_check = None;
         match news {
             LockNews::Held { until, .. } => {
                 self.until = *until;
-                self.look = Some((Timer::after(LOOK), LOOK * 2));
+                self.next_check = Some((Timer::after(FIRST_READ_CHECK), FIRST_READ_CHECK * 2));
             }
             // The lock passes on when the client closes its request, or when the lease expires.
             LockNews::Lost { .. } => {
                 let until = self.handle.clock().instant(self.until);
-                self.ends = until.map(Timer::at);
+                self.expiry = until.map(Timer::at);
             }
             LockNews::Waits { .. } | LockNews::Changed(_) => {}
-            LockNews::Refused { .. } => self.over = true,
+            LockNews::Refused { .. } => self.is_finished = true,
         }
         let mut line = shapes::lock_line(news, self.handle.clock())?;
         line.until = line.until.map(|until| self.client_clock.convert(until));
@@ -137,18 +137,18 @@ impl LockBody {
         Some(text)
     }
 
-    fn look_whether_read(&mut self, context: &mut Context<'_>) {
-        while let Some((timer, pause)) = &mut self.look {
+    fn poll_read_check(&mut self, context: &mut Context<'_>) {
+        while let Some((timer, pause)) = &mut self.next_check {
             if Pin::new(&mut *timer).poll(context).is_pending() {
                 return;
             }
-            if self.line.as_ref().is_none_or(Line::is_read) {
+            if self.read_check.as_ref().is_none_or(ReadCheck::is_read) {
                 let id = self.locking.id();
                 self.handle.change(|node| node.note_lock_read(id));
-                self.look = None;
+                self.next_check = None;
             } else {
                 timer.set_after(*pause);
-                *pause = (*pause * 2).min(LOOK_MAX);
+                *pause = (*pause * 2).min(MAX_READ_CHECK_DELAY);
             }
         }
     }

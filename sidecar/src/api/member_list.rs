@@ -12,13 +12,13 @@ use crate::agent::Handle;
 use crate::shapes::{self, Cursor, Members, RESET, Reset, rfc3339};
 
 /// A chunk ends once it reaches this size. The last member can exceed it by up to 8 KiB.
-pub(super) const PIECE_BYTES: usize = 64 * 1024;
+pub(super) const CHUNK_BYTES: usize = 64 * 1024;
 
 /// What follows the last member in both documents that contain a member list.
 const END: &[u8] = b"]}";
 
 /// The unsent part of a JSON document whose last field is the member list.
-pub(super) struct Listing {
+pub(super) struct MemberList {
     handle: Handle,
     begin: Option<Vec<u8>>,
     members: vec::IntoIter<MemberInfo>,
@@ -26,10 +26,10 @@ pub(super) struct Listing {
     first: bool,
 }
 
-impl Listing {
+impl MemberList {
     /// A [`Members`] document with the members that match `wanted`, sorted by name, and the current
     /// event cursor.
-    pub(super) fn members(handle: &Handle, wanted: impl Fn(&MemberInfo) -> bool) -> Listing {
+    pub(super) fn members(handle: &Handle, wanted: impl Fn(&MemberInfo) -> bool) -> MemberList {
         let (view, epoch) = agreed(handle);
         let document = Members {
             view,
@@ -38,11 +38,11 @@ impl Listing {
             members: Vec::new(),
         };
         let begin = serde_json::to_vec(&document).expect("all map keys are strings");
-        Listing::new(handle, begin, b"", wanted)
+        MemberList::new(handle, begin, b"", wanted)
     }
 
     /// A [`Reset`] event with all members, and the cursor after which the stream continues.
-    pub(super) fn reset(handle: &Handle, reason: &'static str) -> (Listing, Cursor) {
+    pub(super) fn reset(handle: &Handle, reason: &'static str) -> (MemberList, Cursor) {
         let cursor = handle.log().borrow().cursor();
         let clock = handle.clock();
         let (view, epoch) = agreed(handle);
@@ -58,7 +58,7 @@ impl Listing {
         let mut begin = crate::agent::events::frame(&document.cursor, RESET, &document);
         begin.truncate(begin.len() - crate::agent::events::FRAME_END.len());
         (
-            Listing::new(handle, begin, crate::agent::events::FRAME_END, |_| true),
+            MemberList::new(handle, begin, crate::agent::events::FRAME_END, |_| true),
             cursor,
         )
     }
@@ -69,7 +69,7 @@ impl Listing {
         mut document: Vec<u8>,
         after: &[u8],
         wanted: impl Fn(&MemberInfo) -> bool,
-    ) -> Listing {
+    ) -> MemberList {
         debug_assert!(
             document.ends_with(END),
             "members is the last field of the shape"
@@ -79,7 +79,7 @@ impl Listing {
             handle.read(|node| node.members().filter(wanted).collect());
         // Sorts the keys first, because members are too large to move repeatedly.
         members.sort_by_cached_key(|info| info.name.clone());
-        Listing {
+        MemberList {
             handle: handle.clone(),
             begin: Some(document),
             members: members.into_iter(),
@@ -94,7 +94,7 @@ impl Listing {
     }
 
     /// Returns the next chunk, or `None` after the last.
-    pub(super) fn next_piece(&mut self) -> Option<Vec<u8>> {
+    pub(super) fn next_chunk(&mut self) -> Option<Vec<u8>> {
         let end = self.end.take()?;
         let mut piece = self.begin.take().unwrap_or_default();
         for info in self.members.by_ref() {
@@ -103,7 +103,7 @@ impl Listing {
             }
             let member = shapes::member(&info, self.handle.clock());
             serde_json::to_writer(&mut piece, &member).expect("all map keys are strings");
-            if piece.len() >= PIECE_BYTES {
+            if piece.len() >= CHUNK_BYTES {
                 self.end = Some(end);
                 return Some(piece);
             }
