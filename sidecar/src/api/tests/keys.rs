@@ -140,14 +140,14 @@ fn invalid_key_changes_are_rejected_with_a_reason() {
             format!("/v1/keys/{second}/primary"),
             404,
             "no-such-key",
-            "no key",
+            "is not in the keyring",
         ),
         (
             "DELETE",
             format!("/v1/keys/{second}"),
             404,
             "no-such-key",
-            "no key",
+            "is not in the keyring",
         ),
         (
             "DELETE",
