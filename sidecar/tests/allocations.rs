@@ -22,8 +22,9 @@ static COUNTING: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
 /// A generous timeout, even for a busy machine.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Long enough for each member to ping every other member several times.
-const QUIET: Duration = Duration::from_secs(5);
+/// Long enough for each member to ping every other member several times, and short enough to fit
+/// between two checks of the key file, which do allocate.
+const QUIET: Duration = Duration::from_secs(3);
 
 /// Another member, in a separate process.
 struct Peer(Child);

@@ -1,8 +1,9 @@
-//! The interface of a feature such as locks or ledgers, whose counterparts on different members talk
-//! to each other through calls.
+//! The interface of a feature such as locks or ledgers, whose counterparts on different members
+//! talk to each other through calls.
 //!
 //! To add one, implement [`Feature`] in a folder of its own, list it in
-//! [`Features::new`](crate::features::Features::new), and add its public methods to `node/features.rs`.
+//! [`Features::new`](crate::features::Features::new), and add its public methods to
+//! `node/features.rs`.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -29,7 +30,8 @@ pub(crate) mod fixture;
 pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     fn topic(&self) -> Topic;
 
-    /// A counterpart's request. Returns the response, or `None` to [respond](Context::respond) later.
+    /// A counterpart's request. Returns the response, or `None` to [respond](Context::respond)
+    /// later.
     fn handle_request(
         &mut self,
         from: OfferId,
@@ -47,11 +49,12 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
     /// Handles all timers that are due.
     fn handle_timeout(&mut self, cx: &mut Context<'_>);
 
-    /// How long after [`Change::Stopping`] the member should wait for this feature at most. Zero once
-    /// it has finished.
+    /// How long after [`Change::Stopping`] the member should wait for this feature at most. Zero
+    /// once it has finished.
     fn drain_time(&self, now: Time) -> Duration;
 
-    /// Whether a local client holds the lock with this token, for calls that are meant for its holder.
+    /// Whether a local client holds the lock with this token, for calls that are meant for its
+    /// holder.
     fn holds(&self, _lock: &Name, _token: Token, _now: Time) -> bool {
         false
     }
@@ -114,8 +117,8 @@ impl<'a> Context<'a> {
         self.emit(ToFeatures::Respond(to, body));
     }
 
-    /// Asks the coordinator for the latest view. The outcome is [`CallOutcome::Told`] once this node
-    /// has that view.
+    /// Asks the coordinator for the latest view. The outcome is [`CallOutcome::Told`] once this
+    /// node has that view.
     pub(crate) fn confirm_view(&mut self) -> Ticket {
         let ticket = self.expect_response();
         self.emit(ToReplica::Ask(ticket, Question::Current));

@@ -2,7 +2,8 @@
 //! (design: Verdicts, Dissemination).
 //!
 //! The puller sends its record and the digests of its buckets. The other side answers with its own
-//! digests, and its members in the buckets that differ. The puller then returns what it knows better.
+//! digests, and its members in the buckets that differ. The puller then returns what it knows
+//! better.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -243,8 +244,8 @@ impl TableSync {
         false
     }
 
-    /// Sends the members in the buckets that differ, unless the puller has to be turned away. Call it
-    /// before the puller's record is merged, so that both sides compare what they had.
+    /// Sends the members in the buckets that differ, unless the puller has to be turned away. Call
+    /// it before the puller's record is merged, so that both sides compare what they had.
     pub(crate) fn answer_puller(
         &mut self,
         stream: StreamId,
@@ -271,8 +272,8 @@ impl TableSync {
     }
 
     /// Gossip usually repairs a difference. It is pulled once this table has settled, or after a
-    /// quarter of a period. A peer with a later view usually differs by that view alone, so for half
-    /// a period catching up goes first, which costs a tenth.
+    /// quarter of a period. A peer with a later view usually differs by that view alone, so for
+    /// half a period catching up goes first, which costs a tenth.
     pub(crate) fn compare(
         &mut self,
         digest: u64,
@@ -307,7 +308,8 @@ impl TableSync {
         }
     }
 
-    /// So a member that was cut off first learns of its removal, and then that the others are there.
+    /// So a member that was cut off first learns of its removal, and then that the others are
+    /// there.
     fn compare_deferred(&mut self, cx: &mut Context<'_>) {
         let reached = (cx.agreed.tag(), cx.agreed.view());
         match self

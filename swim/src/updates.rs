@@ -44,8 +44,8 @@ impl Notice {
     }
 }
 
-/// What is gossiped of a member: its record while it is alive, and otherwise its status. A suspicion
-/// names its last accuser, and the members whose probes were refused.
+/// What is gossiped of a member: its record while it is alive, and otherwise its status. A
+/// suspicion names its last accuser, and the members whose probes were refused.
 pub(crate) fn of_member<'a>(me: &'a Name, member: &'a Member) -> Update<&'a Record, &'a Name> {
     let statement = &member.statement;
     let suspicion = member.suspicion.as_ref();

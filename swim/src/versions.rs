@@ -1,9 +1,9 @@
 //! The protocol versions of the voters. During an upgrade, a message that an older voter would not
 //! understand is held back.
 //!
-//! The first release closes a stream on which it is asked. So does a member that is stopping or busy.
-//! A closed stream therefore counts only the second time, and that conclusion is checked again
-//! whenever it holds something back.
+//! The first release closes a stream on which it is asked. So does a member that is stopping or
+//! busy. A closed stream therefore counts only the second time, and that conclusion is checked
+//! again whenever it holds something back.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;

@@ -15,7 +15,8 @@ use crate::wire::{Outlook, Question};
 pub(crate) enum Input {
     /// This node's probe round for an instance failed. It is reported to the coordinator.
     Report(Name, Instance, Silence),
-    /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this node.
+    /// The result of a probe that the coordinator asked for. `asker` is `None` if that is this
+    /// node.
     Testimony {
         subject: Name,
         instance: Instance,

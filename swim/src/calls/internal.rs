@@ -1,5 +1,5 @@
-//! Internal calls, which carry the messages of features such as ledgers and locks. They use reserved
-//! topics, are served by the member itself instead of a consumer, and are safe to repeat.
+//! Internal calls, which carry the messages of features such as ledgers and locks. They use
+//! reserved topics, are served by the member itself instead of a consumer, and are safe to repeat.
 
 use super::{CallNews, CallOutcome, Calls, ConsumerId, Context, NewCall, NotDone, OfferId, Target};
 use crate::effect::{Request, ToFeatures};

@@ -2,9 +2,9 @@
 //! (design: Watching, periods are spread).
 //!
 //! A heartbeat and its ack prove two members alive, and each misses the other if it does not come.
-//! What counts is therefore the longest time in which a member has no exchange at all. A member knows
-//! all of its exchanges, and asks each predecessor to come in the middle of the longest gap. The
-//! others need not know of each other, or agree on a clock.
+//! What counts is therefore the longest time in which a member has no exchange at all. A member
+//! knows all of its exchanges, and asks each predecessor to come in the middle of the longest gap.
+//! The others need not know of each other, or agree on a clock.
 
 use std::time::Duration;
 
@@ -38,8 +38,8 @@ impl Detection {
         cx.emit(ToLinks::Tend);
     }
 
-    /// The new successors may have lost all who watched them, and must not wait a whole period. They
-    /// are not probed immediately, because many members may be gone.
+    /// The new successors may have lost all who watched them, and must not wait a whole period.
+    /// They are not probed immediately, because many members may be gone.
     pub(super) fn on_successor_lost(&mut self, rings: &[usize], cx: &mut Context<'_>) {
         for &ring in rings {
             let soon = cx.now + cx.rng.up_to(cx.config.period / 4);
@@ -71,7 +71,8 @@ impl Detection {
         if self.is_isolated() {
             return;
         }
-        // The member after the suspect may have lost all who watch it, long before the rings change.
+        // The member after the suspect may have lost all who watch it, long before the rings
+        // change.
         for ring in rings.watched_on(suspect) {
             let alive = members
                 .iter()
@@ -83,8 +84,8 @@ impl Detection {
                 self.probe(next, cx);
             }
         }
-        // Hosts seldom fail alone: they share racks, switches and power. If each member that hears of
-        // one probes its first successor, all members are probed now.
+        // Hosts seldom fail alone: they share racks, switches and power. If each member that hears
+        // of one probes its first successor, all members are probed now.
         if is_silent && expects_verdict && cx.now >= self.next_early_probe {
             self.next_early_probe = cx.now + cx.config.period * EARLY_PROBE_PERIODS;
             if let Some(successor) = rings.successor(0).filter(|name| *name != suspect) {
@@ -178,7 +179,8 @@ impl Detection {
 
 /// The time until a moment in the middle third of the longest gap between these exchanges, each of
 /// which repeats every period. It is between a half and one and a half periods, and as close to one
-/// as possible. Aiming at the exact middle would keep members that wait for each other from settling.
+/// as possible. Aiming at the exact middle would keep members that wait for each other from
+/// settling.
 fn in_longest_gap(exchanges: &[Time], period: Duration, now: Time) -> Duration {
     let each = u64::try_from(period.as_nanos())
         .unwrap_or(u64::MAX / 4)

@@ -1,5 +1,5 @@
-//! For the simulator: a prober that is a thread of its own and blocks in a send, as memberlist's does.
-//! The experiments of the Lifeguard paper cannot be reproduced otherwise.
+//! For the simulator: a prober that is a thread of its own and blocks in a send, as memberlist's
+//! does. The experiments of the Lifeguard paper cannot be reproduced otherwise.
 //!
 //! While it is held, the first probe that is due sends into the block. Then none of the prober's
 //! timers fires until it is released. All other timers do.

@@ -31,8 +31,8 @@ impl Isolation {
         !self.is_isolated && round.sent < self.last_ended
     }
 
-    /// A round got no answer. If neither its relays nor anybody else was heard, that says more about
-    /// this node than about the target.
+    /// A round got no answer. If neither its relays nor anybody else was heard, that says more
+    /// about this node than about the target.
     pub(super) fn note_silence(&mut self, round: &Round, config: &Config, now: Time) {
         let had_relays = round.stage == Stage::Indirect && round.silent_relays() > 0;
         let is_quiet = now.since(self.last_heard) >= config.probe_timeout_max * 2;

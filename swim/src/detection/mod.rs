@@ -135,8 +135,8 @@ impl Detection {
         }
     }
 
-    /// A datagram of `from` has arrived, whatever it says; `None` if its sender is superseded, or it
-    /// is a frame.
+    /// A datagram of `from` has arrived, whatever it says; `None` if its sender is superseded, or
+    /// it is a frame.
     pub(crate) fn note_traffic(&mut self, from: Option<&str>, cx: &mut Context<'_>) {
         if self.isolation.end(cx.now) {
             self.recheck_suspects(cx);
@@ -341,8 +341,8 @@ impl Detection {
         !cx.config.parts.links || self.closed_link(name, instance, cx.now).is_some()
     }
 
-    /// A host refuses streams. If its kernel also closed the links, the process is gone, and with it
-    /// any lease that this voter granted it.
+    /// A host refuses streams. If its kernel also closed the links, the process is gone, and with
+    /// it any lease that this voter granted it.
     fn on_stream_refused(&self, name: &Name, instance: Instance, cx: &mut Context<'_>) {
         if self
             .closed_link(name, instance, cx.now)
@@ -373,8 +373,8 @@ impl Detection {
     }
 }
 
-/// Sends `ack`, unless the ping is for another instance. First comes what the sender must hear about
-/// itself.
+/// Sends `ack`, unless the ping is for another instance. First comes what the sender must hear
+/// about itself.
 fn answer_ping(
     (seq, target): (u32, Instance),
     ack: Message,

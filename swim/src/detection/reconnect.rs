@@ -9,8 +9,8 @@ use crate::detector::Purpose;
 use crate::effect::ToParticipation;
 use crate::lifecycle::Lifecycle;
 
-/// How often a voter without a quorum looks for the other voters. There are few of them, and nothing
-/// is decided until they meet.
+/// How often a voter without a quorum looks for the other voters. There are few of them, and
+/// nothing is decided until they meet.
 const VOTER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// This many of the non-voters look in each such interval.
@@ -47,8 +47,8 @@ impl Detection {
     }
 }
 
-/// Non-voters look too: restarted voters may know nobody else, and their last decision may have made
-/// this member a voter.
+/// Non-voters look too: restarted voters may know nobody else, and their last decision may have
+/// made this member a voter.
 fn interval_without_quorum(cx: &Context<'_>) -> Duration {
     if cx.agreed.votes() {
         return VOTER_INTERVAL;

@@ -130,7 +130,8 @@ impl Detection {
             .set(Timer::Round(seq), cx.now + self.health.stretch(timeout));
     }
 
-    /// Pings the target of a round. A suspect is first told that it is one (Lifeguard, section IV-C).
+    /// Pings the target of a round. A suspect is first told that it is one (Lifeguard, section
+    /// IV-C).
     pub(super) fn ping(&self, seq: u32, ring: Option<u8>, cx: &mut Context<'_>) {
         let Some(round) = self.probes.get(seq) else {
             return;

@@ -41,7 +41,8 @@ impl Detection {
         }
     }
 
-    /// With a quarter of all packets lost, several witnesses would often lose a single ping at once.
+    /// With a quarter of all packets lost, several witnesses would often lose a single ping at
+    /// once.
     pub(super) fn repeat_witness_ping(&mut self, seq: u32, cx: &mut Context<'_>) {
         if let Some(subject) = self.probes.repeat(seq).map(|round| round.target.clone()) {
             self.ping(seq, None, cx);

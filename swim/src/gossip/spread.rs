@@ -179,12 +179,13 @@ impl Gossip {
                 }
                 true
             }
-            // With a coordinator, suspicions are pushed only while they are few. The suspect and the
-            // coordinator are told directly anyway, and the verdict overtakes the rest.
+            // With a coordinator, suspicions are pushed only while they are few. The suspect and
+            // the coordinator are told directly anyway, and the verdict overtakes the rest.
             Priority::Belief | Priority::OwnSuspicion => {
                 !expects_verdict() || self.belief_pushes.take(cx.now)
             }
-            // Lifeguard, section IV-B, gossips confirmations. A coordinator decides before they count.
+            // Lifeguard, section IV-B, gossips confirmations. A coordinator decides before they
+            // count.
             Priority::Confirmation => !expects_verdict(),
         };
         if is_pushed {

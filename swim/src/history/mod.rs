@@ -1,5 +1,5 @@
-//! What the voters agree on: cuts, the rosters that they produce, and their signatures. These are plain
-//! data, which the wire format and [`agreement`](crate::agreement) both use.
+//! What the voters agree on: cuts, the rosters that they produce, and their signatures. These are
+//! plain data, which the wire format and [`agreement`](crate::agreement) both use.
 
 mod cut;
 mod evidence;

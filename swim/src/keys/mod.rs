@@ -1,9 +1,9 @@
 //! The keyring: how it is stored, and how a newer one reaches this node.
 //!
-//! One member changes the keyring and offers it to all others, each on a stream. Each stores it before
-//! it answers. A member that was away gets it when it pulls, because it encrypts that stream with a
-//! key that is no longer the primary one. A member that a change missed otherwise asks for it once
-//! peers use a key that it lacks.
+//! One member changes the keyring and offers it to all others, each on a stream. Each stores it
+//! before it answers. A member that was away gets it when it pulls, because it encrypts that stream
+//! with a key that is no longer the primary one. A member that a change missed otherwise asks for
+//! it once peers use a key that it lacks.
 
 mod rotation;
 

@@ -91,8 +91,8 @@ impl Keys {
         ticket
     }
 
-    /// A member that was away encrypts with a key that nobody here has. All get it before any uses it,
-    /// as if it had been added and made primary here.
+    /// A member that was away encrypts with a key that nobody here has. All get it before any uses
+    /// it, as if it had been added and made primary here.
     pub(super) fn adopt(&mut self, key: Key, cx: &mut Context<'_>) {
         if self.rotation.is_none() {
             let next = KeyChange::Use(key.id());
@@ -227,8 +227,8 @@ impl Keys {
     }
 }
 
-/// The keyring after a change, or `None` if it needs none. If a member lacks a result that this node
-/// has, the keyring gets a new generation, so that it outranks that member's.
+/// The keyring after a change, or `None` if it needs none. If a member lacks a result that this
+/// node has, the keyring gets a new generation, so that it outranks that member's.
 fn changed(
     ring: &Keyring,
     change: &KeyChange,

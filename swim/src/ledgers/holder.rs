@@ -332,7 +332,9 @@ impl Ledgers {
 
     /// Whether a leaving member should still wait for its handovers or reservations.
     pub(crate) fn is_handing_over(&self, now: Time) -> bool {
-        (self.is_leaving && !self.refills.is_empty()) || self.is_reserving(now)
+        // Copies are sent only after the coordinator has confirmed this member's view.
+        let is_busy = !self.refills.is_empty() || self.confirming.is_some();
+        (self.is_leaving && is_busy) || self.is_reserving(now)
     }
 
     /// The number of copies that this member holds.

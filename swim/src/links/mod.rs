@@ -1,14 +1,14 @@
 //! Links: one idle stream for each edge of a ring, whose end says more than silence does (design:
 //! Watching). JGroups' `FD_SOCK2` is a ring of such sockets.
 //!
-//! A member opens links to its successors, and a voter also to the voters whose names follow its own.
-//! An established link carries nothing. When a process dies, its kernel closes its links, and all
-//! buddies know within a round trip. They conclude nothing yet, but probe it. Links also break for
-//! other reasons, and are then opened again with a growing pause.
+//! A member opens links to its successors, and a voter also to the voters whose names follow its
+//! own. An established link carries nothing. When a process dies, its kernel closes its links, and
+//! all buddies know within a round trip. They conclude nothing yet, but probe it. Links also break
+//! for other reasons, and are then opened again with a growing pause.
 //!
-//! A process that is only stopped keeps its links, and a firewall can forge a reset or a refusal, but
-//! not a clean close. A proxy can do even that. So voters tell each other the endpoints that they see,
-//! and only if those match does a closed link end a coordinator's lease early.
+//! A process that is only stopped keeps its links, and a firewall can forge a reset or a refusal,
+//! but not a clean close. A proxy can do even that. So voters tell each other the endpoints that
+//! they see, and only if those match does a closed link end a coordinator's lease early.
 
 mod info;
 
@@ -254,8 +254,8 @@ impl Links {
         }
     }
 
-    /// Links follow the rings only once per heartbeat, so that a crowd that joins or leaves opens and
-    /// closes few of them.
+    /// Links follow the rings only once per heartbeat, so that a crowd that joins or leaves opens
+    /// and closes few of them.
     fn tend(&mut self, cx: &mut Context<'_>) {
         let wanted = wanted_peers(cx);
         let (members, now) = (cx.members, cx.now);

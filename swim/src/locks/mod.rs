@@ -404,7 +404,8 @@ impl Feature for Locks {
                 self.poll_changes(cx);
             }
             Change::Resigned(successor) => self.resign(successor, &mut LockContext::new(cx)),
-            // Locks are not released yet, because a program may not have read that it lost its lock.
+            // Locks are not released yet, because a program may not have read that it lost its
+            // lock.
             Change::Stopping { may_return } | Change::Leaving { may_return } => {
                 self.stop_local(*may_return, &mut LockContext::new(cx));
             }

@@ -14,7 +14,8 @@ use crate::wire::Message;
 /// A new instance number exceeds the one that it supersedes by up to this many microseconds.
 const STEP_US: usize = 1_000_000;
 
-/// The same when it supersedes its own. It must not overtake a process that took its name meanwhile.
+/// The same when it supersedes its own. It must not overtake a process that took its name
+/// meanwhile.
 const OWN_STEP_US: usize = 1_000;
 
 impl Membership {
@@ -135,8 +136,8 @@ impl Membership {
         spread(&self.me.name, Priority::Normal, cx);
     }
 
-    /// The leave message replaces the record in gossip, so it waits until the last urgent change has
-    /// had time to spread: a few hops, and one interval for a datagram that was lost.
+    /// The leave message replaces the record in gossip, so it waits until the last urgent change
+    /// has had time to spread: a few hops, and one interval for a datagram that was lost.
     pub(super) fn leave(&mut self, cx: &mut Context<'_>) {
         let spread_at = self.published.map(|at| at + 2 * cx.config.gossip_interval);
         if let Some(at) = spread_at.filter(|at| *at > cx.now) {

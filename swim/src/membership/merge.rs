@@ -313,8 +313,8 @@ impl Membership {
         }
     }
 
-    /// The member `by` attributes a status to a member. `refused` names the members whose probes its
-    /// host refused.
+    /// The member `by` attributes a status to a member. `refused` names the members whose probes
+    /// its host refused.
     fn merge_claim(
         &mut self,
         name: &str,

@@ -208,7 +208,8 @@ impl Membership {
         }
     }
 
-    /// The suspect's host told these members that the process is gone. Returns whether that is news.
+    /// The suspect's host told these members that the process is gone. Returns whether that is
+    /// news.
     fn add_refusals(&mut self, name: &Name, refused: &[Name], cx: &mut Context<'_>) -> bool {
         let now = cx.now;
         let is_news = self.change_suspicion(name, |suspicion| suspicion.refuse(refused, now));

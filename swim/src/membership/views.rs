@@ -240,7 +240,8 @@ impl Membership {
     }
 
     /// Gives up the name if this process was removed and another one has been admitted under it
-    /// since. The caller then starts again as a newcomer, which first checks whether that one lives.
+    /// since. The caller then starts again as a newcomer, which first checks whether that one
+    /// lives.
     fn yield_name(&mut self, cx: &mut Context<'_>) -> bool {
         let successor = cx
             .agreed

@@ -1,8 +1,8 @@
 //! The node: one member's whole protocol, without I/O.
 //!
-//! [`Node`] only dispatches. Each input goes to the part that it concerns, which may emit effects for
-//! other parts. `dispatch` delivers these until none is left. `network` routes datagrams and streams,
-//! and `cluster` and `features` forward the remaining public methods.
+//! [`Node`] only dispatches. Each input goes to the part that it concerns, which may emit effects
+//! for other parts. `dispatch` delivers these until none is left. `network` routes datagrams and
+//! streams, and `cluster` and `features` forward the remaining public methods.
 
 /// The context of a part.
 macro_rules! context {
@@ -330,8 +330,8 @@ impl Node {
         }
     }
 
-    /// The earliest timer, and how to fire it. Of a node that has halted, only the transport and the
-    /// wait for its name go on.
+    /// The earliest timer, and how to fire it. Of a node that has halted, only the transport and
+    /// the wait for its name go on.
     fn next_timer(&self) -> Option<(Deadline, Fire)> {
         let timers: [(Option<Deadline>, Fire); 9] = [
             (self.shared.transport.next_timer(), |node| {

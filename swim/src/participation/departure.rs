@@ -1,5 +1,5 @@
-//! Leaving: a member hands over its vote and what its features hold, and then sends a leave message to
-//! its buddies, who spread it.
+//! Leaving: a member hands over its vote and what its features hold, and then sends a leave message
+//! to its buddies, who spread it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -109,8 +109,9 @@ impl Participation {
     pub(super) fn start_leave_messages(&mut self, cx: &mut Context<'_>) {
         let (seq, until) = (cx.next_seq(), cx.now + cx.config.leave_timeout);
         let (sent, acked) = (BTreeSet::new(), BTreeSet::new());
-        // These are told once, and not waited for. A stalled buddy finds the message when it resumes.
-        // Any voter may be the next coordinator, and believes only a message from the member itself.
+        // These are told once, and not waited for. A stalled buddy finds the message when it
+        // resumes. Any voter may be the next coordinator, and believes only a message from the
+        // member itself.
         let is_suspect = |name: &Name| {
             cx.members
                 .get(name.as_str())

@@ -1,8 +1,8 @@
 //! A name belongs to the live member that answers under it.
 //!
 //! So a joining node first asks a seed which member has its name, and then checks whether that one
-//! answers. Until then nobody hears of the newcomer. A running member that hears of a newer instance
-//! of its name pings it, and gives way if it answers.
+//! answers. Until then nobody hears of the newcomer. A running member that hears of a newer
+//! instance of its name pings it, and gives way if it answers.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -177,7 +177,8 @@ impl Participation {
         }
     }
 
-    /// It is pinged even while this node joins: whichever started first, an answer shows that it lives.
+    /// It is pinged even while this node joins: whichever started first, an answer shows that it
+    /// lives.
     pub(super) fn on_namesake(&mut self, holder: Holder, cx: &mut Context<'_>) {
         if self
             .namesake
@@ -232,8 +233,8 @@ impl Participation {
         }
     }
 
-    /// A host that lacks some route checks the voters until it is in a cluster: another newcomer may
-    /// have let it in.
+    /// A host that lacks some route checks the voters until it is in a cluster: another newcomer
+    /// may have let it in.
     fn is_newcomer(&self, cx: &Context<'_>) -> bool {
         self.claim != Claim::Own || self.routes != [true; 2] && cx.agreed.roster().is_none()
     }

@@ -131,8 +131,8 @@ impl Seed {
         !self.joined && !self.own
     }
 
-    /// Counts a failure, and returns the pause before the next attempt: from one second, doubled each
-    /// time.
+    /// Counts a failure, and returns the pause before the next attempt: from one second, doubled
+    /// each time.
     pub(super) fn back_off(&mut self, longest: Duration) -> Duration {
         self.failures += 1;
         (Duration::from_secs(1) * 2u32.pow((self.failures - 1).min(16))).min(longest)
@@ -207,8 +207,8 @@ impl SeedHosts for Seeds {
     }
 }
 
-/// Whether an address leads to the node at `me`. A loopback address with its port does, because many
-/// hosts resolve their own name to 127.0.1.1.
+/// Whether an address leads to the node at `me`. A loopback address with its port does, because
+/// many hosts resolve their own name to 127.0.1.1.
 pub(super) fn is_own(addr: SocketAddr, me: SocketAddr) -> bool {
     let loops = addr.ip().is_loopback() && !me.ip().is_loopback();
     addr == me || loops && addr.port() == me.port()

@@ -296,8 +296,8 @@ impl Streams<'_> {
         }
     }
 
-    /// Restarts the idle timeout. Bytes alone extend neither an unproven stream nor the opening of a
-    /// persistent one, so trickling them keeps nothing open.
+    /// Restarts the idle timeout. Bytes alone extend neither an unproven stream nor the opening of
+    /// a persistent one, so trickling them keeps nothing open.
     fn note_progress(&mut self, stream: StreamId, is_ready: bool) {
         let role = self.transport.role(stream);
         let role = role.filter(|role| is_ready || !role.is_persistent());

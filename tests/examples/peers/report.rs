@@ -120,8 +120,8 @@ mod tests {
     #[test]
     fn the_report_shows_reached_targets_and_skipped_peers() {
         let mut figures = Figures::default();
-        figures.add(Figure::CutHint, 10, Peer::Muster, 1.2);
-        figures.add(Figure::CutHint, 10, Peer::Serf, 9.6);
+        figures.add(Figure::CutHint, 10, Peer::Muster, 0.5);
+        figures.add(Figure::CutHint, 10, Peer::Serf, 4.0);
         let heading = Heading {
             command: "tests/peers".to_owned(),
             repetitions: 1,
@@ -130,10 +130,10 @@ mod tests {
         };
         let page = table(&heading, &figures);
         let title = Figure::CutHint.title();
-        let line = "10 | 1.20 | 9.60 | - | - | 0.12 | 1.5 median, 3 worst | yes |";
+        let line = "10 | 0.50 | 4.00 | - | - | 0.12 | 0.6 median, 1.2 worst | yes |";
         assert!(page.contains(&format!("| {title} | {line}")), "{page}");
         assert!(page.contains("- foca: left out; it is not built"), "{page}");
         let svg = chart(&figures).expect("a string can be drawn on");
-        assert!(svg.contains("muster") && svg.contains("9.60"), "{svg}");
+        assert!(svg.contains("muster") && svg.contains("4.00"), "{svg}");
     }
 }

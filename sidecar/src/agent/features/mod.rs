@@ -1,8 +1,8 @@
-//! The agent's side of apps, calls, ledgers and locks. Each is a [`Feature`](super::handle::Feature)
-//! that keeps its own table of clients.
+//! The agent's side of apps, calls, ledgers and locks. Each is a
+//! [`Feature`](super::handle::Feature) that keeps its own table of clients.
 //!
-//! A new feature needs only a module here. Its routes change the node through `Handle::run_in_loop`,
-//! and clean up after a client through `Handle::on_drop`.
+//! A new feature needs only a module here. Its routes change the node through
+//! `Handle::run_in_loop`, and clean up after a client through `Handle::on_drop`.
 
 mod apps;
 mod calls;

@@ -103,7 +103,8 @@ impl Context {
     }
 }
 
-/// Returns the path for an error or the log, unless the client may have put a key in place of its ID.
+/// Returns the path for an error or the log, unless the client may have put a key in place of its
+/// ID.
 pub(super) fn printable_path(path: &str) -> Option<&str> {
     let id = path.strip_prefix("/v1/keys/");
     let id = id.map(|id| id.strip_suffix("/primary").unwrap_or(id));

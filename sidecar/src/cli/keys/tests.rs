@@ -196,7 +196,7 @@ fn secret_key_as_argument_is_rejected_and_not_echoed() {
     errors.push(id(secret).expect_err("a key").to_string());
     for error in errors {
         assert!(
-            !error.contains("q83v") && error.contains("other users may have seen it"),
+            !error.contains("q83v") && error.contains("other users may have seen"),
             "{error}"
         );
     }

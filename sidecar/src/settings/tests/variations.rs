@@ -197,7 +197,7 @@ fn an_address_with_a_zone_is_named_as_such() {
     let settings = load(&["--join", "[fe80::5%eth0]:7946,db1"], &[]).expect("one seed is valid");
     let doubts = settings.doubts().join("\n");
     assert!(
-        doubts.contains("[fe80::5%eth0]:7946 is never reached"),
+        doubts.contains("[fe80::5%eth0]:7946 is unreachable"),
         "{doubts}"
     );
     for (flag, address) in [

@@ -45,53 +45,53 @@ fn every_figure_has_its_row() {
     let expected = "\
 nap: 5 members, 1m, seeds 1 to 3
 
-                                              default
+                                             default
 Startup
-  runs                                             10
-  runs in which all members joined                  9
-  time until all joined, median (s)             1.200
-  time until all joined, worst (s)              1.900
+  runs                                            10
+  runs in which all members joined                 9
+  time until all joined, median (s)            1.200
+  time until all joined, worst (s)             1.900
 
 Detection of faults, from their onset
-  member faults                                     8
-  detected by at least one member                   4
-  detected by every member                          3
-  first member, median (s)                      0.220
-  first member, 99 % (s)                        0.290
-  first member, worst (s)                       0.290
-  every member, median (s)                      0.320
-  every member, 99 % (s)                        0.390
-  every member, worst (s)                       0.390
+  member faults                                    8
+  detected by at least one member                  4
+  detected by every member                         3
+  first member, median (s)                     0.220
+  first member, 99 % (s)                       0.290
+  first member, worst (s)                      0.290
+  every member, median (s)                     0.320
+  every member, 99 % (s)                       0.390
+  every member, worst (s)                      0.390
 
 False positives, total of all runs
-  false deaths                                     11
-  false deaths reported by healthy members         12
-  false suspicions                                 14
-  false unreachable hints                          19
-  deaths of faulty but live members                13
-  deaths of one faulty member, most                15
+  false deaths                                    11
+  false deaths reported by healthy members        12
+  false suspicions                                14
+  false unreachable hints                         19
+  deaths of faulty but live members               13
+  deaths of one faulty member, most               15
 
 Cost
-  packets sent, per member and second            2.25
-  bytes sent, per member and second               201
-  bytes received, per member and second           203
-  bytes a member sent in a second, most          2003
-  bytes a member received in a second, most      2004
-  messages sent, all members, per run            1900
+  packets sent, per member and second           2.25
+  bytes sent, per member and second              201
+  bytes received, per member and second          203
+  bytes a member sent in a second, most         2003
+  bytes a member received in a second, most     2004
+  messages sent, all members, per run           1900
 
 Membership changes seen by one member
-  changes, median                                  17
-  changes, most                                    18
-  distinct cluster sizes, most                     16
+  changes, median                                 17
+  changes, most                                   18
+  distinct cluster sizes, most                    16
 
 At the end
-  health score, mean (0 best, 8 worst)           0.37
-  health score, worst                               7
-  time to agree after faults, median (s)        4.100
-  time to agree after faults, worst (s)         4.900
-  runs that ended without agreement                 2
-  runs that ended without quorum                    1
-  violations of what must hold                      3";
+  health score, mean (0 best, 8 worst)          0.37
+  health score, worst                              7
+  time to agree after faults, median (s)       4.100
+  time to agree after faults, worst (s)        4.900
+  runs that ended without agreement                2
+  runs that ended without quorum                   1
+  violations of what must hold                     3";
     assert_eq!(lines.join("\n"), expected);
 }
 
