@@ -18,6 +18,7 @@ pub mod agent;
 pub mod api;
 pub mod cli;
 pub mod clock;
+mod compat;
 pub mod daemon;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;

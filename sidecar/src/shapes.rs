@@ -13,7 +13,7 @@ use std::time::{Duration, SystemTime};
 use muster_swim::{ContactInfo, LinkInfo, LinkState, MemberInfo, Node, RingPlace, SeedInfo};
 
 pub use agreed::{coordinator, evidence, lineage_word};
-pub use apps::{app, apps_of, ending, health};
+pub use apps::{app, apps_of, ending, health, signal_name};
 pub use events::event;
 pub use keys::keys;
 pub use locks::{lock, lock_event, lock_line};
@@ -31,6 +31,9 @@ use crate::clock::Clock;
 
 /// The response of `GET /v1/status`, with the core's type for the counters.
 pub type Status = muster_client::shapes::Status<Stats>;
+
+/// A [`Status`] with the fields that were added after release 0.2.
+pub type StatusReport = muster_client::shapes::StatusReport<Stats>;
 
 /// Converts an entry of the member table.
 pub fn member(info: &MemberInfo, clock: &Clock) -> Member {

@@ -86,6 +86,9 @@ pub use locks::{LockLines, WantedLock};
 pub use pending::{Pending, Response};
 pub use question::Question;
 pub use socket_paths::socket_candidates;
+// Public only for `muster_sidecar::cli::sse`.
+#[doc(hidden)]
+pub use sse::Parser;
 pub use sse::{Message, StreamData};
 pub use uri::percent_encoded;
 

@@ -10,7 +10,7 @@ use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Reloaded, Removed, Rings, Status, WrittenLedger,
+    Reloaded, Removed, Rings, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -69,6 +69,10 @@ methods! {
     /// Returns the local agent's identity, a summary of the cluster, and its health.
     [r#"let status = client.status()"#, r#"println!("{} in {}", status.name, status.cluster);"#]
     fn status() -> Status { question::status() }
+
+    /// Returns the agent's status, including the cluster's fault tolerance.
+    [r#"let report = client.status_report()"#, r#"println!("{:?}", report.fault_tolerance);"#]
+    fn status_report() -> StatusReport { question::status_report() }
 
     /// Returns the agent's version, even if this crate cannot parse the rest of its status.
     [r#"let version = client.version()"#]

@@ -33,7 +33,7 @@ use crate::ledgers::LedgerOf;
 use crate::pending::Response;
 use crate::shapes::{
     Apps, Attach, Coordinator, Ended, Evidence, Health, Join, Ledger, LeftLedgers, Lock, Locks,
-    Member, Members, Recover, Reloaded, Removed, Rings, Status, WrittenLedger,
+    Member, Members, Recover, Reloaded, Removed, Rings, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::{percent_encoded, query, target};
 
@@ -131,6 +131,11 @@ impl<'a, T> Question<'a, T> {
 /// assert_eq!(question::status::<()>().request().target(), "/v1/status");
 /// ```
 pub fn status<S: DeserializeOwned>() -> Question<'static, Status<S>> {
+    Question::new("GET", "/v1/status".to_owned(), document)
+}
+
+/// `GET /v1/status`, including the fields that [`Status`] lacks.
+pub fn status_report<S: DeserializeOwned>() -> Question<'static, StatusReport<S>> {
     Question::new("GET", "/v1/status".to_owned(), document)
 }
 

@@ -179,9 +179,6 @@ pub struct Status<S = Counters> {
     /// two clusters are never merged.
     #[serde(default)]
     pub conflict: Option<String>,
-    /// How many more voters may fail before the quorum is lost. Absent before release 0.3.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fault_tolerance: Option<u64>,
     /// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
     /// member does not vote until it is restarted.
     #[serde(default)]
@@ -227,6 +224,35 @@ pub struct Status<S = Counters> {
     pub seeds: Vec<Seed>,
     /// Counters since the agent started. They never decrease.
     pub stats: S,
+}
+
+/// A [`Status`] with the fields that were added after release 0.2. They are separate because
+/// programs may construct a `Status` or match all its fields.
+///
+/// ```no_run
+/// # let client = muster_client::Client::find(None)?;
+/// let report = client.status_report()?;
+/// println!("{}: {:?}", report.status.name, report.fault_tolerance);
+/// # Ok::<(), muster_client::Error>(())
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct StatusReport<S = Counters> {
+    /// The fields of release 0.2.
+    #[serde(flatten)]
+    pub status: Status<S>,
+    /// How many more voters may fail before the quorum is lost. Absent before release 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault_tolerance: Option<u64>,
+}
+
+impl<S> From<Status<S>> for StatusReport<S> {
+    fn from(status: Status<S>) -> StatusReport<S> {
+        StatusReport {
+            status,
+            fault_tolerance: None,
+        }
+    }
 }
 
 /// A seed and its state.
@@ -389,6 +415,16 @@ pub struct Join {
 pub struct Probe {
     /// Always `ok`.
     pub status: Word,
+}
+
+impl Probe {
+    /// The response to a successful check. Public only for `muster_sidecar::api::model`.
+    #[doc(hidden)]
+    pub fn fine() -> Probe {
+        Probe {
+            status: "ok".into(),
+        }
+    }
 }
 
 /// An error response (RFC 9457, in which all fields are optional).

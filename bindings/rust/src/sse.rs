@@ -48,7 +48,7 @@ impl Message {
 
 /// Assembles messages from bytes that arrive in pieces of any size.
 #[derive(Debug, Default)]
-pub(crate) struct Parser {
+pub struct Parser {
     line: Vec<u8>,
     after_return: bool,
     building: Message,
@@ -58,11 +58,13 @@ pub(crate) struct Parser {
 }
 
 impl Parser {
-    pub(crate) fn new() -> Parser {
+    /// Creates a parser for the start of a stream.
+    pub fn new() -> Parser {
         Parser::default()
     }
 
-    pub(crate) fn push(&mut self, bytes: &[u8]) {
+    /// Parses the next bytes of the stream.
+    pub fn push(&mut self, bytes: &[u8]) {
         for &byte in bytes {
             match byte {
                 b'\n' if self.after_return => {}
@@ -74,17 +76,17 @@ impl Parser {
     }
 
     /// Returns the next complete message.
-    pub(crate) fn take(&mut self) -> Option<Message> {
+    pub fn take(&mut self) -> Option<Message> {
         self.ready.pop_front()
     }
 
     /// The ID of the last complete message, even one without data. The stream resumes from there.
-    pub(crate) fn last_id(&self) -> Option<&str> {
+    pub fn last_id(&self) -> Option<&str> {
         self.last_id.as_deref()
     }
 
     /// The number of bytes buffered for an incomplete message.
-    pub(crate) fn pending(&self) -> usize {
+    pub fn pending(&self) -> usize {
         self.line.len() + self.building.data.len()
     }
 

@@ -59,7 +59,13 @@ pub(crate) use sockets::own_addresses;
 pub use storage::MemoryError;
 pub(crate) use storage::StoreMetrics;
 
-use crate::clock::Clock;
+#[doc(hidden)]
+#[allow(deprecated, reason = "paths of release 0.1")]
+pub use crate::{
+    clock::Clock,
+    compat::{Orders, run, run_embedded},
+};
+
 use crate::log::LogError;
 use crate::settings::Settings;
 pub(crate) use event_loop::EventLoop;

@@ -34,7 +34,14 @@ pub use http::{HttpError, HttpListener, bind_http};
 pub use server::in_turns;
 pub use socket::{Listener, SocketError, bind};
 
-use crate::access::Access;
+#[doc(hidden)]
+#[allow(deprecated, reason = "paths of release 0.1")]
+pub use crate::{
+    access::{Access, UnknownName},
+    compat::{events, model},
+    settings::PATH_BYTES,
+};
+
 use crate::agent::Handle;
 
 /// Serves the UNIX socket until the future is dropped, and then removes the socket file.

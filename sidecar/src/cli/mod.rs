@@ -1,6 +1,11 @@
 //! The `muster` command line: argument parsing and dispatch.
 
+#[deprecated(since = "0.2.0", note = "use `muster_client::AsyncClient`")]
+#[allow(deprecated, reason = "the module uses its own items")]
+pub mod client;
 mod dev;
+#[deprecated(since = "0.2.0", note = "use `muster_client::Events`")]
+pub mod sse;
 mod table;
 
 mod answer;

@@ -9,7 +9,7 @@ use muster_client::{AsyncClient, question};
 use super::output::{Format, print_json, print_lines, short_duration, tone_of};
 use super::table::{Style, Tone, printable};
 use super::{Failure, OutputArgs};
-use crate::shapes::{Dropped, STATES, Seed, Status};
+use crate::shapes::{Dropped, STATES, Seed, Status, StatusReport};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -41,15 +41,16 @@ pub(super) async fn run(client: &AsyncClient, args: &StatusArgs) -> Result<(), F
     if args.alive {
         return Ok(client.healthy().await?);
     }
-    let status: Status = client.ask(&question::status()).await?;
+    let report: StatusReport = client.ask(&question::status_report()).await?;
     match args.output.output {
-        Format::Json => print_json(&status),
-        Format::Table => print_lines(&status_lines(&status, Style::of_stdout())),
+        Format::Json => print_json(&report),
+        Format::Table => print_lines(&status_lines(&report, Style::of_stdout())),
     }
 }
 
 /// Formats the status as a title followed by one labelled row per fact.
-fn status_lines(status: &Status, style: Style) -> Vec<String> {
+fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
+    let status = &report.status;
     let name = style.paint(&printable(&status.name), Tone::Strong);
     let title = format!(
         "{name} at {} in cluster {}",
@@ -72,7 +73,7 @@ fn status_lines(status: &Status, style: Style) -> Vec<String> {
         fact("waits", style.paint(&printable(awaited), Tone::Warning));
     }
     fact("quorum", quorum(status, style));
-    if let Some(tolerance) = FaultTolerance::of(status) {
+    if let Some(tolerance) = FaultTolerance::of(report) {
         let text = tolerance.to_string();
         match tolerance.is_reduced() {
             true => fact("tolerance", style.paint(&text, Tone::Warning)),
@@ -148,8 +149,9 @@ pub(super) struct FaultTolerance {
 }
 
 impl FaultTolerance {
-    pub(super) fn of(status: &Status) -> Option<FaultTolerance> {
-        let now = status.fault_tolerance.filter(|_| status.quorum == "held")?;
+    pub(super) fn of(report: &StatusReport) -> Option<FaultTolerance> {
+        let status = &report.status;
+        let now = report.fault_tolerance.filter(|_| status.quorum == "held")?;
         let full = status.voters.len().saturating_sub(1) as u64 / 2;
         Some(FaultTolerance { now, full })
     }

@@ -104,7 +104,7 @@ pub(super) fn signal_of(ending: Ending) -> Option<Word> {
 }
 
 /// The name of a signal, or `SIG` and its number if it has none.
-fn signal_name(number: u8) -> Word {
+pub fn signal_name(number: u8) -> Word {
     let place = usize::from(number).checked_sub(1);
     match place.and_then(|place| SIGNALS.get(place)) {
         Some(name) => (*name).into(),

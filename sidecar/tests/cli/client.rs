@@ -150,3 +150,19 @@ fn async_event_stream_survives_a_restart_of_the_agent() {
         assert!(matches!(item, StreamData::Event(item) if item.member.tags["n"] == "2"));
     });
 }
+
+#[test]
+fn the_status_report_has_the_fault_tolerance() {
+    let dir = TestDir::new();
+    let agent = Agent::start(&dir, "n1");
+    let client = client(&agent);
+    client.coordinator(Some(TIMEOUT)).expect("it is elected");
+    let report = client.status_report().expect("the status");
+    assert_eq!(report.status.name, "n1");
+    assert_eq!(report.fault_tolerance, Some(0));
+    assert!(stdout(&mut agent.ask(&["status"])).contains("0 voters may fail"));
+    let json = stdout(&mut agent.ask(&["status", "--output", "json"]));
+    let json: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
+    assert_eq!(json["fault_tolerance"], 0);
+    assert_eq!(json["name"], "n1");
+}

@@ -14,6 +14,7 @@ mod ledgers;
 mod locks;
 mod many_locks;
 mod old_kernel;
+mod release_0_1;
 mod reload;
 mod screen;
 mod settings;

@@ -146,7 +146,7 @@ fn status(
     started: muster_swim::Time,
     waits_for: Option<String>,
     paths: Paths,
-) -> shapes::Status {
+) -> shapes::StatusReport {
     let me = node.me();
     let agreement = node.agreement(clock.now());
     let states = STATES.into_iter();
@@ -160,7 +160,7 @@ fn status(
         None => node.lifecycle(),
     };
     let uptime = clock.now().since(started).as_millis();
-    shapes::Status {
+    let status = shapes::Status {
         name: me.name.to_string(),
         addr: me.addr,
         instance: me.instance.0,
@@ -175,7 +175,6 @@ fn status(
         voters: agreement.voters.iter().map(ToString::to_string).collect(),
         lineage: agreement.lineage.map(shapes::lineage_word),
         conflict: agreement.conflict.map(shapes::lineage_word),
-        fault_tolerance: Some(node.fault_tolerance(clock.now()) as u64),
         memory_failed: agreement.memory_failed,
         members,
         health: node.health(),
@@ -192,7 +191,10 @@ fn status(
         digest: format!("{:016x}", node.digest()),
         seeds: node.seeds().iter().map(shapes::seed).collect(),
         stats: node.stats().clone(),
-    }
+    };
+    let mut report = shapes::StatusReport::from(status);
+    report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
+    report
 }
 
 /// Describes what the agent is blocked on.

@@ -9,7 +9,7 @@ use super::finding::Finding;
 use crate::cli::messages;
 use crate::cli::output::ago;
 use crate::cli::status::FaultTolerance;
-use crate::shapes::{Dropped, Member, Status};
+use crate::shapes::{Dropped, Member, Status, StatusReport};
 
 /// The local health score from which the `timers` check fails.
 const STARVED: u8 = 4;
@@ -109,9 +109,9 @@ pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
 }
 
 /// How many more voters may fail.
-pub(super) fn voters(status: &Status) -> Option<Finding> {
-    let tolerance = FaultTolerance::of(status)?;
-    let found = format!("{}; {tolerance}", status.voters.join(", "));
+pub(super) fn voters(report: &StatusReport) -> Option<Finding> {
+    let tolerance = FaultTolerance::of(report)?;
+    let found = format!("{}; {tolerance}", report.status.voters.join(", "));
     let advice = "restart the voters that are down, or add a member, which replaces one within \
                   seconds; `muster members` shows their states";
     Some(match (tolerance.is_reduced(), tolerance.full) {

@@ -28,7 +28,7 @@ use super::table::Style;
 use super::{Failure, OutputArgs, messages};
 use crate::agent::own_addresses;
 use crate::settings::{self, Flags, Settings};
-use crate::shapes::{Member, Rings, Status};
+use crate::shapes::{Member, Rings, StatusReport};
 
 const EXPLANATION: &str = "\
 Run this on the agent's host, or in its container, as root or as the agent's user. Traffic from a
@@ -61,7 +61,7 @@ pub(super) struct DoctorArgs {
 /// The responses of a running agent.
 struct Agent {
     socket: PathBuf,
-    status: Status,
+    report: StatusReport,
     rings: Rings,
     /// The members that it considers alive, including itself.
     alive: Vec<Member>,
@@ -106,7 +106,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
     let client = AsyncClient::find(socket)?;
     smol::block_on(async {
         Ok(Agent {
-            status: client.ask(&question::status()).await?,
+            report: client.ask(&question::status_report()).await?,
             rings: client.ring().await?,
             alive: client.members(&[("state", "alive")]).await?.members,
             gone: client.members(&[("state", agent::GONE)]).await?.members,
@@ -119,14 +119,14 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
 /// Runs the checks for a running agent. `config` is the file given to this command; the agent may
 /// use another one, or none.
 fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
-    let status = &agent.status;
+    let status = &agent.report.status;
     let buddies = buddies(&agent.rings);
     let unheard = buddies.iter().any(|finding| finding.grade == Grade::Fail);
     let mut findings = vec![
         agent::answers(status, &agent.socket.display().to_string()),
         agent::cluster(status, agent.unready.as_deref()),
     ];
-    findings.extend(agent::voters(status));
+    findings.extend(agent::voters(&agent.report));
     // An agent that is still waiting to join does not know which members are missing.
     if status.awaits.is_none() || !agent.gone.is_empty() {
         findings.push(agent::members(&agent.gone, SystemTime::now()));
