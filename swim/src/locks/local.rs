@@ -51,7 +51,10 @@ impl Local {
     /// Whether a local program holds the lock with this token.
     pub(super) fn holds(&self, name: &Name, token: Token, now: Time) -> bool {
         let mut requests = self.wanted.values().filter(|wanted| wanted.name == *name);
-        requests.any(|wanted| matches!(&wanted.stage, Stage::Held(hold) if hold.token == token && now < hold.until))
+        requests.any(|wanted| match &wanted.stage {
+            Stage::Held(hold) => hold.token == token && now < hold.until,
+            Stage::Waits { .. } | Stage::Offered(_) | Stage::Lost => false,
+        })
     }
 
     /// Whether the only remaining locks are those that stay held while this member restarts.
