@@ -93,11 +93,11 @@ impl Slot {
 
 fn full(usage: Usage, size: usize) -> String {
     match usage {
-        Usage::Short => format!("{size} connections are open already; close idle ones and retry"),
-        Usage::Events => format!("{size} event streams are open already; close some and retry"),
+        Usage::Short => format!("{size} connections are already open; close idle ones and retry"),
+        Usage::Events => format!("{size} event streams are already open; close some and retry"),
         Usage::Session => format!(
-            "{size} requests for locks, apps, inboxes and calls are open already; close some and \
-             retry. The limit is at most half of the agent's limit of open files"
+            "{size} requests for locks, apps, inboxes and calls are already open; close some and \
+             retry. The limit is at most half of the agent's open file limit"
         ),
     }
 }

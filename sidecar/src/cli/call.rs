@@ -43,9 +43,9 @@ Examples:
   muster call @all.role=worker pause           print one line per member
   muster call @coordinator elect-master
 
-Exit status: that of the command that answered, except that its 124 and 125 become 1. Otherwise 125
-if the call was not executed and is safe to retry, 124 if the outcome is unknown, 2 for a usage
-error. With @all: 0 if all members returned 0, 125 if none executed the call, 124 if any outcome is
+Exit status: 125 if the call was not executed and is safe to retry, 124 if the outcome is unknown, 2
+for a usage error. An answered call returns the status of the remote command, or 1 if that was 124
+or 125. With @all: 0 if all members returned 0, 125 if none executed the call, 124 if any outcome is
 unknown, otherwise 1.";
 
 #[derive(Debug, Args)]
@@ -63,7 +63,7 @@ pub(super) struct CallArgs {
     #[arg(value_name = "BODY", allow_hyphen_values = true)]
     body: Option<String>,
 
-    /// Time limit. The call never starts after it, and the outcome is reported by then
+    /// How long to wait for the outcome. A call that has not started by then never starts
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
     deadline: Duration,
 

@@ -104,7 +104,7 @@ fn why_no_case(member: Option<&Member>, status: &Status) -> String {
     if is_gone && status.quorum == "lost" {
         return "No verdict: quorum is lost; see `muster status` and `muster recover`.".to_owned();
     }
-    let known = "This agent has no record of a decided case about it";
+    let known = "This agent has no record of a decision about it";
     match &status.coordinator {
         Some(name) if member.is_some_and(|member| member.name == *name) => format!(
             "{known}: it is the coordinator. If the voters stop hearing from it, they elect a new \

@@ -34,7 +34,7 @@ pub(super) struct LedgerArgs {
 enum Action {
     /// Write a ledger of this member from standard input
     Put(PutArgs),
-    /// Print the latest contents of a ledger. If its writer is gone, they are final
+    /// Print the latest contents of a ledger. If its writer is gone, they can no longer change
     Get(SelectArgs),
     /// List the ledgers whose writers are gone and that have not been deleted
     List(ListArgs),
@@ -80,8 +80,8 @@ struct SelectArgs {
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
     name: String,
 
-    /// Instance of the member [default: the latest ledger that was left behind, or else the current
-    /// one]
+    /// Instance of the member [default: the one with the most recently orphaned ledger, or else the
+    /// running one]
     #[arg(long, value_name = "INSTANCE")]
     instance: Option<u64>,
 
@@ -148,7 +148,7 @@ fn list(left: &LeftLedgers) -> Result<(), Failure> {
         );
     }
     if left.ledgers.is_empty() {
-        return print_line("No ledgers were left behind.");
+        return print_line("There are no orphaned ledgers.");
     }
     let headings = [
         "MEMBER",

@@ -115,7 +115,7 @@ enum Command {
     Call(call::CallArgs),
     /// Run a command for each call on a topic, and answer with its output
     Answer(answer::AnswerArgs),
-    /// Replicate work in progress, or read that of a dead member
+    /// Replicate a record of work in progress, or read a dead member's record
     Ledger(ledger::LedgerArgs),
     /// Run a command while holding a cluster-wide lock
     Lock(lock::LockArgs),
@@ -180,7 +180,7 @@ Examples:
   MUSTER_NAME=n3 muster agent --config /etc/muster/muster.toml
 
 On TERM or INT the agent leaves the cluster gracefully; a second signal terminates it immediately.
-HUP reloads the log level, the tags and the keys.
+HUP reloads the keys and some settings; see `muster reload --help`.
 
 Exit status: 0 after leaving, 1 on failure, 2 for a usage error or invalid settings, 3 if another
 live member has the same name (do not restart it automatically), 130 or 143 after a second INT or
@@ -193,7 +193,7 @@ Examples:
   muster completions fish > ~/.config/fish/completions/muster.fish";
 
 const MANUAL_EXAMPLES: &str = "\
-Example, as root. Afterwards, `man muster` and `man muster-lock` show the pages:
+Example (run as root, then read the pages with `man muster` or `man muster-lock`):
   muster manual /usr/local/share/man/man1";
 
 /// The error of a command. It is printed after `muster: `.

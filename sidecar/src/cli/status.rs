@@ -83,7 +83,7 @@ fn status_lines(status: &Status, style: Style) -> Vec<String> {
     fact("view", view(status));
     if let Some(conflict) = &status.conflict {
         let text = format!(
-            "found a separate cluster with the same name and history {conflict}; dissolve one of \
+            "found a separate cluster with the same name (history {conflict}); dissolve one of \
              the two"
         );
         fact("conflict", style.paint(&text, Tone::Bad));

@@ -201,7 +201,9 @@ pub static TABLE: &[Setting] = &[
         form: Form::Text,
         allowed: Allowed::Words("a path, which is created if it does not exist"),
         take: |s, text| put(&mut s.data_dir, values::directory(text).map(Some)),
-        show: |_| "data in $STATE_DIRECTORY, /var/lib/muster or ~/.local/state/muster".to_owned(),
+        show: |_| {
+            "data/ under $STATE_DIRECTORY, /var/lib/muster or ~/.local/state/muster".to_owned()
+        },
     },
     Setting {
         name: "non_voting",
@@ -314,7 +316,8 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "http_hosts",
-        doc: "Host names that the http address accepts, in addition to IP addresses and localhost",
+        doc: "Names allowed in the Host header on the http address, besides IP addresses and \
+              localhost",
         value_name: "NAME",
         form: Form::List(|s| &mut s.http_hosts),
         allowed: Allowed::Words("up to 64 host names without a port"),
@@ -327,7 +330,7 @@ pub static TABLE: &[Setting] = &[
               stops gracefully",
         value_name: "DURATION",
         form: Form::Duration,
-        allowed: Allowed::Words("0s to 1h; 0s: takeover starts immediately"),
+        allowed: Allowed::Words("0s to 1h; with 0s, takeover starts immediately"),
         take: |s, text| put(&mut s.restart_grace, values::restart_grace(text)),
         show: |s| values::human(s.restart_grace),
     },
@@ -376,7 +379,8 @@ pub static TABLE: &[Setting] = &[
     },
     duration!(
         period,
-        "Probe interval: each successor and one random member are pinged once per period"
+        "Probe interval: how often a member pings the next member on each ring, and one random \
+         member"
     ),
     count!(
         rings,
@@ -390,24 +394,26 @@ pub static TABLE: &[Setting] = &[
     ),
     duration!(
         suspicion,
-        "Timeout of a fully confirmed suspicion, in a cluster of 10 members"
+        "How long a member may take to refute a fully confirmed suspicion; longer in clusters of \
+         more than 10 members"
     ),
     count!(
         suspicion_max_factor,
-        "Factor by which the timeout of an unconfirmed suspicion is longer"
+        "Multiplier for the suspicion timeout while no other member has confirmed the suspicion"
     ),
     count!(
         confirmations,
         "Number of confirmations that reduce the suspicion timeout to its minimum"
     ),
-    duration!(gossip_interval, "Interval between pushes of new updates"),
+    duration!(gossip_interval, "Interval between rounds of gossip"),
     count!(
         gossip_fanout,
-        "Number of random members that receive each push, in addition to the successors"
+        "Number of random members that receive each round of gossip, in addition to the next \
+         member on each ring"
     ),
     count!(
         gossip_multiplier,
-        "Each update is retransmitted this many times log2(members)"
+        "Retransmission factor: each update is sent N * log2(cluster size) times"
     ),
     duration!(
         reconnect_interval,

@@ -116,7 +116,7 @@ fn command_that_cannot_run_exits_as_in_a_shell() {
     let folder = dir.path().display().to_string();
     let script = dir.script("job", "#!/no/such/shell\necho\n");
     for (command, code, words) in [
-        ("no-such-command-here", 127, "there is no command"),
+        ("no-such-command-here", 127, "not found: check its name"),
         (folder.as_str(), 126, "cannot be run"),
         (script.as_str(), 127, "the interpreter \"/no/such/shell\""),
     ] {

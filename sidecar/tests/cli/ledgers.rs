@@ -77,7 +77,7 @@ fn ledger_of_a_killed_member_is_taken_over() {
     assert!(done.status.success(), "{}", stderr(&done));
     assert_eq!(
         stdout(&mut ledger(reader, &["list"])),
-        "No ledgers were left behind.\n"
+        "There are no orphaned ledgers.\n"
     );
     let gone = output(&mut ledger(reader, &["get", "n4", "web"]));
     assert_eq!(gone.status.code(), Some(1));

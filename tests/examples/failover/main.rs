@@ -87,7 +87,8 @@ fn main() -> ExitCode {
     }
     reports.extend(sizes.into_iter().map(|size| quiet_cluster(size, quiet)));
     if !restarts.is_empty() {
-        let head = "| members | changes of coordinator | refused | |\n|---|---|---|---|";
+        let head =
+            "| members | changes of coordinator | requests refused | share |\n|---|---|---|---|";
         reports.push(head.to_owned());
         reports.extend(restarts.into_iter().map(rolling::restart));
     }
@@ -142,7 +143,7 @@ fn quiet_cluster(members: usize, span: Duration) -> String {
     let rest: Vec<usize> = (1..=members)
         .filter(|number| !voters.contains(number))
         .collect();
-    let mut report = format!("{members} members, quiet, per member and second:\n");
+    let mut report = format!("{members} members, quiet, per member per second:\n");
     let heads = ["sent", "received", "bytes out", "bytes in"];
     let _ = writeln!(
         report,

@@ -31,10 +31,10 @@ const OWN_FAILURE: u8 = 125;
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
 const EXAMPLES: &str = "\
-Every member learns that the app is up, and how it ended as soon as it does. The signals INT, TERM,
-HUP, QUIT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose environment has
-MUSTER_SOCKET and MUSTER_APP. If the agent stops or restarts, the command keeps running and is
-attached again, with its health and its ledger.
+All members are notified when the app starts and when it exits, including how it exited. The signals
+INT, TERM, HUP, QUIT, USR1, USR2, ALRM and WINCH are forwarded to the command, whose environment has
+MUSTER_SOCKET and MUSTER_APP. If the agent stops, the command keeps running. When the agent is back,
+the app is attached again, with its health and its ledger.
 
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'

@@ -49,8 +49,8 @@ const EXAMPLES: &str = "\
 The agents listen on loopback and keep their files in one temporary directory. The agents and the
 directory are removed when this command exits, even after `kill -9`.
 
-Commands at the prompt: kill n3, leave n3, pause n3, resume n3, restart n3, add, help, quit. You can
-also kill a pid or query a socket in the table from another terminal.
+Commands at the prompt: kill n3, leave n3, pause n3, resume n3, restart n3, add, help, quit. The
+table shows each agent's PID and socket, so you can also kill or query it from another terminal.
 
 Examples:
   muster dev

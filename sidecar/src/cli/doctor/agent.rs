@@ -73,7 +73,7 @@ pub(super) fn cluster(status: &Status, unready: Option<&str>) -> Finding {
     if let Some(conflict) = &status.conflict {
         return Finding::fail(
             "cluster",
-            format!("{found}; found a separate cluster with the same name and history {conflict}"),
+            format!("{found}; found a separate cluster with the same name (history {conflict})"),
             "dissolve one of the two clusters: stop its members, move their data directories \
              away, and restart them with seeds of the other",
         );

@@ -156,8 +156,8 @@ fn judge_limit(limit: Option<u64>, open: Option<u64>, subject: &str) -> Finding 
     };
     let used = open.map_or(String::new(), |open| format!(", {open} are open"));
     let found = format!(
-        "{subject} {limit} files{used}; the maximum number of streams and 128 local clients need \
-         {RECOMMENDED_FILES}"
+        "{subject} {limit} files{used}; {RECOMMENDED_FILES} are recommended, for connections to \
+         other members and 128 local clients"
     );
     let advice = format!(
         "start the agent with a limit of {RECOMMENDED_FILES} or more (ulimit -Hn, LimitNOFILE=)"

@@ -137,10 +137,10 @@ fn replaceable(path: &Path, agent: &Agent, found: &str) -> Finding {
     if is_read_only(&seen) {
         return cannot(
             format!("its directory {shown} is read-only for the agent"),
-            "name a file in a folder that the agent may write (with the unit of systemd below \
-             /var/lib/muster); to rotate the key in a Kubernetes Secret, update the Secret three \
-             times, and wait for `muster keys list` to show each step on all members: add the new \
-             key last, move it first, delete the old key",
+            "move the key file to a directory that the agent can write to (/var/lib/muster under \
+             the systemd unit). If it is a Kubernetes Secret, rotate the key by editing the Secret \
+             three times: add the new key as the last line, move it to the first line, then delete \
+             the old key. After each edit, wait until `muster keys list` shows it on all members",
         );
     }
     if is_mounted(&agent.path(&file)) {

@@ -200,7 +200,7 @@ fn missing_case_is_explained() {
         status.coordinator = coordinator.map(str::to_owned);
         why_no_case(Some(&member(state, "\"up\"")), &status)
     };
-    let known = "This agent has no record of a decided case about it";
+    let known = "This agent has no record of a decision about it";
     assert_eq!(
         explain("unreachable", "lost", None),
         "No verdict: quorum is lost; see `muster status` and `muster recover`."

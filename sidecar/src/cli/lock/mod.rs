@@ -31,13 +31,13 @@ const NOT_STARTED: u8 = 125;
 
 const EXAMPLES: &str = "\
 Waits for the lock, runs the command while holding it, and stops the command if the lock is lost.
-The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Have
-your storage reject older tokens: nothing else protects against a host that was frozen.
+The command's environment has MUSTER_LOCK, MUSTER_SOCKET and the fencing token MUSTER_TOKEN. Your
+storage should reject older tokens: that is the only protection against a host that was frozen.
 
 If the lock cannot be renewed, the command and all its descendants get TERM when a third of the
-lease is left, and KILL before it ends. That also holds if this process is killed or stopped.
-Processes that are left when the command exits are terminated before the lock is released. The lock
-survives a restart of the agent that takes less than 1.5 s.
+lease is left, and KILL before the lease expires, even if `muster lock` itself is killed or
+suspended. Processes that the command leaves running are terminated before the lock is released. The
+lock survives a restart of the agent that takes less than 1.5 s.
 
 Examples:
   muster lock broker -- ./broker --port 5672
@@ -153,7 +153,7 @@ async fn hold(
     if !(left.is_zero() || is_lost || outcome.was_aborted || outcome.was_asked_to_stop) {
         let lost = async {
             let why = until_lost(&mut lock.lines, |_| ()).await;
-            notice!("the command has finished, but the lock {name} is lost early: {why}");
+            notice!("the command finished, but the lock {name} was lost during --min-hold: {why}");
         };
         let held = or(lost, async {
             Timer::after(left).await;

@@ -13,9 +13,9 @@ const EXAMPLES: &str = "\
 Runs a whole cluster on a virtual network and in virtual time, with the same code as a real agent.
 It sends no network traffic. The same seed gives the same run on every machine.
 
-Flags override --config, which overrides the [settings] of a scenario file, which override their
-preset. MUSTER_* variables are ignored. In the second column, the file given to --compare replaces
-both --config and the flags.
+Settings apply in this order of precedence: flags, --config, the [settings] of a scenario file, the
+preset. MUSTER_* variables are ignored. The runs for --compare use that file instead of --config and
+the flags.
 
 Examples:
   muster simulate                        list the built-in scenarios

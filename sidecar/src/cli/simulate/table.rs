@@ -238,19 +238,19 @@ const FALSE_POSITIVES: &[Row] = &[
 ];
 
 const COST: &[Row] = &[
-    Row::new("packets sent, per member and second", 2, |s| {
+    Row::new("packets sent, per member per second", 2, |s| {
         of_runs(s, s.traffic.packets_sent)
     }),
-    Row::new("bytes sent, per member and second", 0, |s| {
+    Row::new("bytes sent, per member per second", 0, |s| {
         of_runs(s, s.traffic.bytes_sent)
     }),
-    Row::new("bytes received, per member and second", 0, |s| {
+    Row::new("bytes received, per member per second", 0, |s| {
         of_runs(s, s.traffic.bytes_received)
     }),
-    Row::count("bytes a member sent in a second, most", |s| {
+    Row::count("bytes a member sent in a second, peak", |s| {
         of_runs(s, s.traffic.bytes_sent_max as f64)
     }),
-    Row::count("bytes a member received in a second, most", |s| {
+    Row::count("bytes a member received in a second, peak", |s| {
         of_runs(s, s.traffic.bytes_received_max as f64)
     }),
     Row::count("messages sent, all members, per run", |s| {

@@ -78,8 +78,8 @@ fn status_shows_lost_quorum_conflict_and_storage_failure() {
     assert_eq!(
         lines[5..7],
         [
-            "  conflict    found a separate cluster with the same name and history \
-             00000000000000cd0000; dissolve one of the two",
+            "  conflict    found a separate cluster with the same name (history \
+             00000000000000cd0000); dissolve one of the two",
             "  storage     a write to the data directory failed; this member does not vote until \
              it is restarted (see its log)",
         ]

@@ -117,7 +117,7 @@ impl Program {
         let typed = &self.typed;
         if error.kind() == ErrorKind::NotFound {
             return Problem {
-                text: format!("there is no command {typed:?}: correct it, or give its whole path"),
+                text: format!("command {typed:?} not found: check its name, or give its full path"),
                 code: NOT_FOUND,
             };
         }
@@ -132,8 +132,8 @@ impl Program {
         let typed = &self.typed;
         Problem {
             text: format!(
-                "cannot supervise {typed:?}: {error}; check that /proc is mounted and that the \
-                 limits on processes and open files allow three more"
+                "cannot supervise {typed:?}: {error}; check that /proc is mounted, and that the \
+                 limits on processes and open files leave room for three more"
             ),
             code: NOT_RUN,
         }

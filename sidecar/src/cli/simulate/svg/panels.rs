@@ -239,7 +239,7 @@ pub(super) fn traffic(results: &Results<'_>) -> Panel {
             first_run(results)
         ),
         legend,
-        axes: ["time (s)", "bytes per member and second"],
+        axes: ["time (s)", "bytes per member per second"],
         x: 0.0..longest.max(1) as f64,
         y: 0.0..if top > 0.0 { top } else { 1.0 },
         marks,
@@ -416,7 +416,7 @@ fn distribution(spread: &Spread, hurt: usize, right: f64) -> Vec<(f64, f64)> {
     points
 }
 
-/// The bytes per member and second, as a step line averaged over `pooled` seconds.
+/// The bytes per member per second, as a step line averaged over `pooled` seconds.
 fn rates(each_second: &[u64], members: usize, pooled: usize) -> Vec<(f64, f64)> {
     let mut points = Vec::new();
     for (index, seconds) in each_second.chunks(pooled).enumerate() {

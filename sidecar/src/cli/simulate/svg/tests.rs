@@ -61,7 +61,7 @@ fn a_page_is_xml_with_its_title_and_every_axis() {
         "time (s)",
         "time since the onset (s)",
         "faulty members detected (%)",
-        "bytes per member and second",
+        "bytes per member per second",
         "first member (4 of 8)",
         "every member (3 of 8)",
         "begins: pause",

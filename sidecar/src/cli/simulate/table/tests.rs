@@ -72,11 +72,11 @@ False positives, total of all runs
   deaths of one faulty member, most                15
 
 Cost
-  packets sent, per member and second            2.25
-  bytes sent, per member and second               201
-  bytes received, per member and second           203
-  bytes a member sent in a second, most          2003
-  bytes a member received in a second, most      2004
+  packets sent, per member per second            2.25
+  bytes sent, per member per second               201
+  bytes received, per member per second           203
+  bytes a member sent in a second, peak          2003
+  bytes a member received in a second, peak      2004
   messages sent, all members, per run            1900
 
 Membership changes seen by one member
