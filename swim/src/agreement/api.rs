@@ -130,7 +130,7 @@ pub enum AskError {
     )]
     Unanswered,
     /// The view has no member with this name.
-    #[error("no member {0:?} is in the view")]
+    #[error("{0:?} is not a member of the cluster")]
     NoSuchMember(String),
     /// The member still responds, so it would rejoin automatically.
     #[error(
@@ -178,7 +178,7 @@ pub enum RecoverError {
     )]
     NoSuchSurvivor(String),
     /// A member that responds is not listed as a survivor.
-    #[error("{0:?} answers but is not listed: name every survivor")]
+    #[error("{0:?} responds but is not listed as a survivor: list every member that responds")]
     Unnamed(String),
     /// Another member has a later view.
     #[error(

@@ -59,7 +59,7 @@ impl fmt::Display for Awaited {
                  the same list, or set --expect to the number of members that form the cluster",
             ),
             Awaited::Expected => formatter.write_str(
-                "for the size of the new cluster: one of the seeds resolves to several hosts. \
+                "for --expect: a seed resolves to several hosts, so the cluster size is unknown. \
                  Start all members with --expect set to their number",
             ),
             Awaited::Name(holder) => {

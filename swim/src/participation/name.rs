@@ -68,10 +68,10 @@ impl Participation {
     /// A node that waits for its name still gets datagrams for its previous instance. Any reaction
     /// would reveal a newer instance, and the holder of the name would give way to it.
     pub(crate) fn ignores(&self, message: &Message, me: Instance) -> bool {
-        let (Message::Ping { target, .. } | Message::Beat { target, .. }) = message else {
-            return self.waits_for_name();
-        };
-        self.waits_for_name() && *target != me
+        use Message::{Beat, Ping};
+        let is_for_me =
+            matches!(message, Ping { target, .. } | Beat { target, .. } if *target == me);
+        self.waits_for_name() && !is_for_me
     }
 
     /// The answer also names the voters, which shows whether this host has a route to them.

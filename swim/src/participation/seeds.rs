@@ -66,14 +66,14 @@ pub enum SeedError {
     /// This host has no route to the address family of the seed, or of a voter in its cluster.
     #[error(
         "this host has no route to the address family (IPv4 or IPv6) of the seed or of its \
-         voters: add a route, bind to [::] to use both families, or have them --advertise an \
-         address that this host can reach"
+         voters: add a route, bind to [::] to use both families, or set --advertise on them to \
+         an address that this host can reach"
     )]
     NoWay,
     /// It has no route to the address that this node advertises.
     #[error(
-        "it has no route to the address family (IPv4 or IPv6) that this member advertises: \
-         --advertise an address that it can reach, or --bind both members to [::]"
+        "the seed has no route to the address family (IPv4 or IPv6) that this member advertises: \
+         set --advertise to an address that it can reach, or use --bind [::] on both"
     )]
     NoWayBack,
     /// Its release cannot check whether this node's name is in use.
