@@ -114,7 +114,7 @@ pub struct Ticket(pub u64);
 /// use muster_swim::AskError;
 ///
 /// let error = AskError::NoSuchMember("bert".to_owned());
-/// assert_eq!(error.to_string(), r#"no member "bert" is in the view"#);
+/// assert_eq!(error.to_string(), r#""bert" is not a member of the cluster"#);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AskError {

@@ -118,7 +118,7 @@ fn an_operator_can_recover_only_after_the_quorum_is_lost() {
     let lineage = lineage(cluster.host(survivor));
     let host = cluster.host(survivor);
     let refused = recover(host, &[host.name()]).expect_err("another one lives");
-    assert!(refused.contains("name every survivor"), "{refused}");
+    assert!(refused.contains("not listed as a survivor"), "{refused}");
     let done = recover(host, &names).unwrap_or_else(|error| cluster.fail(&error));
     assert!(
         done.contains(&format!("{} is the coordinator", host.name())),
