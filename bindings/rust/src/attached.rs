@@ -13,14 +13,13 @@ use std::time::{Duration, Instant};
 
 use muster_peer::fork::{ProcessLocal, without_signals};
 use rustix::event::{EventfdFlags, eventfd};
-use serde::Deserialize;
 
 use crate::cancel::Canceller;
 use crate::client::Client;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Line, Lines, LinesRequest};
-use crate::shapes::{App, AttachedLine};
+use crate::shapes::{App, ResumableAppLine as AppLine};
 use crate::waiting::{Operation, Readiness, finish};
 use keeper::Keeper;
 pub(crate) use registry::mark_write;
@@ -103,16 +102,6 @@ enum Phase {
     },
     Ended(App),
     Failed(String),
-}
-
-/// A line of the response to a request with `Muster-Resume`.
-#[derive(Debug, Deserialize)]
-pub(crate) struct AppLine {
-    #[serde(flatten)]
-    line: AttachedLine,
-    resume: Option<String>,
-    #[serde(default)]
-    ledger_closed: bool,
 }
 
 impl Status {

@@ -4,6 +4,9 @@
 //! values that may grow, such as states, event types and causes, are strings, so that an older
 //! client works with a newer agent.
 //!
+//! With the feature `schema`, the types implement `schemars::JsonSchema`. The agent's OpenAPI
+//! description is generated from them, and includes the first paragraph of each doc comment.
+//!
 //! ```
 //! use muster_client::shapes::Member;
 //!
@@ -25,6 +28,8 @@ mod events;
 mod keys;
 mod ledgers;
 mod locks;
+#[cfg(feature = "schema")]
+mod schema;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -34,11 +39,15 @@ use serde::{Deserialize, Serialize};
 
 pub use agreed::{Case, Coordinator, Evidence, Hearing, Recover, Removed, Suspicion, Testimony};
 pub use apps::{App, Apps, Attach, AttachedLine, ENDINGS, Ended, HEALTHS, Health, SignalWord};
+#[doc(hidden)]
+pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};
 pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
+#[doc(hidden)]
+pub use locks::ResumableLockLine;
 pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
 
 /// A value from a set that may grow, such as a state, an event type or a cause.
@@ -54,6 +63,8 @@ pub const STATES: [&str; 6] = [
     "dead",
 ];
 
+/// The outcome of a successful reload.
+///
 /// The response of `POST /v1/reload`.
 ///
 /// ```no_run
@@ -62,6 +73,7 @@ pub const STATES: [&str; 6] = [
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reloaded {
     /// Settings that have changed in the file, but take effect only after a restart.
     pub restart_needed: Vec<String>,
@@ -77,23 +89,33 @@ pub struct Reloaded {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Member {
     /// The member's name, unique in the cluster: 1 to 128 bytes of printable UTF-8.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
-    /// The member's address.
+    /// The member's IP address and port.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: SocketAddr,
     /// The number of this run of the member. A later start has a larger number. Below 2^53.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub instance: u64,
     /// A counter within the instance. The member increments it to refute a suspicion or to publish
     /// new tags.
+    #[cfg_attr(feature = "schema", schemars(range(max = u32::MAX)))]
     pub incarnation: u32,
-    /// The member's state, one of [`STATES`].
+    /// The member's state as this agent sees it. More values may be added.
+    ///
+    /// One of [`STATES`].
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = STATES)))]
     pub state: Word,
     /// The agreed verdict on this instance: `up`, `dead` or `left`. `None` if there is none yet.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["up", "dead", "left", null])))]
     pub verdict: Option<Word>,
     /// The view that contains the verdict, or 0 if there is none.
     pub view: u64,
     /// When this agent saw the member enter this state. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// The value of the member's `zone` tag.
     pub zone: Option<String>,
@@ -111,7 +133,9 @@ pub struct Member {
     pub rtt_us: Option<u64>,
 }
 
-/// The response of `GET /v1/members`: the members, sorted by name.
+/// A list of members, sorted by name.
+///
+/// The response of `GET /v1/members`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -120,17 +144,21 @@ pub struct Member {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Members {
     /// The number of the agreed view, or 0 if there is none yet.
     pub view: u64,
     /// The number of the coordinator's term, or 0 if there is none yet.
     pub epoch: u64,
     /// The cursor from which to watch for changes to this list, without gaps or duplicates.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
     /// The members that match the filters.
     pub members: Vec<Member>,
 }
 
+/// The status of an agent, and a summary of its cluster.
+///
 /// The response of `GET /v1/status`, `POST /v1/join` and `POST /v1/leave`.
 ///
 /// `S` is the type of the counters. The agent uses its own, and clients use [`Counters`].
@@ -143,17 +171,23 @@ pub struct Members {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Status<S = Counters> {
     /// The name of the agent's member.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// The address that the agent advertises to other members.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: SocketAddr,
     /// The number of this run of the member. A later start has a larger number. Below 2^53.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub instance: u64,
     /// A counter within the instance. The member increments it to refute a suspicion or to publish
     /// new tags.
+    #[cfg_attr(feature = "schema", schemars(range(max = u32::MAX)))]
     pub incarnation: u32,
     /// The cluster's name.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub cluster: String,
     /// The agent's version.
     pub version: Word,
@@ -163,10 +197,12 @@ pub struct Status<S = Counters> {
     pub epoch: u64,
     /// The coordinator's name, or `None` if there is none.
     pub coordinator: Option<String>,
-    /// `forming` before the cluster has formed, `held` while a majority of the voters is known to
-    /// be working, and otherwise `lost`.
+    /// `held` while a majority of the voters is known to be working. It is `forming` before the
+    /// cluster has formed, and `lost` while no decisions can be made.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["forming", "held", "lost"])))]
     pub quorum: Word,
-    /// `voter` or `non-voting`.
+    /// Whether this member is a `voter` or `non-voting`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["voter", "non-voting"])))]
     pub role: Word,
     /// The names of the voters, sorted.
     #[serde(default)]
@@ -174,21 +210,26 @@ pub struct Status<S = Counters> {
     /// The ID of the cluster's history: 16 random hexadecimal digits chosen when it formed,
     /// followed by the number of quorum recoveries. `None` if the agent is not in a cluster.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(pattern(schema::LINEAGE)))]
     pub lineage: Option<String>,
     /// The lineage of another cluster with the same name that this agent has met, or `None`. The
     /// two clusters are never merged.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(pattern(schema::LINEAGE)))]
     pub conflict: Option<String>,
     /// Whether a write to the data directory failed. This is a disk problem, not a RAM problem. The
     /// member does not vote until it is restarted.
     #[serde(default)]
     pub memory_failed: bool,
     /// The number of members in each state. Every state is present.
+    #[cfg_attr(feature = "schema", schemars(with = "schema::Counts"))]
     pub members: BTreeMap<Word, u64>,
     /// The local health score, from 0 (healthy) to 8. A member with a higher score is slower to
     /// suspect others.
+    #[cfg_attr(feature = "schema", schemars(range(max = 8)))]
     pub health: u8,
-    /// `joining`, `member`, `leaving`, `left` or `removed`.
+    /// The phase of the agent's lifecycle: `joining`, `member`, `leaving`, `left` or `removed`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["joining", "member", "leaving", "left", "removed"])))]
     pub lifecycle: Word,
     /// The highest protocol version that the agent supports. Release 0.1 has version 1.
     #[serde(default)]
@@ -218,7 +259,9 @@ pub struct Status<S = Counters> {
     pub pid: u32,
     /// Milliseconds since the agent started serving requests.
     pub uptime_ms: u64,
-    /// A digest of the member table, as 16 hexadecimal digits. Equal tables have equal digests.
+    /// A digest of the member table, as 16 hexadecimal digits. Agents with equal tables have equal
+    /// digests.
+    #[cfg_attr(feature = "schema", schemars(pattern(schema::HEX_64)))]
     pub digest: String,
     /// The seeds through which the agent joins.
     pub seeds: Vec<Seed>,
@@ -226,6 +269,8 @@ pub struct Status<S = Counters> {
     pub stats: S,
 }
 
+/// The status of an agent, and a summary of its cluster.
+///
 /// A [`Status`] with the fields that were added after release 0.2. They are separate because
 /// programs may construct a `Status` or match all its fields.
 ///
@@ -236,12 +281,17 @@ pub struct Status<S = Counters> {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "Status"))]
 #[non_exhaustive]
 pub struct StatusReport<S = Counters> {
     /// The fields of release 0.2.
     #[serde(flatten)]
     pub status: Status<S>,
-    /// How many more voters may fail before the quorum is lost. Absent before release 0.3.
+    /// How many more voters may fail before the quorum is lost. A voter that is suspected or
+    /// stopped counts as failed.
+    ///
+    /// Absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault_tolerance: Option<u64>,
 }
@@ -265,6 +315,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Seed {
     /// The seed as it was configured: `host:port`.
     pub seed: String,
@@ -274,6 +325,8 @@ pub struct Seed {
     pub last_error: Option<String>,
 }
 
+/// This member's positions on the rings.
+///
 /// The response of `GET /v1/ring`.
 ///
 /// ```no_run
@@ -283,6 +336,7 @@ pub struct Seed {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Rings {
     /// One position for each ring, in ring order.
     pub rings: Vec<Ring>,
@@ -309,18 +363,23 @@ pub struct Rings {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Contact {
     /// The buddy's name.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// The member's address.
     pub addr: Option<SocketAddr>,
     /// When the last datagram of any kind arrived from the buddy. It shows that inbound traffic
     /// works.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::date_time))]
     pub heard: Option<String>,
     /// When the buddy last answered a direct ping. It shows that traffic works in both directions.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::date_time))]
     pub answered: Option<String>,
     /// When the first ping since the last direct answer was sent, or `None` if no ping is
     /// unanswered.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::date_time))]
     pub unanswered_since: Option<String>,
 }
 
@@ -334,16 +393,22 @@ pub struct Contact {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Link {
     /// The member at the other end.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// Whether this member opens the connection.
     pub ours: bool,
-    /// `up`, `opening` or `down`. While it is `down`, the other member is monitored only by probes.
+    /// The link's state: `up`, `opening` or `down`. While it is `down`, the other member is
+    /// monitored only by probes. More values may be added.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["opening", "up", "down"])))]
     pub state: Word,
     /// When this state began.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::date_time))]
     pub since: String,
     /// When a link that is down will be retried.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::date_time))]
     pub again: Option<String>,
 }
 
@@ -357,6 +422,7 @@ pub struct Link {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Ring {
     /// The ring's number, starting at 0.
     pub ring: usize,
@@ -376,17 +442,25 @@ pub struct Ring {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Neighbour {
     /// The member's name.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
-    /// The member's address.
+    /// The member's IP address and port.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: SocketAddr,
-    /// The member's state, one of [`STATES`].
+    /// The member's state as this agent sees it. More values may be added.
+    ///
+    /// One of [`STATES`].
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = STATES)))]
     pub state: Word,
     /// The smoothed round-trip time in microseconds, or `None` if it has not been measured yet.
     pub rtt_us: Option<u64>,
 }
 
+/// The seeds to join through.
+///
 /// The body of `POST /v1/join`.
 ///
 /// ```
@@ -397,11 +471,16 @@ pub struct Neighbour {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Join {
-    /// The seeds, each as `host:port`.
+    /// The seeds, each as `host:port`. Put an IPv6 address in brackets.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1, max = 64)))]
+    #[cfg_attr(feature = "schema", schemars(inner(pattern(schema::SEED))))]
     pub seeds: Vec<String>,
 }
 
+/// The response to a health check that passed.
+///
 /// The response of `GET /healthz` and `GET /readyz` if the check passes.
 ///
 /// ```
@@ -412,8 +491,10 @@ pub struct Join {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Probe {
     /// Always `ok`.
+    #[cfg_attr(feature = "schema", schemars(extend("const" = "ok")))]
     pub status: Word,
 }
 
@@ -427,7 +508,10 @@ impl Probe {
     }
 }
 
-/// An error response (RFC 9457, in which all fields are optional).
+/// An error (RFC 9457).
+///
+/// The agent sends the required fields, but the RFC makes all of them optional, so they have
+/// defaults.
 ///
 /// ```no_run
 /// # fn main() -> Result<(), muster_client::Error> {
@@ -444,15 +528,19 @@ impl Probe {
 /// # }
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Problem {
     /// A stable URN that identifies the type of problem.
     #[serde(rename = "type", default = "no_kind")]
+    #[cfg_attr(feature = "schema", schemars(pattern(schema::PROBLEM)))]
+    #[cfg_attr(feature = "schema", schemars(url))]
     pub kind: Word,
     /// A short summary of the type of problem.
     #[serde(default)]
     pub title: Word,
     /// The HTTP status.
     #[serde(default)]
+    #[cfg_attr(feature = "schema", schemars(range(min = 400, max = 599)))]
     pub status: u16,
     /// The cause of this occurrence, and what to do about it.
     #[serde(default)]

@@ -4,8 +4,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use muster_client::shapes::ResumableAppLine;
 use muster_swim::Attachment;
-use serde::Serialize;
 use smol::Timer;
 
 use super::app_resume;
@@ -14,16 +14,6 @@ use super::stream::Stopping;
 use crate::agent::events::ReaderId;
 use crate::agent::{AppSnapshot, Attached, Handle};
 use crate::shapes::{self, App, AttachedLine};
-
-#[derive(Serialize)]
-struct Line {
-    #[serde(flatten)]
-    line: AttachedLine,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    resume: Option<String>,
-    #[serde(skip_serializing_if = "std::ops::Not::not")]
-    ledger_closed: bool,
-}
 
 /// Sends one line when the app is attached and one when it ends. A client that will resume the app
 /// also gets a line whenever its snapshot changes. The app is reported as lost if the monitored
@@ -137,7 +127,7 @@ impl AttachedBody {
             app,
         };
         let snapshot = self.snapshot.as_ref();
-        let line = Line {
+        let line = ResumableAppLine {
             line,
             resume: snapshot.map(app_resume::encode),
             ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),

@@ -4,8 +4,8 @@ use std::pin::{Pin, pin};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use muster_client::shapes::ResumableLockLine;
 use muster_swim::{LockNews, LockSecret, Time};
-use serde::Serialize;
 use smol::Timer;
 use smol::channel::Receiver;
 use smol::stream::Stream;
@@ -41,14 +41,6 @@ pub(super) struct LockBody {
     stopping: Stopping,
     /// The last secret that was sent to the client.
     secret: Option<LockSecret>,
-}
-
-#[derive(Serialize)]
-struct WithSecret {
-    #[serde(flatten)]
-    line: shapes::LockLine,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    secret: Option<String>,
 }
 
 impl LockBody {
@@ -127,7 +119,7 @@ impl LockBody {
         let secret = self.handle.read(|node| node.lock_secret(self.locking.id()));
         let secret =
             secret.filter(|secret| line.until.is_some() && self.secret.as_ref() != Some(secret));
-        let line = WithSecret {
+        let line = ResumableLockLine {
             line,
             secret: secret.as_ref().map(ToString::to_string),
         };

@@ -2,47 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use muster_client::shapes::{LAST_SIGNAL, SIGNALS};
 use muster_swim::{AppHealth, AppState, Ending, MemberInfo, State};
 
 use super::{App, Ended, Health, SignalWord, Word};
-
-/// The names of signals 1 to 31, as Linux numbers them on most architectures.
-const SIGNALS: [&str; 31] = [
-    "SIGHUP",
-    "SIGINT",
-    "SIGQUIT",
-    "SIGILL",
-    "SIGTRAP",
-    "SIGABRT",
-    "SIGBUS",
-    "SIGFPE",
-    "SIGKILL",
-    "SIGUSR1",
-    "SIGSEGV",
-    "SIGUSR2",
-    "SIGPIPE",
-    "SIGALRM",
-    "SIGTERM",
-    "SIGSTKFLT",
-    "SIGCHLD",
-    "SIGCONT",
-    "SIGSTOP",
-    "SIGTSTP",
-    "SIGTTIN",
-    "SIGTTOU",
-    "SIGURG",
-    "SIGXCPU",
-    "SIGXFSZ",
-    "SIGVTALRM",
-    "SIGPROF",
-    "SIGWINCH",
-    "SIGIO",
-    "SIGPWR",
-    "SIGSYS",
-];
-
-/// The highest signal number.
-const LAST_SIGNAL: u8 = 64;
 
 /// Converts an app's record.
 pub fn app(app: &muster_swim::App) -> App {

@@ -5,7 +5,11 @@ use std::net::SocketAddr;
 use serde::{Deserialize, Serialize};
 
 use super::Word;
+#[cfg(feature = "schema")]
+use super::schema;
 
+/// The current coordinator.
+///
 /// The response of `GET /v1/coordinator`.
 ///
 /// ```no_run
@@ -17,8 +21,10 @@ use super::Word;
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Coordinator {
     /// The coordinator's name.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// The coordinator's address, or `None` if this agent does not know it yet.
     pub addr: Option<SocketAddr>,
@@ -33,6 +39,8 @@ pub struct Coordinator {
     pub is_self: bool,
 }
 
+/// The result of removing a member.
+///
 /// The response of `DELETE /v1/members/{name}`.
 ///
 /// ```no_run
@@ -41,13 +49,17 @@ pub struct Coordinator {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Removed {
     /// The name of the removed member.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// The view that removed the member. This agent already has it.
     pub view: u64,
 }
 
+/// A request to restore a lost quorum.
+///
 /// The body of `POST /v1/recover`.
 ///
 /// ```
@@ -58,12 +70,20 @@ pub struct Removed {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Recover {
     /// The names of all members that still respond, including this one.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
+    #[cfg_attr(
+        feature = "schema",
+        schemars(inner(length(min = 1, max = 128), pattern(schema::SURVIVOR)))
+    )]
     pub survivors: Vec<String>,
 }
 
-/// The response of `GET /v1/members/{name}/evidence`: the evidence against a member.
+/// The evidence against a member.
+///
+/// The response of `GET /v1/members/{name}/evidence`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -72,8 +92,10 @@ pub struct Recover {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Evidence {
     /// The member's name. It may no longer be in the member list.
+    #[cfg_attr(feature = "schema", schemars(length(min = 1)))]
     pub name: String,
     /// This agent's current, undecided suspicion of the member, or `None`.
     pub suspicion: Option<Suspicion>,
@@ -96,10 +118,13 @@ pub struct Evidence {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Suspicion {
-    /// `suspect`, `degraded` or `unreachable`.
+    /// The member's state as this agent sees it: `suspect`, `degraded` or `unreachable`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["suspect", "degraded", "unreachable"])))]
     pub state: Word,
     /// When this agent saw the member enter this state. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// The members known to suspect it, earliest first.
     pub accusers: Vec<String>,
@@ -115,10 +140,13 @@ pub struct Suspicion {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Hearing {
     /// The instance that the case is about.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub instance: u64,
     /// When the case was opened. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// The observers' reports, in order of arrival.
     pub testimonies: Vec<Testimony>,
@@ -134,18 +162,22 @@ pub struct Hearing {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Case {
     /// The instance that the case was about.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub instance: u64,
     /// The view that contains the decision.
     pub view: u64,
     /// When this agent learned of the decision. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub at: String,
     /// Whether the member was removed. If not, it was marked as degraded.
     pub removed: bool,
     /// The reason for the decision: nearly all observers failed to reach the member (`unreached`),
     /// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or
     /// an operator requested it (`operator`).
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::DECISIONS)))]
     pub reason: Word,
     /// The member on which an operator requested the removal (reason `operator`).
     pub asked_at: Option<String>,
@@ -165,16 +197,22 @@ pub struct Case {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Testimony {
     /// The observer's name.
     pub by: String,
     /// Whether the coordinator requested the report. If not, the observer sent it unprompted.
     pub asked: bool,
-    /// The result of the probe: `reached`, `unreached`, or `no-testimony` if none was reported.
+    /// The result of the observer's probe: `reached`, `unreached`, or `no-testimony` if none was
+    /// reported.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["reached", "unreached", "no-testimony"])))]
     pub finding: Word,
     /// How the probe failed, if it did not reach the member.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::SILENCES)))]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::or_null))]
     pub silence: Option<Word>,
     /// The estimated time of the report. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub at: String,
     /// Milliseconds after the first report.
     pub after_ms: u32,

@@ -6,6 +6,8 @@ use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use super::Word;
+#[cfg(feature = "schema")]
+use super::schema;
 
 /// The health values that an app can report.
 pub const HEALTHS: [&str; 3] = ["passing", "warning", "failing"];
@@ -22,6 +24,44 @@ pub const ENDINGS: [&str; 8] = [
     "member-replaced",
 ];
 
+/// The signal names by number, starting at 1, as most Linux architectures number them.
+pub const SIGNALS: [&str; 31] = [
+    "SIGHUP",
+    "SIGINT",
+    "SIGQUIT",
+    "SIGILL",
+    "SIGTRAP",
+    "SIGABRT",
+    "SIGBUS",
+    "SIGFPE",
+    "SIGKILL",
+    "SIGUSR1",
+    "SIGSEGV",
+    "SIGUSR2",
+    "SIGPIPE",
+    "SIGALRM",
+    "SIGTERM",
+    "SIGSTKFLT",
+    "SIGCHLD",
+    "SIGCONT",
+    "SIGSTOP",
+    "SIGTSTP",
+    "SIGTTIN",
+    "SIGTTOU",
+    "SIGURG",
+    "SIGXCPU",
+    "SIGXFSZ",
+    "SIGVTALRM",
+    "SIGPROF",
+    "SIGWINCH",
+    "SIGIO",
+    "SIGPWR",
+    "SIGSYS",
+];
+
+/// The highest signal number.
+pub const LAST_SIGNAL: u8 = 64;
+
 /// The latest attachment of an app on a member.
 ///
 /// ```no_run
@@ -32,29 +72,42 @@ pub const ENDINGS: [&str; 8] = [
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct App {
-    /// `up` or `down`.
+    /// `up` while the app is attached and its member has not died or left, and otherwise `down`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["up", "down"])))]
     pub state: Word,
     /// The attachment number. It increases with each attachment during one run of the agent.
     pub attachment: u64,
-    /// The app's health, one of [`HEALTHS`]. Present while it is up.
+    /// The health that the app last reported, initially `passing`. Present while the app is up.
+    ///
+    /// One of [`HEALTHS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = HEALTHS)))]
     pub health: Option<Word>,
     /// The app's health note, up to 128 bytes. Present while the app is up, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// How the app ended, one of [`ENDINGS`]. Present while it is down.
+    /// How the app ended: it exited, was terminated by a signal, detached, was lost without a
+    /// report, or ended with its member. `unknown` means that its record has since been replaced.
+    /// Present while the app is down. More values may be added.
+    ///
+    /// One of [`ENDINGS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ENDINGS)))]
     pub ended: Option<Word>,
     /// The app's exit status (`exited`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u8>,
     /// The signal that terminated the app (`signalled`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(example = &"SIGKILL"))]
     pub signal: Option<Word>,
 }
 
-/// The response of `GET /v1/apps`: the apps on the agent's member.
+/// The apps on this member.
+///
+/// The response of `GET /v1/apps`.
 ///
 /// ```no_run
 /// # let client = muster_client::Client::find(None)?;
@@ -63,6 +116,7 @@ pub struct App {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Apps {
     /// The member's name.
     pub name: String,
@@ -82,6 +136,7 @@ pub struct Apps {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct AttachedLine {
     /// The member on which the app runs.
     pub member: String,
@@ -92,6 +147,26 @@ pub struct AttachedLine {
     pub app: App,
 }
 
+// An `AttachedLine` with the fields for resuming the app, which only this crate and the agent use.
+#[doc(hidden)]
+#[derive(Debug, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "AttachedLine"))]
+pub struct ResumableAppLine {
+    #[serde(flatten)]
+    pub line: AttachedLine,
+    /// An opaque value for the header `Muster-Resume`. Present while the app is up, if the request
+    /// had that header.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resume: Option<String>,
+    /// Present and true while writes fail with `closed` because the app's ledger was offered for
+    /// takeover during a restart.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ledger_closed: bool,
+}
+
+/// The options for attaching an app.
+///
 /// The body of `POST /v1/apps/{app}`.
 ///
 /// ```
@@ -102,16 +177,19 @@ pub struct AttachedLine {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
 pub struct Attach {
     /// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
     /// exits or the request ends.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
     pub pid: Option<i32>,
 }
 
-/// The body of `DELETE /v1/apps/{app}`: how the app ended. Without a status or a signal, it is
-/// reported as `detached`.
+/// How an app ended. Without a status or a signal, it is reported as `detached`.
+///
+/// The body of `DELETE /v1/apps/{app}`.
 ///
 /// ```
 /// use muster_client::shapes::Ended;
@@ -121,16 +199,20 @@ pub struct Attach {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(default)]
+#[cfg_attr(feature = "schema", schemars(extend("not" = {"required": ["status", "signal"]})))]
 pub struct Ended {
     /// The app's exit status.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
     pub status: Option<u8>,
     /// The signal that terminated the app, by name or number.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(schema_with = "schema::signal"))]
     pub signal: Option<SignalWord>,
     /// The attachment that ended. The default is the current one.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "whole")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub attachment: Option<u64>,
 }
 
@@ -153,6 +235,8 @@ pub enum SignalWord {
     Name(String),
 }
 
+/// An app's health report.
+///
 /// The body of `PUT /v1/apps/{app}/health`.
 ///
 /// ```
@@ -163,8 +247,12 @@ pub enum SignalWord {
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Health {
-    /// The app's health, one of [`HEALTHS`].
+    /// The app's health.
+    ///
+    /// One of [`HEALTHS`].
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = HEALTHS)))]
     pub health: Word,
     /// A free-form note. It is published as a single line, truncated to 128 bytes.
     #[serde(default)]

@@ -4,18 +4,25 @@ use base64ct::{Base64, Encoding};
 use serde::{Deserialize, Serialize};
 
 use super::Word;
+#[cfg(feature = "schema")]
+use super::schema;
 
 /// The outcome of a call on one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Called {
     /// The member that was called.
     pub member: String,
     /// The member's instance, or `None` if it was not reached.
     pub instance: Option<u64>,
-    /// `answered`, `told`, `not-done` or `unknown`.
+    /// `answered`: the consumer returned an answer. `told`: the call was delivered to a consumer,
+    /// and no answer was requested. `not-done`: it never started and never will. `unknown`: it may
+    /// have started.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["answered", "told", "not-done", "unknown"])))]
     pub outcome: Word,
     /// The reason for `not-done` or `unknown`. More values may be added.
     #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::CALL_REASONS)))]
     pub reason: Option<Word>,
     /// The status that the consumer returned, 0 for success (`answered`).
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,6 +44,7 @@ impl Called {
 
 /// The last line of the response to a call.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct CallSummary {
     /// The number of members that were called.
     pub asked: u64,
@@ -53,6 +61,7 @@ pub struct CallSummary {
 
 /// A call as its consumer receives it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Offered {
     /// The ID to use in the `begin` and `answer` requests.
     pub id: u64,

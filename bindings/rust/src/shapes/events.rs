@@ -6,6 +6,8 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "schema")]
+use super::{HEALTHS, schema};
 use super::{Member, Word};
 
 /// The event types, as used in the `type` field and the `types` filter.
@@ -34,7 +36,12 @@ pub const EVENT_TYPES: [&str; 19] = [
 /// The type of the event that reports a gap in the stream.
 pub const RESET: &str = "reset";
 
-/// The `data` of an event from `GET /v1/events`.
+/// The `data` of an event. Hints (`member-suspect`, `member-unreachable`, `member-reachable`) are
+/// this agent's own opinion, and can be wrong. Verdicts (`member-up`, `member-dead`, `member-left`)
+/// are agreed, and are never retracted for that instance of the member. `member-degraded` is
+/// agreed, but not final.
+///
+/// `GET /v1/events` returns these.
 ///
 /// ```no_run
 /// use muster_client::StreamData;
@@ -47,13 +54,22 @@ pub const RESET: &str = "reset";
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Event {
-    /// The event's position in the agent's stream. It is empty until the event is published.
+    /// The position in this agent's event stream: the agent's instance at startup, a dot, and the
+    /// event's sequence number.
+    ///
+    /// It is empty until the event is published.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
     /// When this agent learned of the event. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub time: String,
+    /// The event type. More types may be added.
+    ///
     /// One of [`EVENT_TYPES`], except `reset`.
     #[serde(rename = "type")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::event_types())))]
     pub kind: Word,
     /// The latest view that this agent had, or 0 if there was none yet.
     pub view: u64,
@@ -81,12 +97,15 @@ pub struct Event {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Details {
     /// The member that reported it (`member-suspect`, and `member-unreachable` with cause `told`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub by: Option<String>,
-    /// How this agent's own probe failed: `stalled`, `cut-off`, `refused` or `replaced`.
+    /// How this agent's own probe failed (`member-suspect`): `stalled`, `cut-off`, `refused` or
+    /// `replaced`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::SILENCES)))]
     pub silence: Option<Word>,
     /// The app's name (`app-up`, `app-down`, `app-health`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -96,6 +115,7 @@ pub struct Details {
     pub attachment: Option<u64>,
     /// The app's health (`app-up`, `app-health`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = HEALTHS)))]
     pub health: Option<Word>,
     /// The app's health note, if it has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -105,12 +125,15 @@ pub struct Details {
     pub status: Option<u8>,
     /// The signal that terminated the app (`app-down` with cause `signalled`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(example = &"SIGKILL"))]
     pub signal: Option<Word>,
     /// The cause of the event. For `member-unreachable` it is `timeout`, `told`, `superseded`,
     /// `goodbye` or `verdict`. For `member-dead` it is `convicted`, `replaced` or `unknown`. For
-    /// `self-removed` it is `verdict` or `name-taken`. For `app-down` it is one of
-    /// [`ENDINGS`](super::ENDINGS).
+    /// `self-removed` it is `verdict` or `name-taken`. For `app-down` it is how the app ended.
+    ///
+    /// [`ENDINGS`](super::ENDINGS) has the values for `app-down`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::causes())))]
     pub cause: Option<Word>,
     /// The members that suspected the member, earliest first (cause `timeout`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,9 +141,11 @@ pub struct Details {
     /// The instance that took the member's name (causes `superseded`, `replaced`, `member-replaced`
     /// and `name-taken`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::below_2_53))]
     pub instance: Option<u64>,
     /// The address of the instance that took the name (cause `name-taken`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(transform = schema::address))]
     pub addr: Option<SocketAddr>,
     /// The evidence for the decision (`member-degraded`, and `member-dead` with cause `convicted`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -155,10 +180,12 @@ pub struct Details {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Grounds {
     /// The reason for the decision: nearly all observers failed to reach the member (`unreached`),
     /// only some reached it (`disputed`), it stayed degraded for too long (`degraded-too-long`), or
     /// an operator requested it (`operator`).
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::DECISIONS)))]
     pub reason: Word,
     /// The observers that failed to reach the member.
     pub unreached: Vec<String>,
@@ -184,13 +211,17 @@ pub struct Grounds {
 /// # Ok::<(), muster_client::Error>(())
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Reset {
     /// The stream continues after this cursor.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::cursor))]
     pub cursor: String,
     /// When the snapshot was taken. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub time: String,
     /// Always `reset`.
     #[serde(rename = "type")]
+    #[cfg_attr(feature = "schema", schemars(extend("const" = RESET)))]
     pub kind: Word,
     /// The number of the agreed view, or 0 if there is none yet.
     pub view: u64,
@@ -199,6 +230,7 @@ pub struct Reset {
     /// Why the stream could not resume. The cursor is from another agent or another run of this one
     /// (`other-origin`), the next event is no longer buffered (`too-old`), or the cursor was never
     /// issued (`unknown`).
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["other-origin", "too-old", "unknown"])))]
     pub reason: Word,
     /// All members, sorted by name.
     pub members: Vec<Member>,

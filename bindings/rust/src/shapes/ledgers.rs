@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The response to a write, sent once enough other members have stored a copy.
+/// The result of a successful ledger write, sent once enough other members have stored a copy.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct WrittenLedger {
     /// The instance that the ledger belongs to.
     pub instance: u64,
@@ -17,6 +18,7 @@ pub struct WrittenLedger {
 
 /// An orphaned ledger.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeftLedger {
     /// The member that wrote the ledger.
     pub member: String,
@@ -34,8 +36,11 @@ pub struct LeftLedger {
     pub copies: u64,
 }
 
+/// The orphaned ledgers.
+///
 /// The response of `GET /v1/ledgers`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LeftLedgers {
     /// The orphaned ledgers, sorted by member, instance and name.
     pub ledgers: Vec<LeftLedger>,

@@ -3,7 +3,11 @@
 use serde::{Deserialize, Serialize};
 
 use super::Word;
+#[cfg(feature = "schema")]
+use super::schema;
 
+/// The state of a lock request.
+///
 /// A line of the response to `POST /v1/locks/{name}`.
 ///
 /// ```
@@ -16,8 +20,10 @@ use super::Word;
 /// # Ok::<(), serde_json::Error>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockLine {
-    /// `waiting`, `held`, `lost` or `refused`. The last two are final.
+    /// The request's state: `waiting`, `held`, `lost` or `refused`. The last two are final.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["waiting", "held", "lost", "refused"])))]
     pub state: Word,
     /// The number of waiters ahead of this one (`waiting`). Absent while no coordinator responds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -28,33 +34,52 @@ pub struct LockLine {
     /// The fencing token, which is larger than that of any earlier holder (`held`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
-    /// When the lease expires, in seconds of `CLOCK_BOOTTIME`. It is renewed while the client keeps
-    /// reading.
+    /// When the lease expires, in seconds of `CLOCK_BOOTTIME` (`held`). It is renewed while the
+    /// client keeps reading.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 0)))]
     pub until: Option<f64>,
     /// The duration of the lease after each renewal, in milliseconds (`held`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lease_ms: Option<u64>,
     /// Why the lock was lost or refused (`lost`, `refused`). More values may be added.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = schema::LOCK_REASONS)))]
     pub reason: Option<Word>,
     /// A human-readable explanation of `reason`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
 }
 
+// A `LockLine` with the field for resuming the lock, as the agent sends it.
+#[doc(hidden)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "LockLine"))]
+pub struct ResumableLockLine {
+    #[serde(flatten)]
+    pub line: LockLine,
+    /// Needed to resume the lock; do not share it. With `Muster-Resume`, it is in the first `held`
+    /// line, and again whenever it changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
+}
+
 /// A lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Lock {
     /// The lock's name.
     pub name: String,
-    /// `held` or `free`.
+    /// Whether the lock is `held` or `free`.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["held", "free"])))]
     pub state: Word,
-    /// The current holder, if any.
+    /// The current holder, or `None` if the lock is free.
     pub holder: Option<LockHolder>,
     /// The holder's fencing token.
     pub token: Option<u64>,
     /// When the holder acquired the lock. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: Option<String>,
     /// The value that the holder has published.
     pub value: String,
@@ -64,12 +89,15 @@ pub struct Lock {
     /// response for a single lock.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub past: Vec<PastLock>,
-    /// The time since which the coordinator has tracked the lock. Earlier holders are unknown.
+    /// The time since which the coordinator has tracked the lock's holders. Earlier holders are
+    /// unknown.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub known_since: String,
 }
 
 /// The holder of a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockHolder {
     /// The member on which the lock is held.
     pub member: String,
@@ -81,22 +109,30 @@ pub struct LockHolder {
 
 /// An earlier holder of a lock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct PastLock {
     /// The member on which the lock was held.
     pub member: String,
     /// The holder's fencing token.
     pub token: u64,
     /// When the holder acquired the lock. RFC 3339, UTC, milliseconds.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// When the holder released or lost the lock. For `not-renewed`, this is the time of the last
     /// renewal.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub until: String,
-    /// Why the holder no longer has the lock: `freed`, `not-renewed` or `taken-away`.
+    /// Why the holder no longer has the lock: `freed`, `not-renewed` or `taken-away`. More values
+    /// may be added.
+    #[cfg_attr(feature = "schema", schemars(extend("enum" = ["freed", "not-renewed", "taken-away"])))]
     pub reason: Word,
 }
 
+/// A list of locks.
+///
 /// The response of `GET /v1/locks`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Locks {
     /// The locks that have a holder or waiters, sorted by name.
     pub locks: Vec<Lock>,

@@ -1,0 +1,990 @@
+# The source of openapi.json, apart from the schemas that come from the Rust types. After a change, run:
+#
+#     MUSTER_BLESS=1 cargo test -p muster-client --features schema --test openapi
+#
+# This is OpenAPI 3.1 with these abbreviations:
+#
+#     path, query, header   Parameters by name. `path` applies to all operations of a path.
+#     json: TYPE            A JSON body of this Rust type.
+#     lines: {each: TYPE}   A body of JSON lines of this Rust type.
+#     text: SCHEMA          A body of type text/plain or application/octet-stream.
+#     errors: [NAME]        The operation's error responses. Each replaces a default one with the same status.
+#     enum: CONSTANT        The values of a constant in `muster_client::shapes`.
+
+info:
+  title: Muster local API
+  version: '1'
+  license: { name: Apache-2.0 OR MIT, identifier: Apache-2.0 OR MIT }
+  description: >-
+    HTTP/1.1 and JSON on the agent's UNIX socket: `curl --unix-socket $SOCK http://muster/v1/members`. Any process that
+    can open the socket has read access, unless the agent has a list of readers. Write access is limited to the agent's
+    user, root, and the users and groups in its allow lists. The optional TCP listener (`--http`) serves the same paths
+    read-only. It requires `Host` to be an IP address, `localhost` or a name in `http_hosts`, and rejects cross-site
+    requests from browsers. Later releases may add fields and values, but never rename them. `HEAD` works wherever `GET`
+    does. An unknown path returns 404 with a problem document (`no-such-route`). Malformed HTTP returns 400 or 431
+    without a body.
+servers:
+  - url: http://muster
+    description: The host name is ignored on the UNIX socket.
+
+# Values that are used more than once below.
+shared:
+  u64: &u64 { type: integer, format: int64, minimum: 0, maximum: 18446744073709551615 }
+  name: &name { type: string, minLength: 1, maxLength: 128, pattern: '^[^\s\u0000-\u001f\u007f-\u009f]+$' }
+  key: &key { type: string, minLength: 1, maxLength: 128, pattern: '^[^=\u0000-\u001f\u007f-\u009f]+$' }
+  strings: &strings { type: array, items: { type: string } }
+  digits: &digits { type: string, pattern: '^[0-9]+$' }
+  wait: &wait { type: string, pattern: '^([0-9]{1,3}ms|[0-9]{1,2}s|[1-5]m)$' }
+  payload: &payload { type: string, maxLength: 65536 }
+  member_name: &member_name
+    description: The member's name, percent-encoded.
+    schema: { type: string, minLength: 1 }
+  app_name: &app_name
+    description: 'The app''s name, percent-encoded: 1 to 128 bytes of printable characters other than `=`.'
+    schema: *key
+  lock_name: &lock_name
+    description: 'The lock''s name: up to 128 bytes of printable characters, percent-encoded.'
+    schema: *name
+  call_id: &call_id
+    description: The call's `id`, from the inbox.
+    schema: *u64
+  key_id: &key_id
+    description: 'The key''s ID: 16 hexadecimal digits.'
+    schema: { type: string, pattern: '^[0-9a-fA-F]{16}$' }
+  timeout: &timeout
+    description: >-
+      The maximum time to wait, such as `500ms`, `10s` or `1m 30s`. The default is `10s`, and the limit is `5m`.
+    schema: *wait
+  which_ledger: &which_ledger
+    instance:
+      description: >-
+        The instance that wrote the ledger. The default is the most recently orphaned ledger or, if there is none, the
+        one that the member is currently writing.
+      schema: *u64
+    attachment:
+      description: >-
+        The attachment of the app that wrote the ledger, or 0 if no app owned it. The default is the latest.
+      schema: *u64
+  clock_offset: &clock_offset
+    description: >-
+      The offset of `CLOCK_BOOTTIME` in the client's time namespace, in nanoseconds, from `/proc/self/timens_offsets`.
+      The agent converts all times with it. By default the client is assumed to share the agent's clock.
+    schema: { type: integer, format: int64, minimum: -9223372036854775808, maximum: 9223372036854775807 }
+  form_is_json: &form_is_json >-
+    The content type `application/x-www-form-urlencoded`, which `curl -d` sends, is treated as JSON.
+  no_store: &no_store
+    description: Always `no-store`.
+    required: true
+    schema: { const: no-store }
+  incarnation: &incarnation
+    description: >-
+      The incarnation of this member that includes the change. Pass it as `at_least_incarnation` to `GET
+      /v1/members/{name}` on any agent.
+    required: true
+    schema: { type: string, pattern: '^[0-9]+\.[0-9]+$' }
+  keys: &keys
+    description: The current keys, and the members that have each.
+    json: Keys
+  passed: &passed
+    description: The check passed.
+    json: Probe
+
+paths:
+  /v1/status:
+    get:
+      operationId: status
+      summary: Get the status of the agent and a summary of its cluster.
+      responses:
+        200:
+          description: The agent's status.
+          json: Status
+
+  /v1/members:
+    get:
+      operationId: members
+      summary: List the members known to this agent.
+      description: >-
+        A member must match every filter, and any one of the values of each filter. Unknown parameters are rejected. Use
+        `at_least` for monotonic reads across agents, and `consistent` for a linearizable read.
+      query:
+        state:
+          description: Filter by state. Repeat the parameter, or give a comma-separated list.
+          schema: { type: array, items: { type: string, enum: STATES } }
+        name:
+          description: Filter by member name. Can be repeated.
+          schema: *strings
+        tag.:
+          description: Filter by tag, written as `tag.KEY=VALUE`. Repeat a key to match any of several values.
+          schema: { type: object, patternProperties: { '^tag\..+': { type: string } }, additionalProperties: false }
+          example: { tag.zone: west }
+        app:
+          description: List only members on which an app with this name is running. Can be repeated.
+          schema: *strings
+        at_least:
+          description: Wait until the agent has this view or a later one.
+          schema: *u64
+        consistent:
+          description: >-
+            Check with the coordinator first, so that the response includes everything that was committed before this
+            request.
+          schema: { type: boolean }
+        timeout: *timeout
+      responses:
+        200:
+          description: The members, and the cursor from which to watch for later events.
+          json: Members
+      errors: [NoCoordinator, Waited]
+
+  /v1/members/{name}:
+    path: { name: *member_name }
+    get:
+      operationId: member
+      summary: Get one member.
+      query:
+        at_least_incarnation:
+          description: >-
+            Wait until the agent knows this incarnation of the member or a later one. Use the `Muster-Incarnation`
+            header that the member returned for a tag change.
+          schema: { type: string, pattern: '^[0-9]{1,19}\.[0-9]{1,9}$' }
+        timeout: *timeout
+      responses:
+        200:
+          description: The member.
+          json: Member
+      errors: [NoSuchMember, IncarnationNotReached]
+    delete:
+      operationId: remove_member
+      summary: Remove a member from the cluster.
+      description: Returns once the removal is committed and this agent has the new view.
+      query:
+        force:
+          description: Remove the member even if it is still responding.
+          schema: { type: boolean }
+      responses:
+        200:
+          description: The member was removed.
+          json: Removed
+      errors: [NoSuchMember, StillAlive, NoCoordinator, Unanswered]
+
+  /v1/members/{name}/evidence:
+    path: { name: *member_name }
+    get:
+      operationId: evidence
+      summary: 'Get the evidence against a member: its accusers, the probe results and the verdict.'
+      description: >-
+        This also works for a member that is no longer listed, as long as its case is among the most recent ones.
+      responses:
+        200:
+          description: The evidence.
+          json: Evidence
+      errors: [NoEvidence]
+
+  /v1/ring:
+    get:
+      operationId: ring
+      summary: Get this member's ring neighbours, buddies and links.
+      responses:
+        200:
+          description: The rings.
+          json: Rings
+
+  /v1/coordinator:
+    get:
+      operationId: coordinator
+      summary: Get the current coordinator.
+      description: >-
+        While a coordinator hands over or changes the set of voters, the request waits until it has finished. That
+        usually takes milliseconds, and at most a third of the `lease` setting.
+      query:
+        wait:
+          description: Wait until there is a coordinator.
+          schema: { type: boolean }
+        timeout:
+          description: >-
+            The maximum time to wait, such as `500ms`, `10s` or `1m 30s`. The default is `30s`, and the limit is `5m`.
+          schema: *wait
+      responses:
+        200:
+          description: The coordinator.
+          json: Coordinator
+      errors: [NoCoordinator]
+
+  /v1/events:
+    get:
+      operationId: events
+      summary: Stream cluster events.
+      description: >-
+        Without a cursor, the stream starts with the next event. With a cursor, it resumes after that event, from the
+        agent's event buffer. If it cannot resume, it sends a `reset` event with the full current member list, and
+        continues from the cursor of that event. A client that falls behind the buffer also receives `reset`, so events
+        are never lost silently. After 15 s without an event, the agent sends a keep-alive comment. The first message
+        and each keep-alive may have an `id` but no data. As the standard specifies, such a message advances the cursor
+        and is not an event.
+      query:
+        since:
+          description: 'Resume after this cursor: the `id` of an event, or the `cursor` from `GET /v1/members`.'
+          schema: { type: string, pattern: '^[0-9]+\.[0-9]+$' }
+        types:
+          description: >-
+            Filter by event type, as a comma-separated list. `reset` is always sent. `lock-held` and `lock-free` are
+            sent only if they are listed.
+          schema: { type: array, items: { type: string, enum: EVENT_TYPES } }
+          explode: false
+      header:
+        Last-Event-ID:
+          description: >-
+            Resume after this cursor. It overrides `since`, because a client that reconnects repeats its original URL.
+          schema: { type: string }
+      responses:
+        200:
+          description: >-
+            Server-sent events (WHATWG HTML, section 9.2): `id` is the cursor, `event` is the type, and `data` is one
+            line of JSON.
+          headers:
+            Cache-Control: *no_store
+          content:
+            text/event-stream:
+              schema: { type: string, description: The event stream. It ends when the agent stops. }
+              x-data-schema:
+                $ref: '#/components/schemas/StreamData'
+
+  /v1/tags/{key}:
+    path:
+      key:
+        description: 'The tag''s key, percent-encoded: 1 to 128 bytes of printable characters other than `=`.'
+        schema: *key
+    put:
+      operationId: set_tag
+      summary: Set a tag on this member.
+      description: >-
+        The body is the raw value, without quotes. The form content type that `curl -d VALUE` sends is treated as plain
+        text.
+      requestBody:
+        description: >-
+          The raw value. An empty body sets an empty value. The content type `application/x-www-form-urlencoded`, which
+          `curl -d` sends, is treated as plain text.
+        required: false
+        text: { type: string, maxLength: 1024, pattern: '^[^\u0000-\u001f\u007f-\u009f]*$' }
+      responses:
+        204:
+          description: The value was published.
+          headers:
+            Muster-Incarnation: *incarnation
+      errors: [TagsFull, UnsupportedMediaType]
+    delete:
+      operationId: remove_tag
+      summary: Remove a tag from this member.
+      responses:
+        204:
+          description: The tag was removed.
+          headers:
+            Muster-Incarnation: *incarnation
+      errors: [NoSuchTag]
+
+  /v1/apps:
+    get:
+      operationId: apps
+      summary: List the apps on this member.
+      description: For the apps on other members, use `GET /v1/members`, which has the filter `app=NAME`.
+      query:
+        name:
+          description: Filter by app name. Can be repeated.
+          schema: *strings
+      responses:
+        200:
+          description: The apps.
+          json: Apps
+
+  /v1/apps/{app}:
+    path: { app: *app_name }
+    post:
+      operationId: attach_app
+      summary: Attach an app, and keep it up while this request is open.
+      description: >-
+        All members immediately receive `app-up`. They receive `app-down` as soon as this request ends, the process
+        `pid` exits, or a `DELETE` request reports how the app ended. Shutting down the sending side of the connection
+        (`shutdown(SHUT_WR)`) ends the request. If the request ends or the process exits, the agent has no exit status
+        and reports the cause `lost`. Only a process's parent can learn its exit status, so a parent should omit `pid`,
+        keep this request open, and report the status with `DELETE`.
+      header:
+        Muster-Resume:
+          description: >-
+            `new` announces that the client will attach the app again if the agent restarts. The agent then sends
+            `resume` values. To attach again, send the last one here: the app gets its health back, and its ledger
+            unless that was offered for takeover.
+          schema: { type: string, pattern: '^(new|member=[!-~]+)$' }
+      requestBody:
+        description: *form_is_json
+        required: false
+        json: Attach
+      responses:
+        200:
+          description: >-
+            The app is attached. The response has one line of JSON immediately, and another when the app ends. Blank
+            lines are keep-alives. If the agent stops, the response ends without the last line. With `Muster-Resume`,
+            there is also a line whenever `resume` changes.
+          headers:
+            Cache-Control: *no_store
+          lines:
+            each: AttachedLine
+            description: JSON lines. The response stays open while the app is attached.
+      errors: [AppRefused, UnsupportedMediaType]
+    delete:
+      operationId: end_app
+      summary: Detach an app, and report how it ended.
+      requestBody:
+        description: *form_is_json
+        required: false
+        json: Ended
+      responses:
+        204:
+          description: The app's end was published to the cluster.
+      errors: [NoSuchApp, UnsupportedMediaType]
+
+  /v1/apps/{app}/health:
+    path: { app: *app_name }
+    put:
+      operationId: report_app
+      summary: Report an app's health.
+      requestBody:
+        description: *form_is_json
+        required: true
+        json: Health
+      responses:
+        204:
+          description: The health was recorded, and published to the cluster if it changed.
+      errors: [NoSuchApp, AppsFull, UnsupportedMediaType]
+
+  /v1/calls/{target}/{topic}:
+    path:
+      target:
+        description: >-
+          A member's name; `@coordinator`; `@lock.NAME` for the holder of a lock; `@any.KEY=VALUE` for one member with
+          that tag; `@all`; or `@all.KEY=VALUE` for every member with that tag.
+        schema:
+          type: string
+          minLength: 1
+          pattern: '^(@coordinator|@all|@lock\.[^\s\u0000-\u001f\u007f-\u009f]+|@(all|any)\.[^=\s\u0000-\u001f\u007f-\u009f]+=[^\s\u0000-\u001f\u007f-\u009f]*|[^@\s\u0000-\u001f\u007f-\u009f][^\s\u0000-\u001f\u007f-\u009f]*)$'
+      topic:
+        description: >-
+          The topic, a name that callers and consumers agree on: up to 128 bytes of printable characters,
+          percent-encoded.
+        schema: *name
+    post:
+      operationId: call
+      summary: Call one or more members, and stream their answers.
+      description: >-
+        The outcome is exact. `not-done` means that the call never started and never will, so it is safe to retry.
+        `unknown` means that it may have started. Closing the request cancels the call on every member where it has not
+        started yet.
+      query:
+        deadline:
+          description: >-
+            The time limit, such as `500ms`, `5s` or `1m 30s`, up to `1h`. The call never starts after its deadline, and
+            the response ends by then.
+          schema: { type: string, pattern: '^([1-9][0-9]{0,5}ms|[1-9][0-9]{0,2}s|[1-5]?[1-9]m|1h)$', default: 10s }
+        asked:
+          description: >-
+            The time from which the deadline is measured, in seconds of `CLOCK_BOOTTIME`. It keeps an agent that was
+            suspended in the meantime from starting the call late.
+          schema: { type: number, format: double, minimum: 0, maximum: 1000000000000.0 }
+        instance:
+          description: Call only this instance of the member.
+          schema: *u64
+        key:
+          description: >-
+            An idempotency key. Requires `instance`. A repeated call with the same key waits for the first call or
+            returns its answer, which is kept for 10 minutes.
+          schema: *name
+        redeliver:
+          description: >-
+            If a consumer dies after starting the call, deliver it to the next consumer. The call is then executed at
+            least once instead of at most once.
+          schema: { type: boolean, default: false }
+        reply:
+          description: '`none` delivers the call without waiting for an answer.'
+          schema: { type: string, enum: [all, none], default: all }
+      header:
+        Muster-Clock-Offset: *clock_offset
+      requestBody:
+        description: 'The body for the consumers: up to 64 KiB of text or binary data.'
+        required: false
+        text: *payload
+      responses:
+        200:
+          description: One line for each member as soon as its outcome is known, followed by a summary line.
+          headers:
+            Cache-Control: *no_store
+            Muster-Clock:
+              description: >-
+                The current time on the client's clock, as the agent computes it, in seconds. If it is not between the
+                request and the response, the clocks differ. Sent only if the deadline had already passed.
+              schema: { type: string }
+          lines:
+            each: CallLine
+            description: JSON lines. The response ends after the last outcome, no later than the deadline.
+      errors: [NoSuchMember]
+
+  /v1/inbox/{topic}:
+    path:
+      topic:
+        description: 'The topic: up to 128 bytes of printable characters, percent-encoded.'
+        schema: *name
+    post:
+      operationId: inbox
+      summary: Receive the calls of a topic while this request is open.
+      description: >-
+        Each call goes to one of the topic's consumers on this member. For each call that it receives, the consumer
+        sends `begin`, does the work, and then sends `answer`.
+      query:
+        at_once:
+          description: The maximum number of calls that this consumer handles concurrently.
+          schema: { type: integer, minimum: 1, maximum: 64, default: 1 }
+      responses:
+        200:
+          description: One line for each call. Blank lines are keep-alives.
+          headers:
+            Cache-Control: *no_store
+          lines:
+            each: Offered
+            description: JSON lines. The response stays open until the client closes it or the agent stops.
+
+  /v1/inbox/{id}/begin:
+    path: { id: *call_id }
+    post:
+      operationId: begin_call
+      summary: Mark a call as started.
+      description: >-
+        Do no work until this request has succeeded. From then on, a failure is reported to the caller as `unknown`
+        instead of `not-done`.
+      responses:
+        204:
+          description: The call has started.
+      errors: [NoSuchCall]
+
+  /v1/inbox/{id}/answer:
+    path: { id: *call_id }
+    post:
+      operationId: answer_call
+      summary: Answer a call that has started.
+      query:
+        status:
+          description: The call's status. As with the exit status of a command, 0 means success.
+          schema: { type: integer, minimum: 0, maximum: 255, default: 0 }
+      requestBody:
+        description: 'The answer: up to 64 KiB of text or binary data.'
+        required: false
+        text: *payload
+      responses:
+        204:
+          description: The answer was accepted for delivery to the caller.
+      errors: [NoSuchCall, CallNotBegun]
+
+  /v1/ledgers:
+    get:
+      operationId: left_ledgers
+      summary: 'List the orphaned ledgers: those whose writers are gone.'
+      description: >-
+        Queries all members. Requires write access to the UNIX socket. Ledgers that are reserved for an app whose agent
+        is restarting are not listed.
+      query:
+        state:
+          description: The state of the ledgers' writers. `dead` is the only value.
+          schema: { type: string, enum: [dead], default: dead }
+      responses:
+        200:
+          description: The ledgers, sorted by member, instance and name.
+          json: LeftLedgers
+
+  /v1/ledgers/{name}:
+    path:
+      name:
+        description: >-
+          The ledger's name: up to 128 bytes of printable characters, percent-encoded. A member can write up to 16
+          ledgers.
+        schema: *name
+    put:
+      operationId: write_ledger
+      summary: 'Write a ledger: record this member''s work in progress for takeover.'
+      description: >-
+        Returns once `copies` other members have stored it. If an app with the same name is attached to this member, the
+        ledger belongs to that attachment and is orphaned when the app ends. Otherwise it belongs to this instance of
+        the member. An app that keeps its ledger over a restart of the agent may still pass its earlier `instance` and
+        `attachment`.
+      query:
+        copies:
+          description: >-
+            The number of other members that store a copy. If the cluster has fewer, all of them store one.
+          schema: { type: integer, minimum: 1, maximum: 5, default: 2 }
+        instance:
+          description: Write only as this instance of the member, which an earlier write returned.
+          schema: *u64
+        attachment:
+          description: Write only as this attachment of the app.
+          schema: *u64
+      header:
+        Muster-Owner:
+          description: >-
+            `app` requires that the ledger belongs to the app of the same name. The write waits up to two seconds for
+            that app to be attached, and otherwise fails with `closed`.
+          schema: { type: string, enum: [app] }
+      requestBody:
+        description: 'The ledger''s contents: up to 64 KiB of text or binary data.'
+        required: false
+        text: *payload
+      responses:
+        200:
+          description: The ledger was replicated.
+          json: WrittenLedger
+      errors: [LedgerRefused, TooFewCopies]
+
+  /v1/members/{member}/ledgers/{name}:
+    path:
+      member:
+        description: The member that wrote the ledger.
+        schema: *name
+      name:
+        description: The ledger's name.
+        schema: *name
+    get:
+      operationId: ledger
+      summary: Read the latest version of a member's ledger.
+      description: >-
+        Reading an orphaned ledger closes it, so no later write can succeed. Requires write access to the UNIX socket.
+        If the ledger is reserved for an app whose agent is restarting, the request waits for up to 15 seconds.
+      query: *which_ledger
+      responses:
+        200:
+          description: The ledger's contents.
+          headers:
+            Muster-Instance:
+              description: The instance that wrote the ledger.
+              required: true
+              schema: *digits
+            Muster-Attachment:
+              description: The attachment of the app that owned the ledger, or 0 if there was none.
+              schema: *digits
+              required: true
+            Muster-Version:
+              description: The ledger's version, which increases with each write by the member.
+              required: true
+              schema: *digits
+          content:
+            application/octet-stream:
+              schema: *payload
+      errors: [NoSuchLedger, LedgerLost, HolderSilent]
+    delete:
+      operationId: drop_ledger
+      summary: Delete a ledger after taking over its work.
+      description: >-
+        An orphaned ledger that is not deleted is kept for 24 hours. Pass the instance and attachment of the ledger that
+        you read. If the ledger is reserved for an app whose agent is restarting, the request waits for up to 15
+        seconds.
+      query: *which_ledger
+      responses:
+        204:
+          description: The ledger was deleted.
+      errors: [NoSuchLedger, WhichLedger, LedgerLost, HolderSilent]
+
+  /v1/locks:
+    get:
+      operationId: locks
+      summary: List the locks and their holders.
+      responses:
+        200:
+          description: The locks that have a holder or waiters.
+          json: Locks
+      errors: [EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}:
+    path: { name: *lock_name }
+    get:
+      operationId: lock
+      summary: Get a lock, with its current and earlier holders.
+      responses:
+        200:
+          description: The lock, even if it is free.
+          json: Lock
+      errors: [EarlierRelease, NoCoordinator]
+    post:
+      operationId: want_lock
+      summary: Acquire a lock, and hold it while this request is open.
+      description: >-
+        One client holds the lock at a time. It is renewed only while the client reads the lines. The next client
+        acquires it when this request is closed, or when `until` has passed. Without `timeout` the request waits
+        indefinitely, also for a coordinator.
+
+
+        To keep the lock while the agent restarts, send `Muster-Resume: new`. Resume only if the agent ended the
+        connection, no `lost` line was read, and `until` has not passed.
+      query:
+        timeout:
+          description: >-
+            The maximum time to wait for the lock, such as `30s`. With `0s`, a request for a lock that is held fails
+            immediately and names the holder.
+          schema: { type: string, pattern: '^([0-9]+(ms|s|m|h))+$' }
+        value:
+          description: A value that the holder publishes, typically its address. Up to 256 bytes.
+          schema: { type: string, maxLength: 256 }
+        app:
+          description: The name of the app that holds the lock. It is informational only.
+          schema: *name
+        resume:
+          description: >-
+            Resume a lock after a restart of the agent: the last `secret` of its `held` lines. Requires `until`. The
+            first line is `held` with the same token, or `lost`.
+          schema: { type: string, pattern: '^[A-Za-z0-9_-]+$' }
+        until:
+          description: 'With `resume`: the `until` of the last `held` line.'
+          schema: { type: number, format: double }
+      header:
+        Muster-Resume:
+          description: >-
+            `new` announces that the client will resume the lock. The agent then sends a `secret`, and does not release
+            the lock when it stops.
+          schema: { type: string, enum: [new] }
+        Muster-Clock-Offset: *clock_offset
+      responses:
+        200:
+          description: >-
+            The client holds the lock or is waiting for it. There is one line for each change of state and each renewal.
+            Blank lines are keep-alives.
+          headers:
+            Cache-Control: *no_store
+            Muster-Clock:
+              description: >-
+                The current time on the client's clock, as the agent computes it, in seconds. If it is not between the
+                request and the response, the clocks differ.
+              schema: { type: string }
+          lines:
+            each: LockLine
+            description: JSON lines. The response stays open until the client closes it or the agent stops.
+      errors: [LockHeld, BodyTooLarge, LocksFull, EarlierRelease, NoCoordinator]
+    delete:
+      operationId: take_lock
+      summary: Revoke a lock.
+      description: >-
+        The holder receives `lost` within a second. The next waiter acquires the lock when the holder closes its request
+        or the lease expires.
+      query:
+        token:
+          description: Revoke the lock only if its holder has this fencing token.
+          schema: *u64
+          required: false
+      responses:
+        204:
+          description: The lock was revoked.
+      errors: [LockFree, StaleToken, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/value:
+    path: { name: *lock_name }
+    put:
+      operationId: publish_lock
+      summary: Publish a value as the holder of a lock.
+      query:
+        token:
+          description: The holder's fencing token.
+          schema: *u64
+          required: true
+      requestBody:
+        description: 'The value: up to 256 bytes of text.'
+        required: false
+        text: { type: string, maxLength: 256 }
+      responses:
+        204:
+          description: The value was published.
+      errors: [StaleToken, EarlierRelease, NoCoordinator]
+
+  /v1/join:
+    post:
+      operationId: join
+      summary: Add seeds, and join the cluster through them.
+      requestBody:
+        description: *form_is_json
+        required: true
+        json: Join
+      responses:
+        202:
+          description: >-
+            The agent has added the seeds, and retries them until they respond. `seeds` shows the state of each.
+          json: Status
+      errors: [SeedsFull, UnsupportedMediaType]
+
+  /v1/leave:
+    post:
+      operationId: leave
+      summary: Leave the cluster and stop the agent.
+      responses:
+        200:
+          description: The member has left. The agent exits immediately after this response.
+          json: Status
+
+  /v1/reload:
+    post:
+      operationId: reload
+      summary: Reload the settings file and the key file.
+      description: >-
+        Does the same as `SIGHUP`, and returns the outcome. The agent applies `log_level`, `tags`, `key_file`,
+        `key_grace` and `plaintext`.
+      responses:
+        200:
+          description: The agent has applied the settings and keys.
+          json: Reloaded
+      errors: [SettingsRefused]
+
+  /v1/recover:
+    post:
+      operationId: recover
+      summary: Restore a lost quorum from the surviving members.
+      description: >-
+        Use this only if a majority of the voters is lost permanently. If they are still running elsewhere, the result
+        is two clusters with the same name. This agent becomes the only voter at first, the history continues under a
+        new lineage, and all members receive `quorum-regained` with `recovered`. The request is rejected unless the
+        quorum is lost and all responding members are listed.
+      requestBody:
+        description: *form_is_json
+        required: true
+        json: Recover
+      responses:
+        202:
+          description: Recovery has started. It is complete when `quorum` is `held`.
+          json: Status
+      errors: [NotRecovered, UnsupportedMediaType]
+
+  /v1/keys:
+    get:
+      operationId: keys
+      summary: List the IDs of the cluster's keys, and the members that have each.
+      description: >-
+        Queries all live members. The response never contains a key itself. Requires write access to the UNIX socket. An
+        agent without a key reports that, and queries no other member.
+      responses:
+        200: *keys
+      errors: [KeysNotAllowed, KeysBusy, KeysUnavailable, KeysUnanswered]
+    post:
+      operationId: add_key
+      summary: Install a key on all members, for decryption only.
+      description: >-
+        Without a body, the agent generates a key and never shows it. No member encrypts with the key until `PUT
+        /v1/keys/{id}/primary`. If this member already has the key, it is sent to the members that lack it.
+      requestBody:
+        description: >-
+          The key: 32 bytes in base64, as in a key file, with an optional trailing newline. The content type
+          `application/x-www-form-urlencoded`, which `curl -d` sends, is treated as plain text.
+        required: false
+        text: { type: string, maxLength: 45, pattern: '^([A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=)?$' }
+      responses:
+        200: *keys
+      errors: [KeysNotAllowed, KeyRefused, UnsupportedMediaType, KeysUnavailable, KeysUnanswered]
+
+  /v1/keys/{id}:
+    path: { id: *key_id }
+    put:
+      operationId: spread_key
+      summary: Distribute one of this member's keys to all members.
+      description: >-
+        If two members change the keys at the same time, each continues with its own keyring. This request makes this
+        member's keyring prevail if a responding member lacks the key, and otherwise changes nothing. It fails with
+        `no-such-key` for a key that only other members have, or that is retired.
+      responses:
+        200: *keys
+      errors: [KeysNotAllowed, NoSuchKey, KeyRefused, KeysUnavailable, KeysUnanswered]
+    delete:
+      operationId: remove_key
+      summary: Remove a key from all members.
+      description: >-
+        Members still decrypt with the key for the duration of `grace`. A member that is currently down can therefore
+        rejoin during that time, and receive the current keys.
+      query:
+        grace:
+          description: >-
+            How long members still decrypt with the key, such as `90m` or `12h`, up to `30d`. The default is the agent's
+            `key_grace` setting. `0s` deletes the key immediately.
+          schema: { type: string, pattern: '^(0|[0-9]{1,3}ms|[0-9]{1,5}s|[0-9]{1,4}m|[0-9]{1,2}h|[12]?[0-9]d)$' }
+        force:
+          description: Remove the key even if a member encrypts with it or does not respond.
+          schema: { type: boolean }
+      responses:
+        200: *keys
+      errors: [KeysNotAllowed, NoSuchKey, KeyRefused, KeysUnavailable, KeysUnanswered]
+
+  /v1/keys/{id}/primary:
+    path: { id: *key_id }
+    put:
+      operationId: use_key
+      summary: Make all members encrypt with a key.
+      description: >-
+        The request is rejected if a member lacks the key or does not respond. Members still decrypt with the previous
+        primary key.
+      responses:
+        200: *keys
+      errors: [KeysNotAllowed, NoSuchKey, KeyRefused, KeysUnavailable, KeysUnanswered]
+
+  /v1/openapi.json:
+    get:
+      operationId: description
+      summary: Get this OpenAPI description.
+      responses:
+        200:
+          description: An OpenAPI 3.1 document.
+          content:
+            application/json:
+              schema: { type: object, required: [openapi, info, paths] }
+
+  /metrics:
+    get:
+      operationId: metrics
+      summary: Get the agent's Prometheus metrics.
+      description: >-
+        The format is OpenMetrics 1.0 if the client accepts `application/openmetrics-text`, and otherwise the Prometheus
+        text format 0.0.4. docs/metrics.md describes every metric.
+      responses:
+        200:
+          description: The metrics.
+          content:
+            application/openmetrics-text; version=1.0.0; charset=utf-8:
+              schema: { type: string }
+            text/plain; version=0.0.4; charset=utf-8:
+              schema: { type: string }
+
+  /healthz:
+    get:
+      operationId: healthz
+      summary: Liveness check. Restart the agent if it fails.
+      description: 'This does not check the cluster: an agent without a quorum passes.'
+      responses:
+        200: *passed
+      errors: [NotWell]
+
+  /readyz:
+    get:
+      operationId: readyz
+      summary: 'Readiness check: this member is in the agreed view, and the cluster has a quorum.'
+      responses:
+        200: *passed
+      errors: [NotWell]
+
+default_errors:
+  always: [InvalidRequest, NotAllowed, MethodNotAllowed, WrongHost, Unavailable]
+  with_body: [BodyTimeout, BodyTooLarge]
+
+# The error responses by status. The body of each is a `Problem`.
+errors:
+  400:
+    InvalidRequest: The path, a parameter or the body is invalid (`invalid-request`).
+  403:
+    NotAllowed: >-
+      Permission denied. On the socket (`not-allowed`), write access is limited to the agent's user, root, and the users
+      and groups in its allow lists, and read access may be limited by separate lists. The TCP listener is read-only
+      (`read-only`), and rejects cross-site requests (`cross-site`).
+    KeysNotAllowed: >-
+      Access to keys is limited to the agent's user, root, and its allow lists (`not-allowed`). It requires the UNIX
+      socket (`read-only`), and cross-site requests are rejected (`cross-site`).
+  404:
+    NoSuchMember: This agent knows no such member (`no-such-member`).
+    NoSuchTag: This member has no such tag (`no-such-tag`).
+    NoSuchRoute: The path does not exist (`no-such-route`).
+    NoEvidence: >-
+      There is no evidence against the member (`no-evidence`), or this agent knows no such member (`no-such-member`).
+    NoSuchApp: No such app is running on this member (`no-such-app`).
+    NoSuchKey: The keyring has no such key (`no-such-key`).
+    NoSuchCall: >-
+      The call is not available: it has expired, its caller is gone, or another consumer has it (`no-such-call`).
+    NoSuchLedger: >-
+      The member never wrote this ledger, or it was deleted (`no-such-ledger`). Or there is no such member
+      (`no-such-member`).
+    LockFree: The lock is not held (`lock-free`).
+  405:
+    MethodNotAllowed:
+      description: The path does not support this method (`method-not-allowed`). `Allow` lists the supported methods.
+      headers:
+        Allow:
+          description: The methods that the path supports.
+          required: true
+          schema: { type: string }
+  408:
+    BodyTimeout: The request body did not arrive in time (`body-timeout`).
+  409:
+    TagsFull: This member's tags would exceed the limit on their number or size (`tags-full`).
+    StillAlive: >-
+      The member is still responding, and would rejoin automatically (`still-alive`). Use `force=true` to remove it
+      anyway. Or the member is the coordinator, which cannot remove itself even with `force` (`is-coordinator`). Make it
+      leave, or stop it.
+    SettingsRefused: The settings file or the key file has an error, and nothing was changed (`settings-refused`).
+    NotRecovered: >-
+      The quorum was not restored, and nothing was changed: `no-history`, `quorum-held`, `no-such-survivor`,
+      `unnamed-survivor`, `behind` or `non-voting`.
+    AppRefused: >-
+      An app with this name is already attached (`app-attached`), or this member's apps would exceed the limit on their
+      number or size (`apps-full`).
+    AppsFull: The records of this member's apps would exceed their size limit (`apps-full`).
+    SeedsFull: The agent has reached its limit of seeds (`seeds-full`).
+    KeysBusy: Another key change is in progress on this member (`keys-busy`).
+    KeyRefused: >-
+      Nothing was changed, for one of these reasons. This member has no key (`no-keys`). Some members lack the new
+      primary key or do not respond (`key-lacking`). The key is the primary key, or some members encrypt with it or do
+      not respond (`key-needed`). The keyring already has 8 keys (`keys-full`). Another key change is in progress on
+      this member (`keys-busy`).
+    CallNotBegun: The consumer must send `begin` before it answers the call (`call-not-begun`).
+    LedgerRefused: >-
+      The ledger's owner has ended, and others may have taken over (`closed`). Or a limit was reached: this member
+      already writes 16 other ledgers, or has 16 orphaned ledgers with this name (`ledgers-full`).
+    WhichLedger: >-
+      There are several orphaned ledgers with this name, or the ledger is still being written (`which-ledger`). Specify
+      `instance` and `attachment`.
+    LockHeld: >-
+      Another client holds the lock and the timeout has passed (`lock-held`; the detail names its member), or the lock
+      cannot be resumed (`stale-token`).
+    StaleToken: 'The fencing token is stale: the lock has another holder, or none (`stale-token`).'
+  410:
+    LedgerLost: All members that stored a copy are gone (`lost`).
+  413:
+    BodyTooLarge: The request body exceeds its size limit (`body-too-large`).
+  415:
+    UnsupportedMediaType: The route does not accept this content type (`unsupported-media-type`).
+  421:
+    WrongHost: 'On the TCP listener: the `Host` header is not an allowed name for this agent (`wrong-host`).'
+  429:
+    LocksFull: The limit on the number of locks, or on the waiters for this lock, was reached (`locks-full`).
+  501:
+    EarlierRelease: >-
+      A member runs an earlier release without support for locks (`earlier-release`). `detail` names the member.
+  503:
+    Unavailable: >-
+      The agent is stopping (`stopping`), has too many connections (`too-many-connections`), or is waiting for a
+      required app before it joins (`waits-for-app`).
+    NoCoordinator: >-
+      There is no coordinator (`no-coordinator`), too many requests are waiting (`too-many-waiting`), or the agent is
+      stopping (`stopping`) or has too many connections (`too-many-connections`).
+    NotWell: >-
+      The agent's protocol loop is stuck (`stuck`), or the member is not ready (`not-ready`). `detail` gives the reason.
+      `stopping` and `too-many-connections` are also possible.
+    KeysUnavailable: >-
+      The key file could not be written, and nothing was changed (`keys-not-kept`). Or too many requests are waiting
+      (`too-many-waiting`). Or the agent is stopping (`stopping`), has too many connections (`too-many-connections`), or
+      is waiting for a required app (`waits-for-app`).
+    TooFewCopies: >-
+      Too few other members stored a copy (`too-few-copies`); `detail` lists those that could not, with the reasons. Or
+      this member has no contact with a majority of the voters, so others may have taken over (`no-coordinator`). The
+      errors of `Unavailable` are also possible.
+  504:
+    Waited: >-
+      The view did not arrive in time (`view-not-reached`; `detail` gives the agent's current view), or the coordinator
+      did not respond in time (`unanswered`).
+    IncarnationNotReached: >-
+      The incarnation did not arrive in time (`incarnation-not-reached`). `detail` gives the latest one known.
+    Unanswered: >-
+      The coordinator did not respond in time (`unanswered`). The request may still take effect, so check before you
+      retry.
+    KeysUnanswered: >-
+      Some members did not respond in time (`unanswered`). The change may still take effect, so check before you retry.
+    HolderSilent: A member that may store a copy is not responding (`holder-silent`). Retry shortly.
+
+# Schemas that have no Rust type in `muster_client::shapes`.
+schemas:
+  CallLine:
+    description: 'A line of the response to a call: the outcome on one member, or the final summary.'
+    oneOf: [{ $ref: '#/components/schemas/Called' }, { $ref: '#/components/schemas/CallSummary' }]
+  StreamData:
+    description: The `data` of an event.
+    oneOf: [{ $ref: '#/components/schemas/Event' }, { $ref: '#/components/schemas/Reset' }]
