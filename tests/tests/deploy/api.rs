@@ -33,7 +33,8 @@ fn schemathesis(url: &str) -> Command {
     command.arg(root().join("sidecar/src/api/openapi.json"));
     command.args(["--url", url, "--seed", &seed()]);
     command.args(["--max-examples", &cases()]);
-    command.args(["--checks", "all", "--exclude-checks", "ignored_auth"]);
+    // The other checks run by default. `--checks all` would override the settings file.
+    command.args(["--exclude-checks", "ignored_auth"]);
     for operation in LEFT_OUT {
         command.args(["--exclude-operation-id", operation]);
     }
