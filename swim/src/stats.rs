@@ -163,51 +163,7 @@ macro_rules! counters {
     };
 }
 
-counters! {
-    /// Input that was dropped, and work that was refused because a limit was reached.
-    ///
-    /// ```
-    /// use muster_swim::Dropped;
-    ///
-    /// let dropped = Dropped { key: 2, ..Dropped::default() };
-    /// assert!(dropped.each().any(|each| each == ("key", 2)));
-    /// assert!(dropped.in_words().any(|each| each == ("encrypted with an unknown key", 2)));
-    /// assert!(Dropped::LABEL.starts_with("reason: malformed, version"));
-    /// ```
-    Dropped as "reason" {
-        /// Not a valid datagram or frame.
-        malformed "malformed",
-        /// A different protocol version.
-        version "with a different version",
-        /// A different cluster name.
-        cluster "from another cluster",
-        /// Longer than its limit.
-        too_long "too long",
-        /// A frame that is not expected on its stream.
-        unexpected "unexpected",
-        /// A new member while the table is full.
-        members "over the member limit",
-        /// A stream, probe, relay or datagram that exceeded a concurrency or queue limit.
-        busy "while busy",
-        /// From an instance that has been replaced by a newer one.
-        stale "from replaced instances",
-        /// Not encrypted, although encryption is required.
-        unsealed "not encrypted",
-        /// Encrypted with a key that this node does not have.
-        key "encrypted with an unknown key",
-        /// Failed to decrypt: damaged, forged, addressed to another member, or from another cluster
-        /// with the same key. Also counts voter messages without a valid signature.
-        forged "forged or damaged",
-        /// Encrypted, but already received, or from an earlier instance of its sender.
-        replayed "replayed",
-        /// A request that exceeded the peer's rate limit.
-        rate "rate-limited",
-        /// A new member at an address that has reached its member limit.
-        crowded "over the member limit of one address",
-        /// An instance, incarnation or view that is implausibly high.
-        absurd "implausible",
-    }
-}
+include!("stats/tables.rs");
 
 impl Dropped {
     pub(crate) fn count(&mut self, reason: DropReason) {
