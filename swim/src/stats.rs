@@ -49,8 +49,28 @@ macro_rules! stats {
         /// Monotonic counters since the node was created.
         ///
         /// ```
-        /// # use muster_swim::doctest::*;
-        /// # let (mut node, mut now) = founder()?;
+        /// # use muster_swim::{Config, Identity, Instance, Memory, Name, Node, Tags, Time};
+        /// # use muster_swim::VoterKey;
+        /// # fn drain(node: &mut Node) {
+        /// #     while node.poll_transmit(&mut Vec::new()).is_some() {}
+        /// #     while node.poll_action().is_some() {}
+        /// #     while node.poll_event().is_some() {}
+        /// # }
+        /// # let identity = Identity {
+        /// #     cluster: Name::new("example")?,
+        /// #     name: Name::new("anna")?,
+        /// #     addr: "10.0.0.1:7946".parse()?,
+        /// #     instance: Instance(1),
+        /// #     tags: Tags::default(),
+        /// # };
+        /// # let memory = Memory::volatile(VoterKey::from_seed(&[7; 32]));
+        /// # let mut node = Node::new(Config::lan(), identity, memory, 1, Time::ZERO)?;
+        /// # let mut now = Time::ZERO;
+        /// # while node.mark().is_none() {
+        /// #     now = node.poll_timeout().map_or(now, |deadline| deadline.at);
+        /// #     node.handle_timeout(now);
+        /// #     drain(&mut node);
+        /// # }
         /// node.handle_datagram("10.0.0.9:7946".parse()?, b"something else", now);
         /// drain(&mut node);
         /// let dropped = node.stats().dropped.each();
@@ -77,55 +97,6 @@ macro_rules! stats {
             )?)*];
         }
     };
-}
-
-stats! {
-    /// Datagrams accepted.
-    datagrams_received as Times "muster_datagrams_received",
-    /// Datagrams sent.
-    datagrams_sent as Times "muster_datagrams_sent",
-    /// Bytes of accepted datagrams, excluding IP and UDP headers.
-    bytes_received as Bytes "muster_datagrams_received",
-    /// Bytes of sent datagrams, excluding IP and UDP headers.
-    bytes_sent as Bytes "muster_datagrams_sent",
-    /// Streams opened to other members.
-    streams_opened as Times "muster_streams_opened",
-    /// Streams accepted from other members.
-    streams_accepted as Times "muster_streams_accepted",
-    /// Established links that closed without notice.
-    links_broken as Times "muster_links_broken",
-    /// Times that a member's host refused traffic to the member's port.
-    refusals as Times "muster_refusals",
-    /// Probe rounds that were answered.
-    probes_answered,
-    /// Probe rounds that were not answered.
-    probes_failed,
-    /// Probe rounds that were discarded because this node ran late.
-    probes_void,
-    /// Suspicions of this member that it refuted.
-    refutations as Times "muster_refutations",
-    /// Times that the agent's own timers ran late because the host was overloaded or paused.
-    late as Times "muster_late",
-    /// Member table synchronizations with other members.
-    pulls as Times "muster_pulls",
-    /// Outgoing calls that were answered, or delivered if no answer was requested.
-    calls_answered as Times "muster_calls_answered",
-    /// Outgoing calls that never started.
-    calls_not_done as Times "muster_calls_not_done",
-    /// Outgoing calls with an unknown outcome.
-    calls_unknown as Times "muster_calls_unknown",
-    /// Incoming calls that started on this member.
-    calls_begun as Times "muster_calls_begun",
-    /// Ledger writes on this member that were replicated to enough other members.
-    ledgers_written as Times "muster_ledgers_written",
-    /// Successful ledger reads on this member.
-    ledgers_read as Times "muster_ledgers_read",
-    /// Ledger requests that were refused or failed.
-    ledgers_refused as Times "muster_ledgers_refused",
-    /// Locks that local programs lost before they released them.
-    locks_lost as Times "muster_locks_lost",
-    /// Lock requests of local programs that ended without acquiring the lock.
-    locks_refused as Times "muster_locks_refused",
 }
 
 /// Defines a group of counters, each with a name for JSON and metrics and a description for people.

@@ -28,7 +28,7 @@ stats! {
     refutations as Times "muster_refutations",
     /// Times that the agent's own timers ran late because the host was overloaded or paused.
     late as Times "muster_late",
-    /// Comparisons of the member table with another member's.
+    /// Member table synchronizations with other members.
     pulls as Times "muster_pulls",
     /// Outgoing calls that were answered, or delivered if no answer was requested.
     calls_answered as Times "muster_calls_answered",
