@@ -875,9 +875,9 @@ const char *muster_member_json(const muster_member *member);
 void muster_member_free(muster_member *member);
 
 /*
- Attaches an app to the agent's member: every member is told that it is up, and at once when
- it is not. It lives as long as the handle, and no longer than the process. `body` is the
- JSON of `POST /v1/apps/{app}`, or NULL. Free it with `muster_attached_free`, which detaches.
+ Attaches an app to the local member, so that all members are notified when it starts and
+ when it ends. The app is up until the handle is freed with `muster_attached_free`, or the
+ process exits. `body` is the JSON body of `POST /v1/apps/{app}`, or NULL.
 
  If the agent restarts, a thread of the library attaches the app again, with its health and
  its ledger. That thread blocks all signals.
@@ -886,8 +886,8 @@ void muster_member_free(muster_member *member);
  daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)
  whose exit also ends the app.
 
- `POST`, `PUT` and `DELETE` of `/v1/apps/...` by `muster_client_request` say more of it: its
- health, and how it ended.
+ To report the app's health or how it exited, use `muster_client_request` with
+ `PUT /v1/apps/{app}/health` or `DELETE /v1/apps/{app}`.
  */
 muster_status muster_client_attach(const muster_client *client,
                                    const char *app,
@@ -897,28 +897,29 @@ muster_status muster_client_attach(const muster_client *client,
                                    muster_error **error);
 
 /*
- A descriptor that is readable when `muster_attached_check` is worth calling. It belongs to
- the handle: never read or close it. -1 in a child after `fork`.
+ Returns a descriptor that is readable when the result of `muster_attached_check` may have
+ changed. The handle owns it: do not read from it or close it. Returns -1 in a child after
+ `fork`.
  */
 int32_t muster_attached_fd(const muster_attached *attached);
 
 /*
- The number of the app's current attachment, which can change when the agent restarts. 0
- while the app is not attached.
+ Returns the number of the app's current attachment, which can change when the agent
+ restarts, or 0 while the app is not attached.
  */
 uint64_t muster_attached_attachment(const muster_attached *attached);
 
 /*
- Whether the app is still attached. A short restart of the agent is no error. The status is
- `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been gone for more than
- three seconds, and while the app's ledger is closed because of a takeover.
- Never waits. For one thread at a time: another one gets `MUSTER_STATUS_BUSY`.
+ Returns `MUSTER_STATUS_OK` while the app is attached, including during a short restart of
+ the agent. Returns `MUSTER_STATUS_BROKEN` if the app has ended, while the agent has been
+ gone for more than three seconds, and while the app's ledger is closed because of a
+ takeover. Never blocks. A concurrent call returns `MUSTER_STATUS_BUSY`.
  */
 muster_status muster_attached_check(const muster_attached *attached, muster_error **error);
 
 /*
- Detaches the app and frees the handle. NULL is fine. In a child after `fork` it only frees:
- the parent's app stays attached.
+ Detaches the app and frees the handle. Accepts NULL. In a child after `fork`, it only frees
+ the handle, and the parent's app stays attached.
  */
 void muster_attached_free(muster_attached *attached);
 
