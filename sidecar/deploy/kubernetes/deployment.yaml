@@ -67,6 +67,8 @@ spec:
             - { name: MUSTER_KEY_FILE, value: /etc/muster/keys }
             # The number of pods needed to form a cluster: more than half of the replicas, and no more than their total.
             - { name: MUSTER_EXPECT, value: "3" }
+            # A deleted pod never returns, so it hands over its vote before it stops.
+            - { name: MUSTER_LEAVE_ON_TERMINATE, value: "true" }
             - { name: MUSTER_DATA_DIR, value: /var/lib/muster/data }
             # Locking and attaching need write access to the API.
             - { name: MUSTER_ALLOW_GROUPS, value: "65532" }

@@ -377,6 +377,9 @@ impl EventLoop {
                 match self.handle.read(|node| node.lifecycle()) {
                     Lifecycle::Joining | Lifecycle::Member | Lifecycle::Removed => {
                         report::leaving(signal.as_str(), None, self.log.is_some());
+                        if self.at_start.leave_on_terminate {
+                            return self.handle.change(|node| node.retire(now));
+                        }
                         let grace = self.current.restart_grace;
                         self.handle.change(|node| node.reserve_ledgers(grace, now));
                         self.drain_once();

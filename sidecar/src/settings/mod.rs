@@ -80,6 +80,8 @@ pub struct Settings {
     pub require: Option<String>,
     /// How long the ledgers of attached apps are withheld from takers after a graceful stop.
     pub restart_grace: Duration,
+    /// Whether a signal makes this member leave permanently, instead of stopping for a restart.
+    pub leave_on_terminate: bool,
     /// The path of the local socket. `None` means [`default_socket`].
     pub socket: Option<PathBuf>,
     /// The access rules of the local socket.
@@ -428,6 +430,7 @@ impl Settings {
             key_file: None,
             key_grace: Duration::from_secs(24 * 3600),
             restart_grace: Duration::from_secs(10),
+            leave_on_terminate: false,
             plaintext: None,
             tags: Tags::default(),
             data_dir: None,

@@ -335,6 +335,17 @@ pub static TABLE: &[Setting] = &[
         show: |s| values::human(s.restart_grace),
     },
     Setting {
+        name: "leave_on_terminate",
+        doc: "On TERM and INT, leave permanently as with `muster leave`: hand over the vote before \
+              stopping. For members that never return under their name, such as the pods of a \
+              Deployment",
+        value_name: "true|false",
+        form: Form::Switch,
+        allowed: Allowed::Words("true or false"),
+        take: |s, text| put(&mut s.leave_on_terminate, text.parse().ok()),
+        show: |s| s.leave_on_terminate.to_string(),
+    },
+    Setting {
         name: "event_buffer",
         doc: "Number of events kept for clients that reconnect",
         value_name: "N",

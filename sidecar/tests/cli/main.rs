@@ -10,6 +10,7 @@ mod harness;
 mod join;
 mod keys;
 mod killed;
+mod leave;
 mod ledgers;
 mod locks;
 mod many_locks;

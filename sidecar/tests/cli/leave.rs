@@ -1,0 +1,48 @@
+//! Leaving the cluster on a signal.
+
+use rustix::process::Signal;
+use serde_json::Value;
+
+use crate::harness::{Agent, TestDir, signal, stdout, wait_for};
+
+fn status(agent: &Agent) -> Value {
+    let text = stdout(&mut agent.ask(&["status", "--output", "json"]));
+    serde_json::from_str(&text).expect("valid JSON")
+}
+
+/// Without the setting the stopped voter would keep its slot for a second, and the two would be a
+/// majority.
+#[test]
+fn with_leave_on_terminate_another_voter_may_fail_as_soon_as_one_has_stopped() {
+    let dir = TestDir::new();
+    let first = Agent::start_with(&dir, "n1", &["--leave-on-terminate"]);
+    let seed = status(&first)["addr"].clone();
+    let flags = [
+        "--leave-on-terminate",
+        "--join",
+        seed.as_str().expect("an address"),
+    ];
+    let others = ["n2", "n3", "n4"].map(|name| Agent::start_with(&dir, name, &flags));
+    let mut agents: Vec<Agent> = [first].into_iter().chain(others).collect();
+    let is_settled = |agent: &Agent| {
+        let status = status(agent);
+        status["fault_tolerance"] == 1 && status["members"]["alive"] == 4
+    };
+    wait_for("three voters and a spare", String::new, || {
+        agents.iter().all(is_settled).then_some(())
+    });
+    agents.sort_by_cached_key(|agent| status(agent)["role"] == "voter");
+
+    let mut stopped = agents.pop().expect("a voter");
+    let mut killed = agents.pop().expect("another voter");
+    signal(stopped.running.pid(), Signal::TERM);
+    assert!(stopped.running.wait().success());
+    killed.running.kill();
+
+    let survivor = &agents[0];
+    wait_for(
+        "a verdict on the killed voter",
+        || status(survivor).to_string(),
+        || (status(survivor)["members"]["dead"] == 1).then_some(()),
+    );
+}
