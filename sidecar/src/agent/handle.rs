@@ -14,7 +14,7 @@ use muster_swim::{Epoch, Lifecycle, Name, Node, Quorum, Time, View};
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 use smol::future::or;
 
-use super::command::{Command, CommandError, Outcome, Request};
+use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
@@ -57,18 +57,6 @@ struct Shared {
     paths: RefCell<Paths>,
     /// Where reload requests go, once the loop runs.
     reloads: RefCell<Option<Sender<ReloadAnswer>>>,
-}
-
-/// Receives the outcome of a reload: the changed settings that need a restart, or the error.
-pub(crate) type ReloadAnswer = Sender<Result<Vec<&'static str>, ReloadError>>;
-
-/// Why a reload changed nothing.
-#[derive(Clone, Debug)]
-pub(crate) enum ReloadError {
-    /// The settings file or the key file has these errors.
-    Refused(Vec<String>),
-    /// The loop is not running.
-    Unavailable(CommandError),
 }
 
 /// The agent's files. The paths are absolute, because a client has its own working directory.

@@ -13,13 +13,12 @@ use smol::lock::SemaphoreGuardArc;
 use smol::stream::Stream;
 use smol::{LocalExecutor, Timer};
 
-use super::handle::ReloadAnswer;
 use super::keys::{self, KeyFileError};
 use super::process::Signal;
 use super::report::AcceptErrorLog;
 use super::sockets::{self, Connection, Listener, canonical};
 use super::trigger::JobId;
-use crate::agent::command::Request;
+use crate::agent::command::{ReloadAnswer, Request};
 use crate::clock::Clock;
 use crate::settings::Settings;
 

@@ -37,6 +37,7 @@ use smol::Timer;
 use zeroize::Zeroizing;
 
 pub use advertise::AdvertiseError;
+pub(crate) use command::ReloadError;
 #[cfg(test)]
 pub(crate) use command::outcome;
 pub use command::{
@@ -46,7 +47,7 @@ pub use command::{
 pub use events::EventLog;
 pub(crate) use features::{AppSnapshot, Resumption};
 pub use handle::Handle;
-pub(crate) use handle::{Paths, ReloadError};
+pub(crate) use handle::Paths;
 pub use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;

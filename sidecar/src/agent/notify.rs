@@ -4,8 +4,6 @@
 use sd_notify::NotifyState;
 use smol::{LocalExecutor, Task, Timer};
 
-use super::handle::Handle;
-
 /// The API is available, so dependent services may start.
 pub(crate) fn ready() {
     notify(NotifyState::Ready);
@@ -18,12 +16,14 @@ pub(crate) fn stopping() {
 
 /// Pings the watchdog twice per timeout, unless the loop is stuck. Dropping the task stops the
 /// pings.
-pub(crate) fn watchdog(executor: &LocalExecutor<'static>, handle: &Handle) -> Option<Task<()>> {
+pub(crate) fn watchdog(
+    executor: &LocalExecutor<'static>,
+    is_stuck: impl Fn() -> bool + 'static,
+) -> Option<Task<()>> {
     let interval = sd_notify::watchdog_enabled()? / 2;
-    let handle = handle.clone();
     Some(executor.spawn(async move {
         loop {
-            if !handle.is_stuck() {
+            if !is_stuck() {
                 notify(NotifyState::Watchdog);
             }
             Timer::after(interval).await;

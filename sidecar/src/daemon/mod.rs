@@ -205,7 +205,8 @@ async fn run_instance(
     ));
     let _watchdog = log.as_ref().and_then(|_| {
         notify::ready();
-        notify::watchdog(&executor, &handle)
+        let handle = handle.clone();
+        notify::watchdog(&executor, move || handle.is_stuck())
     });
     let (mut missed, mut early, mut sockets) = (missed, Vec::new(), sockets);
     if let Some(app) = &settings.require {

@@ -180,3 +180,15 @@ pub(crate) fn outcome(answer: muster_swim::Answer) -> Result<Outcome, CommandErr
         muster_swim::Answer::Failed(error) => Err(error.into()),
     }
 }
+
+/// Receives the outcome of a reload: the changed settings that need a restart, or the error.
+pub(crate) type ReloadAnswer = Sender<Result<Vec<&'static str>, ReloadError>>;
+
+/// Why a reload changed nothing.
+#[derive(Clone, Debug)]
+pub(crate) enum ReloadError {
+    /// The settings file or the key file has these errors.
+    Refused(Vec<String>),
+    /// The loop is not running.
+    Unavailable(CommandError),
+}

@@ -7,11 +7,11 @@ use smol::channel::{Receiver, Sender};
 use smol::future::or;
 use smol::{LocalExecutor, Task, Timer};
 
-use super::super::handle::{ReloadAnswer, ReloadError};
 use super::super::input::Input;
 use super::super::keys::{self, KeyFileError, KeyFileManager, KeyFileOp, LoadedKeys, WriteKeys};
 use super::super::paths;
 use super::EventLoop;
+use crate::agent::command::{ReloadAnswer, ReloadError};
 use crate::settings::{Settings, SettingsError};
 
 /// How often the key file is checked for changes.
