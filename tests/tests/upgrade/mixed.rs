@@ -77,6 +77,12 @@ pub(crate) fn one_by_one(old: &Release, new: &Release) {
     let marks = cluster.marks();
     // A client from the old release.
     let listener = Listener::new(&old.program, cluster.host(1).socket());
+    // It reconnects after a restart, but exits if it finds no agent at its start.
+    cluster.wait(TIMEOUT, "the client has connected", |cluster| {
+        let metrics = cluster.host(1).request("GET", "/metrics")?;
+        let is_connected = metrics.contains("\nmuster_subscribers 1");
+        is_connected.then_some(()).ok_or(metrics)
+    });
     for number in 1..=5 {
         replace(&mut cluster, number, new);
         if number == 3 {
