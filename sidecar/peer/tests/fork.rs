@@ -147,10 +147,11 @@ fn descriptor_flags(descriptor: RawFd) -> libc::c_int {
 #[test]
 fn a_child_does_not_keep_apps_locks_inboxes_or_streams_open() {
     let agent = Agent::new();
-    let (app, first) = agent.serve(APP, |client| client.attach("web", None));
     let (lock, second) = agent.serve(LOCK, |client| client.lock(&WantedLock::new("job")));
     let (inbox, third) = agent.serve(INBOX, |client| client.inbox("stop"));
     let (events, fourth) = agent.serve(EVENTS, |client| client.watch(None, &[]));
+    // Last, because an attachment opens more connections, which `serve` would accept instead.
+    let (app, first) = agent.serve(APP, |client| client.attach("web", None));
     let _child = Child::idle();
     drop((app, lock, inbox, events));
     [first, second, third, fourth]
@@ -161,13 +162,14 @@ fn a_child_does_not_keep_apps_locks_inboxes_or_streams_open() {
 #[test]
 fn inherited_handles_fail_in_the_child_and_keep_working_in_the_parent() {
     let agent = Agent::new();
-    let (mut app, _first) = agent.serve(APP, |client| client.attach("web", None));
     let (mut lock, _second) = agent.serve(LOCK, |client| client.lock(&WantedLock::new("job")));
     let (mut inbox, _third) = agent.serve(INBOX, |client| client.inbox("stop"));
     let request = Request::new("GET", "/v1/status");
     let body = "application/json\r\ncontent-length: 2\r\n\r\n{}";
     let (pending, _fourth) = agent.serve(body, |client| client.begin(&request));
     let mut pending = pending.expect("the queue has room");
+    // Last, because an attachment opens more connections, which `serve` would accept instead.
+    let (mut app, _first) = agent.serve(APP, |client| client.attach("web", None));
     Child::run(|| {
         assert_inherited(app.check());
         assert_inherited(lock.next().transpose());
