@@ -101,14 +101,16 @@ pub enum Stop {
         instance: Instance,
     },
     /// It lost its name, and the new holder no longer answers or has yet to be checked. The caller
-    /// must create a new node from the stored state, and call [`Node::insist`] on it.
+    /// must create a new node from the stored state, and call [`Node::insist`](crate::Node::insist)
+    /// on it.
     NameFree,
 }
 
-/// When the node must be woken, and why. See the example of [`Node::poll_timeout`].
+/// When the node must be woken, and why. See the example of
+/// [`Node::poll_timeout`](crate::Node::poll_timeout).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
-    /// The time to call [`Node::handle_timeout`].
+    /// The time to call [`Node::handle_timeout`](crate::Node::handle_timeout).
     pub at: Time,
     /// A label for logs and traces.
     pub reason: &'static str,

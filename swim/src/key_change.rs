@@ -79,7 +79,7 @@ impl KeyHolder {
     }
 }
 
-/// The result of a [`KeyChange`](super::KeyChange).
+/// The result of a [`KeyChange`].
 ///
 /// ```
 /// # use muster_swim::doctest::*;

@@ -45,7 +45,8 @@ pub(crate) enum Input {
     PeerView(Name, SocketAddr, Outlook),
     /// Fetch the history from this address.
     CatchUp(SocketAddr),
-    /// The stream for [`Output::CatchUp`], unless there was no room for one.
+    /// The stream for [`Output::CatchUp`](super::Output::CatchUp), unless there was no room for
+    /// one.
     CatchingUp(Option<StreamId>),
     /// Consecutive cuts of a history, from this view on.
     Cuts(Lineage, View, Vec<Signed>),
@@ -57,11 +58,11 @@ pub(crate) enum Input {
     Sending(VoterId, StreamId),
     /// The stream of a message is closed.
     Sent(StreamId),
-    /// Ask the coordinator. [`Output::Answered`] follows.
+    /// Ask the coordinator. [`Output::Answered`](super::Output::Answered) follows.
     Ask(Ticket, Question),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
-    /// The caller has stored the writes of [`Output::Save`], or failed to.
+    /// The caller has stored the writes of [`Output::Save`](super::Output::Save), or failed to.
     Saved(SaveTicket, bool),
     /// The node has halted: decide nothing more, and fail all questions.
     Halt,

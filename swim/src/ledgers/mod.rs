@@ -3,8 +3,7 @@
 //!
 //! [`Ledgers`] has three parts. The writer replicates this member's ledgers before it acknowledges
 //! a write. The holder stores copies for other members, and forwards them when other holders fail.
-//! The search finds the ledgers of an instance. They communicate through calls between members, and
-//! do no IO themselves: they return [`LedgerOutput`]s.
+//! The search finds the ledgers of an instance. They communicate through calls between members.
 //!
 //! An app keeps its ledger when its agent restarts: `resume` is the writer's side of that, and
 //! `reservations` the holder's.
@@ -496,7 +495,7 @@ impl Ledgers {
             && !self.has_claims()
     }
 
-    /// Handles the outcome of a [`LedgerOutput::Call`].
+    /// Handles the outcome of a request to another member.
     pub(crate) fn handle_outcome(
         &mut self,
         call_id: Ticket,

@@ -209,8 +209,8 @@ impl Node {
         step!(self.participation.join(seeds))
     }
 
-    /// Answers an [`Action::Resolve`]. `addresses` is empty if the name did not resolve. See the
-    /// example of [`Node::join`].
+    /// Answers an [`Action::Resolve`](crate::Action::Resolve). `addresses` is empty if the name did
+    /// not resolve. See the example of [`Node::join`].
     pub fn handle_resolved(&mut self, seed: &str, addresses: &[SocketAddr], now: Time) {
         self.enter(now);
         step!(self.participation.handle_resolved(seed, addresses));
@@ -259,8 +259,8 @@ impl Node {
     }
 
     /// Whether another member has taken this node's name, for example while this node was cut off.
-    /// The node then only probes that member periodically, and stops with [`Stop::NameFree`] once
-    /// it no longer answers.
+    /// The node then only probes that member periodically, and stops with
+    /// [`Stop::NameFree`](crate::Stop::NameFree) once it no longer answers.
     pub fn lost_name(&self) -> bool {
         self.participation.has_lost_name()
     }
@@ -332,13 +332,13 @@ impl Node {
     }
 
     /// The number of known members, including this node. See the example of
-    /// [`CaseFile`](super::CaseFile).
+    /// [`CaseFile`].
     pub fn remembered(&self) -> usize {
         self.membership.table().len()
     }
 
     /// The number of members that are alive or suspected, including this node. See the example of
-    /// [`CaseFile`](super::CaseFile).
+    /// [`CaseFile`].
     pub fn present(&self) -> usize {
         self.membership.table().present()
     }
@@ -350,7 +350,7 @@ impl Node {
     }
 
     /// The known accusers of a member that is suspected, or became `unreachable` through a
-    /// suspicion. The first accuser comes first. See the example of [`CaseFile`](super::CaseFile).
+    /// suspicion. The first accuser comes first. See the example of [`CaseFile`].
     pub fn accusers(&self, name: &str) -> Vec<Name> {
         let suspicion = self
             .membership
@@ -488,8 +488,8 @@ impl Node {
         self.replica.memory_failed()
     }
 
-    /// Reports whether an [`Action::Save`] reached the disk. After a failure, this instance never
-    /// votes again.
+    /// Reports whether an [`Action::Save`](crate::Action::Save) reached the disk. After a failure,
+    /// this instance never votes again.
     ///
     /// ```
     /// # use muster_swim::doctest::*;
@@ -625,13 +625,13 @@ impl Node {
 
     /// Changes the keys on all members that are present or in the view. Answered by
     /// [`Action::Answered`](super::Action) with an [`Answer::Keys`]. See the example of
-    /// [`KeyReport`].
+    /// [`KeyReport`](crate::KeyReport).
     pub fn change_keys(&mut self, change: KeyChange, now: Time) -> Ticket {
         self.enter(now);
         step!(self.keys.change(change))
     }
 
-    /// Reports whether the keyring of an [`Action::KeepKeys`] was stored.
+    /// Reports whether the keyring of an [`Action::KeepKeys`](crate::Action::KeepKeys) was stored.
     ///
     /// ```
     /// # use muster_swim::doctest::*;

@@ -209,7 +209,7 @@ impl Node {
             .set_endpoints(stream, Endpoints { own, other });
     }
 
-    /// Reports that the stream of an [`Action::Connect`] is connected.
+    /// Reports that the stream of an [`Action::Connect`](crate::Action::Connect) is connected.
     ///
     /// In this example, bert joins anna. `sent` drains a node, and returns the bytes that it sends
     /// on the stream:
