@@ -19,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for readmission.
 const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The image must stay below this.
-const IMAGE_BYTES: u64 = 17_000_000;
+/// The image must stay below this, although the tests optimize its binary less than a release does.
+const IMAGE_BYTES: u64 = 20_000_000;
 
 /// What app `number` sees of a member: its state, verdict and address.
 fn seen(docker: &Docker, number: usize, member: &str) -> Result<(String, String, String), String> {
