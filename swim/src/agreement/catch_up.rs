@@ -199,9 +199,7 @@ impl Replica {
         }
         if theirs.quorum_age < u8::MAX {
             let age = limits::QUORUM_AGE_STEP * u32::from(theirs.quorum_age);
-            let nanos = u64::try_from(age.as_nanos()).unwrap_or(u64::MAX);
-            let heard = Time::from_nanos(cx.now.as_nanos().saturating_sub(nanos));
-            self.on_quorum_heard(heard, cx);
+            self.on_quorum_heard(age, cx);
         }
         self.on_advertised_view(theirs.view, from, at, cx);
     }

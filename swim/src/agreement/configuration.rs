@@ -272,7 +272,7 @@ impl Replica {
         if let Some(voting) = &self.voting
             && let Some(at) = voting.consensus.quorum_seen(cx.now)
         {
-            self.on_quorum_heard(at, cx);
+            self.on_quorum_heard(cx.now.since(at), cx);
         }
         // Another round runs only if this one proposed a cut.
         if self.coordinate(cx) && round + 1 < ROUNDS {

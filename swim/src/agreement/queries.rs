@@ -184,8 +184,7 @@ impl Replica {
 
     /// The history, view and quorum age that this node advertises in message headers.
     pub(crate) fn outlook(&self, cx: &Surroundings<'_>) -> Outlook {
-        let age = self.quorum_heard(cx).map(|heard| cx.now.since(heard));
-        let steps = age.map(|age| {
+        let steps = self.quorum_age(cx).map(|age| {
             age.as_nanos()
                 .div_ceil(limits::QUORUM_AGE_STEP.as_nanos().max(1))
         });

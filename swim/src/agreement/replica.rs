@@ -60,8 +60,9 @@ pub(crate) struct Replica {
     pub(super) catch_up_state: CatchUpState,
     pub(super) reporting: PendingReports,
     pub(super) requests: Requests,
-    /// When the quorum was last known to be held.
-    pub(super) quorum_heard: Option<Time>,
+    /// When the last sign of the quorum arrived, and how old it was then. The quorum may have been
+    /// held before this node's clock started, which a single [`Time`] could not express.
+    pub(super) quorum_heard: Option<(Time, Duration)>,
     /// Whether [`Output::QuorumLost`] was emitted and still applies.
     pub(super) announced_lost: bool,
     /// The epoch for which [`Output::Decides`] was emitted, while this node still decides.
@@ -228,7 +229,7 @@ impl Replica {
     pub(crate) fn start_with(&mut self, roster: std::sync::Arc<Roster>, cx: &mut Context<'_>) {
         self.begin_history(roster);
         self.stop_founding();
-        self.on_quorum_heard(cx.now, cx);
+        self.on_quorum_heard(Duration::ZERO, cx);
     }
 
     /// Whether [`Replica::step`] may have something to do.

@@ -10,7 +10,6 @@ use super::visible_state::VisibleState;
 use super::{Adopted, Applied, Output, Replica, Timer};
 use crate::history::{History, Roster, Signed, Transition, Verdict};
 use crate::members::{Instance, Rank, Status};
-use crate::time::Time;
 
 impl Replica {
     /// How long the quorum counts as held after the last sign of it. A voter sees one at each lease
@@ -22,36 +21,36 @@ impl Replica {
         2 * cx.config.lease + cx.config.period * 3 / 2
     }
 
-    /// When the quorum was last known to be held. For the lease holder, that is now.
-    pub(super) fn quorum_heard(&self, cx: &Surroundings<'_>) -> Option<Time> {
+    /// How long ago the quorum was last known to be held. For the lease holder, that is zero.
+    pub(super) fn quorum_age(&self, cx: &Surroundings<'_>) -> Option<Duration> {
         if self.leads(cx) {
-            return Some(cx.now);
+            return Some(Duration::ZERO);
         }
-        self.quorum_heard
+        self.quorum_heard.map(|(at, age)| age + cx.now.since(at))
     }
 
     pub(crate) fn quorum(&self, cx: &Surroundings<'_>) -> Quorum {
         if self.history.is_none() {
             return Quorum::Forming;
         }
-        let patience = self.quorum_patience(cx);
-        match self.quorum_heard(cx) {
-            Some(heard) if cx.now.since(heard) <= patience => Quorum::Held,
+        match self.quorum_age(cx) {
+            Some(age) if age <= self.quorum_patience(cx) => Quorum::Held,
             Some(_) | None => Quorum::Lost,
         }
     }
 
-    /// Records that the quorum was held at `at`.
-    pub(super) fn on_quorum_heard(&mut self, at: Time, cx: &mut Context<'_>) {
-        if self.quorum_heard.is_some_and(|heard| heard >= at) {
+    /// Records that the quorum was held `age` ago.
+    pub(super) fn on_quorum_heard(&mut self, age: Duration, cx: &mut Context<'_>) {
+        let known = self.quorum_heard.map(|(at, age)| age + cx.now.since(at));
+        if known.is_some_and(|known| known <= age) {
             return;
         }
-        self.quorum_heard = Some(at);
+        self.quorum_heard = Some((cx.now, age));
         if self.quorum(cx) != Quorum::Held {
             return;
         }
-        let ends = at + self.quorum_patience(cx);
-        self.set_timer(Timer::Quorum, ends + Duration::from_nanos(1), cx);
+        let left = self.quorum_patience(cx).saturating_sub(age);
+        self.set_timer(Timer::Quorum, cx.now + left + Duration::from_nanos(1), cx);
         if std::mem::take(&mut self.announced_lost) {
             self.emit(Output::QuorumRegained);
         }
@@ -59,7 +58,7 @@ impl Replica {
 
     pub(super) fn on_quorum_timeout(&mut self, cx: &mut Context<'_>) {
         if self.leads(cx) {
-            return self.on_quorum_heard(cx.now, cx);
+            return self.on_quorum_heard(Duration::ZERO, cx);
         }
         if self.quorum(cx) == Quorum::Lost && !self.announced_lost {
             self.announced_lost = true;

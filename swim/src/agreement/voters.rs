@@ -69,9 +69,11 @@ pub(crate) fn choose(target: usize, mut candidates: Vec<Candidate>) -> Vec<Voter
     }
     even_out(&mut chosen, &mut rest);
     if chosen.len().is_multiple_of(2) {
+        // A reserved slot goes first, or it would keep out the spare that was just added.
+        let is_gone = |candidate: &Candidate| candidate.presence == Presence::Gone;
         let last = chosen.iter().rposition(|candidate| !candidate.leads);
-        if let Some(last) = last {
-            chosen.remove(last);
+        if let Some(surplus) = chosen.iter().rposition(is_gone).or(last) {
+            chosen.remove(surplus);
         }
     }
     chosen.sort_by(|one, other| {

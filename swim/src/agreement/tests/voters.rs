@@ -91,6 +91,7 @@ fn voters_are_chosen_by_presence_zone_and_seniority() {
             "abc",
             "a restarting voter keeps its slot",
         ),
+        (7, "a1v* b2v c3v! d4", "abd", "also if more are wanted"),
         (1, "a1v* b2v c3v!", "a", "fewer are wanted"),
         // Current voters stay, above all the leader.
         (

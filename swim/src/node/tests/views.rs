@@ -572,3 +572,21 @@ fn a_restarted_node_does_not_continue_as_a_removed_instance() {
     let node = TestNode::with_memory(Config::lan(), identity("me", 1, 100), memory);
     assert!(node.node.me().instance > Instance(100));
 }
+
+#[test]
+fn a_quorum_from_before_the_start_of_the_clock_is_not_taken_for_a_recent_one() {
+    let (a, b) = (peer("a", 11), peer("b", 12));
+    for (quorum_age, expected) in [(8, Quorum::Held), (200, Quorum::Lost)] {
+        let mut node = voting(&[&a, &b]);
+        assert!(node.now.since(crate::Time::ZERO) < limits::QUORUM_AGE_STEP * 8);
+        let theirs = Outlook {
+            quorum_age,
+            ..outlook(VIEW.0)
+        };
+        let bytes = a.datagram_with_outlook(theirs, node.node.digest(), &Message::Gossip, &[]);
+        node.call(|node, now| node.handle_datagram(a.addr, &bytes, now));
+        assert_eq!(node.node.agreement(node.now).quorum, expected);
+        let ours = node.with_replica(|replica, cx| replica.outlook(cx));
+        assert_eq!(ours.quorum_age, quorum_age);
+    }
+}

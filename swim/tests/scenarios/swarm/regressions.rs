@@ -215,6 +215,10 @@ pub(super) const REGRESSIONS: &[(u64, &str)] = &[
         12625,
         "a seed had lost its name, and the idle traffic budget did not allow for contacting it",
     ),
+    (
+        1440,
+        "with `voters` above the cluster size, a dead voter's reserved slot kept out a spare",
+    ),
 ];
 
 /// The first this many seeds only reproduce their bugs without encryption.
