@@ -62,6 +62,7 @@ pub(crate) struct EventLoop {
     /// The storage thread; `None` without a data directory.
     memory: Option<Writer>,
     memory_failed: bool,
+    is_unverified: bool,
     /// Reads and writes the key file.
     key_manager: Sender<KeyFileOp>,
     reload: Reload,
@@ -133,6 +134,7 @@ impl EventLoop {
             last_was_timeout: false,
             memory,
             memory_failed: false,
+            is_unverified: false,
             unsaved: VecDeque::new(),
             asked: BTreeMap::new(),
             leaving: Vec::new(),
@@ -254,6 +256,11 @@ impl EventLoop {
                 });
                 if memory_failed && !std::mem::replace(&mut self.memory_failed, true) {
                     report::memory_failed("the disk of the data directory is not responding");
+                }
+                if self.handle.read(|node| node.is_unverified())
+                    && !std::mem::replace(&mut self.is_unverified, true)
+                {
+                    report::voting_suspended();
                 }
                 self.log_seeds_and_waits();
             }

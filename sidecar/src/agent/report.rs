@@ -92,6 +92,16 @@ pub(crate) fn memory_failed(error: &str) {
     );
 }
 
+/// Logs that this member had to accept agreed state that it could not verify.
+pub(super) fn voting_suspended() {
+    tracing::warn!(
+        consequence = "all voters changed while this member was away, so it could not verify the \
+                       agreed state and does not vote",
+        advice = "restart this agent to let it vote again",
+        "voting-suspended"
+    );
+}
+
 /// Logs when a seed's error changes, and when the seed works again.
 #[derive(Debug, Default)]
 pub(crate) struct SeedLog(BTreeMap<String, SeedError>);

@@ -428,7 +428,7 @@ impl Replica {
         let voters = &theirs.head.voters.voters;
         let named = voters.iter().any(|voter| voter.id == self.voter);
         if self.voting.is_some() || named {
-            self.voter = VoterId::NEVER;
+            (self.voter, self.is_unverified) = (VoterId::NEVER, true);
             self.term = None;
             self.voting = None;
             self.timers.cancel(&Timer::Voting);

@@ -182,6 +182,10 @@ impl Replica {
         self.saves.failed
     }
 
+    pub(crate) fn is_unverified(&self) -> bool {
+        self.is_unverified
+    }
+
     /// The history, view and quorum age that this node advertises in message headers.
     pub(crate) fn outlook(&self, cx: &Surroundings<'_>) -> Outlook {
         let steps = self.quorum_age(cx).map(|age| {

@@ -54,6 +54,8 @@ pub(crate) struct Replica {
     pub(super) founding: Founding,
     /// Whether it has yet to be admitted to the cluster whose history it knows.
     pub(super) is_newcomer: bool,
+    /// Whether this node stopped voting because it adopted a roster that it could not verify.
+    pub(super) is_unverified: bool,
     /// The members that agreed to this node forming the cluster.
     pub(super) partners: BTreeSet<Name>,
     pub(super) handover: Option<Handover>,
@@ -100,6 +102,7 @@ impl Replica {
             term: None,
             founding: Founding::default(),
             is_newcomer: false,
+            is_unverified: false,
             partners: BTreeSet::new(),
             handover: None,
             catch_up_state: CatchUpState::default(),

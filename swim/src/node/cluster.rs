@@ -488,6 +488,12 @@ impl Node {
         self.replica.memory_failed()
     }
 
+    /// Whether this node stopped voting because it had to accept agreed state that none of the
+    /// voters known to it had signed. It votes again after a restart.
+    pub fn is_unverified(&self) -> bool {
+        self.replica.is_unverified()
+    }
+
     /// Reports whether an [`Action::Save`](crate::Action::Save) reached the disk. After a failure,
     /// this instance never votes again.
     ///

@@ -239,8 +239,10 @@ impl Swarm {
         self.converge(secs(300), "all agree when the faults end");
         if self.config.parts.verdicts {
             self.decide();
-            let what = "as many members vote as the rule allows";
-            must(&mut self.cluster, secs(5), what, has_all_voters);
+            if self.cluster.run_until(secs(5), has_all_voters).is_none() {
+                self.print_agreements();
+                panic!("expected within 5s: as many members vote as the rule allows");
+            }
         }
         self.cluster.run_for(secs(120));
         // Some members forget dead ones slightly earlier than others.
@@ -420,6 +422,11 @@ impl Swarm {
         {
             return;
         }
+        self.print_agreements();
+        panic!("expected within {wait:?}: all have the same view after the faults end");
+    }
+
+    fn print_agreements(&self) {
         for pid in self.cluster.up() {
             let now = self.cluster.clock(pid);
             let node = self.cluster.node(pid);
@@ -437,7 +444,6 @@ impl Swarm {
                 println!("    ABSENT {held:?} {:?}", node.member(held.name.as_str()));
             }
         }
-        panic!("expected within {wait:?}: all have the same view after the faults end");
     }
 
     fn end_faults(&mut self) {

@@ -28,6 +28,7 @@ pub(crate) fn has_all_voters(cluster: &Cluster) -> bool {
         launch.keeping != Keeping::Nothing
             && !launch.stranger
             && !cluster.node(*pid).memory_failed()
+            && !cluster.node(*pid).is_unverified()
     };
     let able = cluster.up().into_iter().filter(can_vote).count();
     let most = match cluster.node(leader).config().voters {
