@@ -4,6 +4,7 @@
 //! and the node delivers these in order once the emitting part has returned.
 
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::action::{Answer, Stop};
@@ -11,7 +12,7 @@ use crate::agreement::{Adopted, Applied, Input as ToReplica, Ticket};
 use crate::call_outcome::{CallOutcome, OfferId};
 use crate::event::{EventKind, Silence};
 use crate::history::VoterId;
-use crate::members::{Attachment, Instance, MemberId, Name, NameHash};
+use crate::members::{Apps, Attachment, Instance, Manifest, MemberId, Name, NameHash};
 use crate::ring::RingSet;
 use crate::stream::{Role, StreamEnd, StreamId};
 use crate::wire::wiped::Wiped;
@@ -69,6 +70,10 @@ pub(crate) enum ToMembership {
     NameTaken(SocketAddr, Instance),
     /// Mark this member as left.
     Leave,
+    /// Unlist this member's endpoints, because it leaves permanently.
+    Retire,
+    /// The apps of this instance that are not in its record.
+    UnrecordedApps(Name, Instance, Apps),
 }
 
 #[derive(Debug)]
@@ -244,6 +249,15 @@ pub(crate) enum Change {
     NewInstance,
     /// An app of this member has ended.
     AppGone(Attachment),
+    /// The entry of a member that has or had a summary has changed. `from` sent its record.
+    Summary {
+        member: Name,
+        from: Option<Name>,
+    },
+    /// This member has a new manifest.
+    Manifest(Arc<Manifest>),
+    /// The quorum was lost or regained.
+    Quorum,
     /// This member begins to stop. `may_return`: it does not leave permanently.
     Stopping {
         may_return: bool,

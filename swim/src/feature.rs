@@ -12,6 +12,8 @@ use std::ops::{Deref, DerefMut};
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use crate::action::Deadline;
 use crate::agreement::{Input as ToReplica, Ticket};
 use crate::call_outcome::{CallOutcome, OfferId};
@@ -168,4 +170,14 @@ impl DerefMut for Context<'_> {
     fn deref_mut(&mut self) -> &mut Self::Target {
         &mut self.node
     }
+}
+
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("messages serialize into memory")
+}
+
+/// Returns `None` unless `bytes` is exactly one message that this release knows.
+pub(crate) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
+    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
+    rest.is_empty().then_some(message)
 }

@@ -14,6 +14,7 @@ use crate::feature::{self, Feature};
 use crate::ledgers::Ledgers;
 use crate::locks::Locks;
 use crate::members::{Instance, Name};
+use crate::services::Services;
 use crate::time::Time;
 use crate::token::Token;
 use crate::versions::Versions;
@@ -39,6 +40,7 @@ impl Features {
             list: List(vec![
                 Box::new(Ledgers::default()),
                 Box::new(Locks::default()),
+                Box::new(Services::default()),
             ]),
             pending: BTreeMap::new(),
             last_run: Time::ZERO,

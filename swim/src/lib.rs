@@ -91,6 +91,7 @@ mod rates;
 mod replication;
 mod ring;
 mod rng;
+mod services;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod state;
@@ -127,9 +128,10 @@ pub use locks::{
     LockSecret, LockTicket, LostCause, NewLock, PastHolder, Token,
 };
 pub use members::{
-    App, AppError, AppHealth, AppState, Apps, Attachment, Ending, Incarnation, Instance, Name,
-    NameError, Record, Statement, Status, TagError, Tags,
+    App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,
+    Instance, Name, NameError, Record, Service, ServiceError, Statement, Status, TagError, Tags,
 };
+pub use membership::{CheckResult, Registration, Thresholds};
 pub use node::{
     Action, Agreement, Answer, AskError, Awaited, CaseFile, ContactInfo, Deadline, Identity,
     KeyChange, KeyHolder, KeyRefusal, KeyReport, KeyTicket, Lifecycle, LinkInfo, LinkState, Mark,
@@ -137,6 +139,7 @@ pub use node::{
     Speaker, Stop, StreamEnd, StreamId, Ticket, Write,
 };
 pub use rng::Seed;
+pub use services::{CatalogState, Endpoint, Listing};
 pub use stats::{Dropped, Stats};
 pub use time::Time;
 pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};

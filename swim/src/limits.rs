@@ -35,14 +35,33 @@ pub const TAG_KEY_BYTES: usize = 128;
 /// enough (design: Watching).
 pub const REFUSED: usize = 2;
 
-/// Maximum number of apps per member, counting both running and recently ended ones.
+/// Maximum number of running apps per member.
+pub const MEMBER_APPS: usize = 64;
+
+/// Maximum number of apps in a member's record, counting both running and recently ended ones.
+/// Members of older releases see only these.
 pub const APPS: usize = 8;
 
-/// Maximum encoded size of all apps of one member, in bytes.
+/// Maximum encoded size of the apps in a member's record, in bytes.
 pub const APPS_BYTES: usize = 512;
 
 /// Maximum length of an app's health note, in bytes of UTF-8.
 pub const APP_NOTE_BYTES: usize = 128;
+
+/// Maximum combined size of the tags and metadata of one service endpoint, in bytes.
+pub const SERVICE_BYTES: usize = 2 * 1024;
+
+/// Maximum combined size of the tags and metadata of all endpoints of one member, in bytes.
+pub const SERVICES_BYTES: usize = 16 * 1024;
+
+/// Maximum number of tags of an endpoint, and separately of its metadata entries.
+pub const SERVICE_TAGS: usize = 64;
+
+/// How long a service stays known after its last endpoint has ended.
+pub const SERVICE_KEPT: Duration = Duration::from_secs(3600);
+
+/// With this many known services, one without endpoints is forgotten immediately.
+pub const SERVICES_KEPT: usize = 4096;
 
 /// Maximum size of a datagram. It is below the minimum IPv6 MTU (1280) minus the IP and UDP
 /// headers.

@@ -456,7 +456,7 @@ fn entry(member: &Member, now: Time) -> Entry<&Record> {
 fn longest_encoding(record: &Record) -> usize {
     let tags: usize = record
         .tags
-        .iter()
+        .on_wire()
         .map(|(key, value)| key.len() + value.len() + 4)
         .sum();
     record.name.as_str().len() + tags + record.apps.longest() + 48

@@ -261,6 +261,9 @@ impl Calls {
             | Change::Coordinator
             | Change::Resigned(_)
             | Change::AppGone(_)
+            | Change::Summary { .. }
+            | Change::Manifest(_)
+            | Change::Quorum
             | Change::Stopping { .. } => {}
         }
     }

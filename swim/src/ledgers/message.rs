@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Holder, LedgerId};
 use crate::bounded::{self, at_most};
+pub(super) use crate::feature::{decode, encode};
 use crate::limits;
 use crate::members::{Instance, Name};
 
@@ -196,14 +197,4 @@ impl Entry {
         let names = self.id.member.as_str().len() + self.id.name.as_str().len();
         64 + names + holders.map(|length| length + 16).sum::<usize>()
     }
-}
-
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("messages serialize into memory")
-}
-
-/// Returns `None` unless `bytes` is exactly one valid message of this release.
-pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
-    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(message)
 }

@@ -436,6 +436,9 @@ impl Feature for Ledgers {
             Change::MemberUp
             | Change::Coordinator
             | Change::Resigned(_)
+            | Change::Summary { .. }
+            | Change::Manifest(_)
+            | Change::Quorum
             | Change::Leaving { .. } => {}
         }
     }

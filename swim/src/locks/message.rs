@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{LockHolder, LostCause, PastHolder, Token};
 use crate::bounded::at_most;
+pub(super) use crate::feature::{decode, encode};
 use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -235,14 +236,4 @@ pub(super) struct Change {
     pub(super) token: Token,
     pub(super) member: Name,
     pub(super) is_held: bool,
-}
-
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("messages serialize into memory")
-}
-
-/// Returns `None` if the bytes are not exactly one message that this release knows.
-pub(super) fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Option<T> {
-    let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
-    rest.is_empty().then_some(message)
 }

@@ -412,6 +412,9 @@ impl Feature for Locks {
             Change::MemberUp
             | Change::MemberGone(..)
             | Change::NewInstance
+            | Change::Summary { .. }
+            | Change::Manifest(_)
+            | Change::Quorum
             | Change::AppGone(_) => {}
         }
     }

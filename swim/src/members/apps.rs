@@ -124,8 +124,9 @@ pub struct App {
 
 /// A member's apps by name, both running and recently ended.
 ///
-/// There are at most [`limits::APPS`], and their encoding takes at most [`limits::APPS_BYTES`].
-/// Like [`Tags`](super::Tags), the value is immutable and cheap to clone.
+/// At most [`limits::MEMBER_APPS`] are running. The member's record has room for [`limits::APPS`]
+/// of them in [`limits::APPS_BYTES`], and only those are serialized. Like [`Tags`](super::Tags), the
+/// value is immutable and cheap to clone.
 ///
 /// ```
 /// # use muster_swim::doctest::*;
@@ -140,7 +141,14 @@ pub struct App {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Apps(Option<Arc<BTreeMap<Arc<str>, App>>>);
+pub struct Apps(Option<Arc<BTreeMap<Arc<str>, (App, Place)>>>);
+
+/// Where an app is published.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Place {
+    Record,
+    Manifest,
+}
 
 /// Why a change to an app was refused. Nothing was changed.
 ///
@@ -164,8 +172,8 @@ pub enum AppError {
     /// No app with this name is running.
     #[error("{0:?} is not attached")]
     NotAttached(String),
-    /// More than [`limits::APPS`] apps would be running.
-    #[error("a member can have at most {max} apps at a time", max = limits::APPS)]
+    /// More than [`limits::MEMBER_APPS`] apps would be running.
+    #[error("a member can have at most {max} apps at a time", max = limits::MEMBER_APPS)]
     TooMany,
     /// The names and notes of the running apps would exceed [`limits::APPS_BYTES`].
     #[error("the combined names and health notes of this member's apps are too long: shorten them")]
@@ -253,12 +261,13 @@ impl App {
 impl Apps {
     /// The app with this name.
     pub fn get(&self, name: &str) -> Option<&App> {
-        self.0.as_ref()?.get(name)
+        self.0.as_ref()?.get(name).map(|(app, _)| app)
     }
 
     /// All apps, sorted by name.
     pub fn iter(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
-        self.0.iter().flat_map(|map| map.iter())
+        let entries = self.0.iter().flat_map(|map| map.iter());
+        entries.map(|(name, (app, _))| (name, app))
     }
 
     /// The running apps, sorted by name.
@@ -276,37 +285,87 @@ impl Apps {
         self.0.is_none()
     }
 
-    /// Returns a copy with `name` set to `app`, or an error if that exceeds a limit.
+    /// Returns a copy with `name` set to `app` in the record, or an error if that exceeds a limit.
     pub(crate) fn with(&self, name: &str, app: App) -> Result<Apps, AppError> {
-        check_name(name)?;
-        if let AppState::Up { note, .. } = &app.state {
-            check_note(note)?;
-        }
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
-        map.insert(name.into(), app);
-        if map.len() > limits::APPS {
+        let apps = self.with_at(name, app, Place::Record)?;
+        if apps.recorded().count() > limits::APPS {
             return Err(AppError::TooMany);
         }
-        let weights = map
-            .iter()
-            .map(|(name, app)| max_encoded_len(name, app.note()));
-        if weights.sum::<usize>() > limits::APPS_BYTES - 1 {
+        if apps.longest() > limits::APPS_BYTES {
             return Err(AppError::TooLarge);
         }
-        Ok(Apps(Some(Arc::new(map))))
+        Ok(apps)
+    }
+
+    /// Returns a copy with `name` set to `app` outside the record.
+    pub(crate) fn with_unrecorded(&self, name: &str, app: App) -> Result<Apps, AppError> {
+        self.with_at(name, app, Place::Manifest)
+    }
+
+    fn with_at(&self, name: &str, app: App, place: Place) -> Result<Apps, AppError> {
+        check_name(name)?;
+        check_note(app.note())?;
+        let mut map = self.0.as_deref().cloned().unwrap_or_default();
+        map.insert(name.into(), (app, place));
+        Ok(Apps::of(map))
+    }
+
+    /// The apps of a manifest.
+    pub(crate) fn unrecorded(apps: Vec<(Arc<str>, App)>) -> Apps {
+        Apps::of(
+            apps.into_iter()
+                .map(|(name, app)| (name, (app, Place::Manifest)))
+                .collect(),
+        )
+    }
+
+    fn of(map: BTreeMap<Arc<str>, (App, Place)>) -> Apps {
+        Apps((!map.is_empty()).then(|| Arc::new(map)))
+    }
+
+    pub(crate) fn is_unrecorded(&self, name: &str) -> bool {
+        let entry = self.0.as_ref().and_then(|map| map.get(name));
+        entry.is_some_and(|(_, place)| *place == Place::Manifest)
+    }
+
+    fn recorded(&self) -> impl Iterator<Item = (&Arc<str>, &App)> {
+        let entries = self.0.iter().flat_map(|map| map.iter());
+        entries.filter_map(|(name, (app, place))| (*place == Place::Record).then_some((name, app)))
+    }
+
+    /// The apps of a record together with those of a manifest. Of two with the same name, the later
+    /// attachment counts.
+    pub(crate) fn merged(&self, unrecorded: &Apps) -> Apps {
+        let mut map = unrecorded.0.as_deref().cloned().unwrap_or_default();
+        for (name, app) in self.iter() {
+            if map
+                .get(name)
+                .is_none_or(|(other, _)| other.attachment <= app.attachment)
+            {
+                map.insert(Arc::clone(name), (app.clone(), Place::Record));
+            }
+        }
+        Apps::of(map)
+    }
+
+    /// The apps that are not in the record.
+    pub(crate) fn only_unrecorded(&self) -> Apps {
+        let mut map = self.0.as_deref().cloned().unwrap_or_default();
+        map.retain(|_, (_, place)| *place == Place::Manifest);
+        Apps::of(map)
     }
 
     /// Returns a copy without `name`.
     pub(crate) fn without(&self, name: &str) -> Apps {
         let mut map = self.0.as_deref().cloned().unwrap_or_default();
         map.remove(name);
-        Apps((!map.is_empty()).then(|| Arc::new(map)))
+        Apps::of(map)
     }
 
     /// An upper bound on the encoded size.
     pub(crate) fn longest(&self) -> usize {
         let weights = self
-            .iter()
+            .recorded()
             .map(|(name, app)| max_encoded_len(name, app.note()));
         1 + weights.sum::<usize>()
     }
@@ -379,7 +438,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), AppError> {
     Ok(())
 }
 
-fn check_note(note: &str) -> Result<(), AppError> {
+pub(crate) fn check_note(note: &str) -> Result<(), AppError> {
     if note.len() > limits::APP_NOTE_BYTES || note.chars().any(char::is_control) {
         return Err(AppError::Note);
     }
@@ -451,20 +510,20 @@ pub(crate) struct AppsRef<'a>(Vec<AppRef<'a>>);
 impl AppsRef<'_> {
     /// Whether they equal `apps`.
     pub(crate) fn equals(&self, apps: &Apps) -> bool {
-        let held = apps.iter().map(|(name, app)| AppRef::of(name, app));
-        self.0.len() == apps.len() && self.0.iter().copied().eq(held)
+        let held = apps.recorded().map(|(name, app)| AppRef::of(name, app));
+        self.0.iter().copied().eq(held)
     }
 
     pub(crate) fn to_apps(&self) -> Apps {
-        let apps = self.0.iter().map(|app| (app.name.into(), app.to_app()));
-        Apps((!self.0.is_empty()).then(|| Arc::new(apps.collect())))
+        let entry = |app: &AppRef<'_>| (app.name.into(), (app.to_app(), Place::Record));
+        Apps::of(self.0.iter().map(entry).collect())
     }
 }
 
 impl Serialize for Apps {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut list = serializer.serialize_seq(Some(self.len()))?;
-        for (name, app) in self.iter() {
+        let mut list = serializer.serialize_seq(Some(self.recorded().count()))?;
+        for (name, app) in self.recorded() {
             list.serialize_element(&AppRef::of(name, app))?;
         }
         list.end()

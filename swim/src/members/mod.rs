@@ -4,9 +4,11 @@ mod addresses;
 mod apps;
 mod column;
 mod digest;
+mod manifest;
 mod name;
 mod order;
 mod records;
+mod service;
 mod statement;
 mod table;
 mod tags;
@@ -14,13 +16,16 @@ mod tags;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use apps::AppChange;
 pub use apps::{App, AppError, AppHealth, AppState, Apps, Attachment, Ending};
+pub(crate) use apps::{AppChange, check_note};
 #[cfg(test)]
 pub(crate) use digest::bucket;
+pub use manifest::EndpointState;
+pub(crate) use manifest::{Contents, Manifest, SINCE as MANIFESTS_SINCE, Slot, SlotState, Summary};
 pub use name::{Name, NameError};
 pub(crate) use name::{NameHash, NameRef, check as check_name};
 pub(crate) use records::Records;
+pub use service::{Service, ServiceError};
 pub(crate) use statement::RecordRef;
 pub use statement::{Incarnation, Instance, Rank, Record, Statement, Status, precedence};
 pub(crate) use table::{Member, MemberId, Merge, Table};

@@ -9,7 +9,11 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Serialize};
 use smallvec::SmallVec;
 
+use super::manifest::Summary;
 use crate::limits;
+
+/// The tag that carries a member's [`Summary`]. Older releases relay it like any other.
+const SUMMARY_KEY: &str = "muster.services";
 
 /// A member's tags, sorted by key. There are at most 64, with a combined size of at most 1 KiB.
 ///
@@ -24,8 +28,12 @@ use crate::limits;
 /// assert_eq!(tags.without("zone").value("zone"), None);
 /// # Ok::<(), TagError>(())
 /// ```
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Tags(Option<Arc<BTreeMap<Box<str>, Box<str>>>>);
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Tags {
+    map: Option<Arc<BTreeMap<Box<str>, Box<str>>>>,
+    /// Only in a record. It counts against the limits, and is hidden from users.
+    summary: Option<Arc<Summary>>,
+}
 
 /// Why a tag was refused. Nothing was changed.
 ///
@@ -62,41 +70,88 @@ impl Tags {
             .into_iter()
             .map(|(k, v)| (k.as_ref().into(), v.as_ref().into()))
             .collect();
-        Tags::from_map(map)
+        Tags::default().with_map(map).checked()
     }
 
-    fn from_map(map: BTreeMap<Box<str>, Box<str>>) -> Result<Tags, TagError> {
-        if map.len() > limits::TAGS {
+    fn with_map(&self, map: BTreeMap<Box<str>, Box<str>>) -> Tags {
+        Tags {
+            map: (!map.is_empty()).then(|| Arc::new(map)),
+            summary: self.summary.clone(),
+        }
+    }
+
+    fn checked(self) -> Result<Tags, TagError> {
+        if self.on_wire().count() > limits::TAGS {
             return Err(TagError::TooMany);
         }
-        for (key, value) in &map {
+        for (key, value) in self.iter() {
             check_tag(key, value)?;
         }
-        let bytes = map.iter().map(|(key, value)| key.len() + value.len()).sum();
+        let bytes = self
+            .on_wire()
+            .map(|(key, value)| key.len() + value.len())
+            .sum();
         if bytes > limits::TAGS_BYTES {
             return Err(TagError::TooLarge(bytes));
         }
-        Ok(Tags((!map.is_empty()).then(|| Arc::new(map))))
+        match self.value(SUMMARY_KEY) {
+            Some(value) if self.summary.is_some() || Summary::is_valid(value) => Err(TagError::Key),
+            Some(_) | None => Ok(self),
+        }
+    }
+
+    pub(crate) fn summary(&self) -> Option<&Summary> {
+        self.summary.as_deref()
+    }
+
+    /// Returns a copy with another summary, or an error if that does not fit.
+    pub(crate) fn with_summary(&self, summary: Option<Summary>) -> Result<Tags, TagError> {
+        let (map, summary) = (self.map.clone(), summary.map(Arc::new));
+        Tags { map, summary }.checked()
+    }
+
+    /// Returns `visible` with the summary of these tags, or an error if that does not fit.
+    pub(crate) fn replaced_by(&self, visible: &Tags) -> Result<Tags, TagError> {
+        let (map, summary) = (visible.map.clone(), self.summary.clone());
+        Tags { map, summary }.checked()
+    }
+
+    /// The tags as users see them.
+    pub(crate) fn without_summary(&self) -> Tags {
+        let (map, summary) = (self.map.clone(), None);
+        Tags { map, summary }
+    }
+
+    /// All keys and values including the summary, sorted by key.
+    pub(crate) fn on_wire(&self) -> impl Iterator<Item = (&str, &str)> {
+        let mut summary = self
+            .summary()
+            .map(|summary| (SUMMARY_KEY, summary.as_str()));
+        let mut visible = self.iter().peekable();
+        std::iter::from_fn(move || {
+            let is_first = |(key, _): &(&str, &str)| summary.is_none() || *key < SUMMARY_KEY;
+            visible.next_if(is_first).or_else(|| summary.take())
+        })
     }
 
     /// Returns a copy with `key` set to `value`; see the example of [`Tags::iter`].
     pub fn with(&self, key: &str, value: &str) -> Result<Tags, TagError> {
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
+        let mut map = self.map.as_deref().cloned().unwrap_or_default();
         map.insert(key.into(), value.into());
-        Tags::from_map(map)
+        self.with_map(map).checked()
     }
 
     /// Returns a copy without `key`.
     #[must_use]
     pub fn without(&self, key: &str) -> Tags {
-        let mut map = self.0.as_deref().cloned().unwrap_or_default();
+        let mut map = self.map.as_deref().cloned().unwrap_or_default();
         map.remove(key);
-        Tags((!map.is_empty()).then(|| Arc::new(map)))
+        self.with_map(map)
     }
 
     /// The value of `key`.
     pub fn value(&self, key: &str) -> Option<&str> {
-        self.0.as_ref()?.get(key).map(AsRef::as_ref)
+        self.map.as_ref()?.get(key).map(AsRef::as_ref)
     }
 
     /// The keys and values, sorted by key.
@@ -110,7 +165,7 @@ impl Tags {
     /// # Ok::<(), TagError>(())
     /// ```
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
-        let map: Option<btree_map::Iter<'_, _, _>> = self.0.as_ref().map(|map| map.iter());
+        let map: Option<btree_map::Iter<'_, _, _>> = self.map.as_ref().map(|map| map.iter());
         map.into_iter()
             .flatten()
             .map(|(key, value)| (&**key, &**value))
@@ -118,12 +173,18 @@ impl Tags {
 
     /// The number of tags.
     pub fn len(&self) -> usize {
-        self.0.as_ref().map_or(0, |map| map.len())
+        self.map.as_ref().map_or(0, |map| map.len())
     }
 
     /// Whether there are no tags.
     pub fn is_empty(&self) -> bool {
-        self.0.is_none()
+        self.map.is_none()
+    }
+}
+
+impl std::fmt::Debug for Tags {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_map().entries(self.on_wire()).finish()
     }
 }
 
@@ -145,7 +206,7 @@ pub(crate) struct TagsRef<'a>(SmallVec<[(&'a str, &'a str); 2]>);
 impl TagsRef<'_> {
     /// Whether they equal `tags`.
     pub(crate) fn equals(&self, tags: &Tags) -> bool {
-        self.0.len() == tags.len() && self.0.iter().copied().eq(tags.iter())
+        self.0.iter().copied().eq(tags.on_wire())
     }
 
     pub(crate) fn to_tags(&self) -> Tags {
@@ -153,15 +214,23 @@ impl TagsRef<'_> {
             .0
             .iter()
             .map(|(key, value)| ((*key).into(), (*value).into()));
-        Tags((!self.0.is_empty()).then(|| Arc::new(pairs.collect())))
+        let mut map: BTreeMap<Box<str>, Box<str>> = pairs.collect();
+        let summary = map.get(SUMMARY_KEY).and_then(|text| Summary::parse(text));
+        if summary.is_some() {
+            map.remove(SUMMARY_KEY);
+        }
+        Tags {
+            map: (!map.is_empty()).then(|| Arc::new(map)),
+            summary: summary.map(Arc::new),
+        }
     }
 }
 
 impl Serialize for Tags {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // The wire format needs the length up front.
-        let mut map = serializer.serialize_map(Some(self.len()))?;
-        for (key, value) in self.iter() {
+        let mut map = serializer.serialize_map(Some(self.on_wire().count()))?;
+        for (key, value) in self.on_wire() {
             map.serialize_entry(key, value)?;
         }
         map.end()

@@ -4,26 +4,21 @@
 //! verdict has ended that instance. Each change of either is reported once.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hashbrown::HashSet;
 
-use super::{Context, Membership};
+use super::health_check::CheckResult;
+use super::local_apps::{LocalApps, Registration};
+use super::{Context, Membership, notify_catalog};
 use crate::agreement::{Replica, VisibleState};
 use crate::effect::Change;
 use crate::event::{AppDownCause, EventKind, MemberInfo, State};
 use crate::history::Verdict;
 use crate::members::{
-    App, AppChange, AppError, AppHealth, AppState, Apps, Attachment, Ending, Instance, MemberId,
-    Record,
+    AppChange, AppError, AppHealth, Apps, Attachment, Ending, Instance, MANIFESTS_SINCE, MemberId,
+    Name, Record, ServiceError,
 };
-
-/// What this node keeps of its own apps besides their states.
-#[derive(Clone, Debug, Default)]
-pub(super) struct Attachments {
-    last: Attachment,
-    /// The apps that have ended, oldest first. They are evicted in this order.
-    ended: Vec<Arc<str>>,
-}
 
 /// A member with apps, before a change of the view.
 #[derive(Clone, Copy, Debug)]
@@ -44,17 +39,42 @@ impl Membership {
         if !self.stays(cx) {
             return Err(AppError::Leaving);
         }
-        if self.me.apps.get(app).is_some_and(App::is_up) {
-            return Err(AppError::Attached(app.to_owned()));
-        }
-        let attachment = Attachment(self.attachments.last.0 + 1);
-        let state = AppState::Up {
-            health,
-            note: note.into(),
-        };
-        self.put_app(app, App { attachment, state }, cx)?;
-        self.attachments.last = attachment;
+        let may_overflow = cx.config.protocol >= MANIFESTS_SINCE;
+        let mut draft = self.local_apps.clone();
+        let attachment = draft.attach(app, (health, note), may_overflow)?;
+        self.publish_apps(draft, cx)
+            .map_err(|_| AppError::TooLarge)?;
         Ok(attachment)
+    }
+
+    pub(crate) fn attach_service(
+        &mut self,
+        app: &str,
+        registration: &Registration,
+        cx: &mut Context<'_>,
+    ) -> Result<Attachment, ServiceError> {
+        if !self.stays(cx) {
+            return Err(AppError::Leaving.into());
+        }
+        if cx.config.protocol < MANIFESTS_SINCE {
+            return Err(ServiceError::Protocol);
+        }
+        let mut draft = self.local_apps.clone();
+        let attachment = draft.attach_service(app, registration)?;
+        self.publish_apps(draft, cx).map(|()| attachment)
+    }
+
+    pub(crate) fn update_service(
+        &mut self,
+        app: &str,
+        registration: &Registration,
+        cx: &mut Context<'_>,
+    ) -> Result<(), ServiceError> {
+        self.change_apps(|apps| apps.update_service(app, registration), cx)
+    }
+
+    pub(crate) fn registration(&self, app: &str) -> Option<Registration> {
+        self.local_apps.registration(app)
     }
 
     pub(crate) fn report_app(
@@ -64,12 +84,49 @@ impl Membership {
         note: &str,
         cx: &mut Context<'_>,
     ) -> Result<(), AppError> {
-        let attachment = self.attachment_of(app, None)?;
-        let state = AppState::Up {
-            health,
-            note: note.into(),
-        };
-        self.put_app(app, App { attachment, state }, cx)
+        self.change_apps(|apps| apps.report(app, health, note), cx)
+    }
+
+    pub(crate) fn report_check(
+        &mut self,
+        app: &str,
+        attachment: Attachment,
+        result: &CheckResult,
+        cx: &mut Context<'_>,
+    ) -> Result<(), ServiceError> {
+        self.local_apps.attachment_of(app, Some(attachment))?;
+        match self.local_apps.record_check(app, result, cx.now)? {
+            true => self.change_apps(|_| Ok(()), cx),
+            false => Ok(()),
+        }
+    }
+
+    pub(crate) fn drain_app(
+        &mut self,
+        app: &str,
+        is_draining: bool,
+        cx: &mut Context<'_>,
+    ) -> Result<(), ServiceError> {
+        self.change_apps(|apps| apps.drain(app, is_draining), cx)
+    }
+
+    pub(crate) fn is_draining(&self) -> bool {
+        self.local_apps.is_draining
+    }
+
+    pub(crate) fn set_draining(&mut self, is_draining: bool, cx: &mut Context<'_>) {
+        self.local_apps.is_draining = is_draining;
+        self.republish_apps(self.local_apps.clone(), cx);
+    }
+
+    pub(crate) fn set_grace(&mut self, grace: Duration, cx: &mut Context<'_>) {
+        self.local_apps.grace = grace;
+        self.republish_apps(self.local_apps.clone(), cx);
+    }
+
+    pub(super) fn unlist_permanently(&mut self, cx: &mut Context<'_>) {
+        self.local_apps.is_leaving = true;
+        self.republish_apps(self.local_apps.clone(), cx);
     }
 
     pub(crate) fn end_app(
@@ -79,49 +136,97 @@ impl Membership {
         ending: Ending,
         cx: &mut Context<'_>,
     ) -> Result<(), AppError> {
-        let attachment = self.attachment_of(app, attachment)?;
-        let state = AppState::Down(ending);
-        self.put_app(app, App { attachment, state }, cx)?;
+        let attachment = self.change_apps(|apps| apps.end(app, attachment, ending), cx)?;
         cx.emit(Change::AppGone(attachment));
         Ok(())
     }
 
-    /// The attachment of a running app, if it is the `expected` one.
-    fn attachment_of(
-        &self,
-        app: &str,
-        expected: Option<Attachment>,
-    ) -> Result<Attachment, AppError> {
-        let held = self.me.apps.get(app).filter(|held| held.is_up());
-        let held = held.map(|held| held.attachment);
-        let held = held.filter(|held| expected.is_none_or(|expected| expected == *held));
-        held.ok_or_else(|| AppError::NotAttached(app.to_owned()))
+    /// Applies a change that takes no new slot.
+    fn change_apps<T, E>(
+        &mut self,
+        change: impl FnOnce(&mut LocalApps) -> Result<T, E>,
+        cx: &mut Context<'_>,
+    ) -> Result<T, E> {
+        let mut draft = self.local_apps.clone();
+        let result = change(&mut draft)?;
+        self.republish_apps(draft, cx);
+        Ok(result)
     }
 
-    /// Publishes the state of an app. Apps that have ended make room if necessary.
-    fn put_app(&mut self, name: &str, app: App, cx: &mut Context<'_>) -> Result<(), AppError> {
-        let mut ended = self.attachments.ended.clone();
-        ended.retain(|old| &**old != name);
-        let mut kept = self.me.apps.clone();
-        let apps = loop {
-            match kept.with(name, app.clone()) {
-                Ok(apps) => break apps,
-                Err(AppError::TooMany | AppError::TooLarge) if !ended.is_empty() => {
-                    kept = kept.without(&ended.remove(0));
-                }
-                Err(error) => return Err(error),
-            }
-        };
-        if !app.is_up() {
-            ended.push(name.into());
-        }
-        self.attachments.ended = ended;
+    fn republish_apps(&mut self, draft: LocalApps, cx: &mut Context<'_>) {
+        let published = self.publish_apps(draft, cx);
+        published.expect("without a new slot, the summary is no longer than before");
+    }
+
+    /// Adopts a changed copy of the local apps, unless the tags leave no room for its summary.
+    fn publish_apps(
+        &mut self,
+        mut draft: LocalApps,
+        cx: &mut Context<'_>,
+    ) -> Result<(), ServiceError> {
+        let (manifest, summary) = draft.render().unzip();
+        let tags = self
+            .me
+            .tags
+            .with_summary(summary)
+            .map_err(|_| ServiceError::NoRoom)?;
+        self.local_apps = draft;
         // The record of a leaving member is final.
-        if self.stays(cx) && apps != self.me.apps {
-            self.me.apps = apps;
+        if self.stays(cx) && (&self.me.apps, &self.me.tags) != (&self.local_apps.apps, &tags) {
+            match manifest {
+                Some(manifest) => cx.emit(Change::Manifest(Arc::new(manifest))),
+                None => notify_catalog(&self.me, None, cx),
+            }
+            (self.me.apps, self.me.tags) = (self.local_apps.apps.clone(), tags);
             self.publish_urgently(cx);
         }
         Ok(())
+    }
+
+    /// The apps of an instance: those in its record, and those in its manifest.
+    pub(super) fn all_apps(&self, record: &Record) -> Apps {
+        match self.unrecorded.get(&record.name) {
+            Some((instance, apps)) if *instance == record.instance => record.apps.merged(apps),
+            Some(_) | None => record.apps.clone(),
+        }
+    }
+
+    pub(super) fn set_unrecorded_apps(
+        &mut self,
+        name: Name,
+        instance: Instance,
+        apps: &Apps,
+        cx: &mut Context<'_>,
+    ) {
+        if apps.is_empty() && !self.unrecorded.contains_key(&name) {
+            return;
+        }
+        let Some(id) = self.table.id(name.as_str()) else {
+            return;
+        };
+        let record = &self.table.member(id).statement.record;
+        if record.instance == instance {
+            let before = self.all_apps(record);
+            self.unrecorded.insert(name, (instance, apps.clone()));
+            self.prune_unrecorded_apps(id);
+            let member = self.describe(self.table.member(id), cx.agreed);
+            if !is_over(member.state) {
+                report_differences(&before, &member, cx);
+            }
+        }
+    }
+
+    /// Drops the apps of earlier instances, and those that are in the record now.
+    pub(super) fn prune_unrecorded_apps(&mut self, id: MemberId) {
+        let record = &self.table.member(id).statement.record;
+        if self.unrecorded.contains_key(&record.name) {
+            match self.all_apps(record).only_unrecorded() {
+                apps if apps.is_empty() => self.unrecorded.remove(&record.name),
+                apps => self
+                    .unrecorded
+                    .insert(record.name.clone(), (record.instance, apps)),
+            };
+        }
     }
 
     /// This member has published a new record.
@@ -149,7 +254,8 @@ impl Membership {
         let mut seen = HashSet::new();
         let with_apps = |before: &VisibleState| {
             let record = &self.table.member(before.id).statement.record;
-            (!record.apps.is_empty() && seen.insert(before.id)).then(|| AppsBefore {
+            let has_apps = !record.apps.is_empty() || self.unrecorded.contains_key(&record.name);
+            (has_apps && seen.insert(before.id)).then(|| AppsBefore {
                 id: before.id,
                 instance: record.instance,
                 was_over: is_over(before.state),
@@ -177,17 +283,17 @@ impl Membership {
     }
 }
 
-/// A member's entry has changed. `before` is the previous record of the same instance, and whether
+/// A member's entry has changed. `before` has the previous apps of the same instance, and whether
 /// that was over.
 pub(super) fn report_change(
-    before: Option<(&Record, bool)>,
+    before: Option<(Apps, bool)>,
     member: &MemberInfo,
     cx: &mut Context<'_>,
 ) {
     let is_over = is_over(member.state);
     match before {
-        Some((record, false)) if !record.apps.is_empty() || !member.apps.is_empty() => {
-            report_differences(&record.apps, member, cx);
+        Some((apps, false)) if !apps.is_empty() || !member.apps.is_empty() => {
+            report_differences(&apps, member, cx);
             if is_over {
                 report_all_down(member, down_cause(member, cx.agreed), cx);
             }

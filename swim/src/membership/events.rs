@@ -3,7 +3,7 @@
 use super::{Context, Membership, apps, with_verdict};
 use crate::event::{AppDownCause, DeadCause, EventKind, MemberInfo, State, UnreachableCause};
 use crate::history::{Verdict, View};
-use crate::members::{Instance, MemberId, Statement, Status};
+use crate::members::{Apps, Instance, MemberId, Statement, Status};
 
 impl Membership {
     /// Reports the difference between `before` and what the table now holds.
@@ -20,13 +20,13 @@ impl Membership {
             .as_ref()
             .filter(|old| old.record.instance != info.instance)
         {
-            report_superseded(old, info.instance, cx);
+            report_superseded(old, self.all_apps(&old.record), info.instance, cx);
         }
         let held = before.filter(|before| before.record.instance == info.instance);
         let held_status = held.as_ref().map(|held| held.status);
-        let is_updated = held
-            .as_ref()
-            .is_some_and(|held| held.record.tags != info.tags || held.record.addr != info.addr);
+        let is_updated = held.as_ref().is_some_and(|held| {
+            held.record.tags.without_summary() != info.tags || held.record.addr != info.addr
+        });
         let verdict = match info.verdict {
             Some(Verdict::Dead) => Some(EventKind::Dead {
                 cause: DeadCause::Unknown,
@@ -62,7 +62,9 @@ impl Membership {
             self.report_earlier_verdicts(&info, cx);
         }
         let was_over = |held: &Statement| is_removed || held.status == Status::Left;
-        let held = held.as_ref().map(|held| (&*held.record, was_over(held)));
+        let held = held
+            .as_ref()
+            .map(|held| (self.all_apps(&held.record), was_over(held)));
         apps::report_change(held, &info, cx);
     }
 
@@ -78,7 +80,7 @@ impl Membership {
 }
 
 /// Reports the end of an instance that a newer one has replaced in the table.
-fn report_superseded(old: &Statement, instance: Instance, cx: &mut Context<'_>) {
+fn report_superseded(old: &Statement, apps: Apps, instance: Instance, cx: &mut Context<'_>) {
     if old.status == Status::Left {
         return;
     }
@@ -90,8 +92,8 @@ fn report_superseded(old: &Statement, instance: Instance, cx: &mut Context<'_>) 
         incarnation: record.incarnation,
         state: State::Unreachable,
         since: cx.now,
-        tags: record.tags.clone(),
-        apps: record.apps.clone(),
+        tags: record.tags.without_summary(),
+        apps,
         is_self: false,
         rtt: None,
         verdict: None,

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::{Context, Membership, Timer, apps, notify_coordinator, spread};
+use super::{Context, Membership, Timer, apps, notify_catalog, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Change, Priority, ToDetection, ToParticipation};
 use crate::event::{AppDownCause, EventKind, RemovedCause};
@@ -21,7 +21,10 @@ const OWN_STEP_US: usize = 1_000;
 impl Membership {
     /// The record of a leaving member is final.
     pub(crate) fn set_tags(&mut self, tags: Tags, cx: &mut Context<'_>) {
-        if self.stays(cx) && self.me.tags != tags {
+        if let Ok(tags) = self.me.tags.replaced_by(&tags)
+            && self.stays(cx)
+            && self.me.tags != tags
+        {
             self.me.tags = tags;
             self.publish(self.me.incarnation.next(), cx);
             self.report_own(EventKind::Updated, cx);
@@ -133,6 +136,7 @@ impl Membership {
     fn set_own_status(&mut self, status: Status, cx: &mut Context<'_>) {
         let record = Arc::new(self.me.clone());
         self.table.set_me(Statement { record, status }, cx.now);
+        notify_catalog(&self.me, None, cx);
         spread(&self.me.name, Priority::Normal, cx);
     }
 

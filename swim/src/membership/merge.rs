@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Context, Membership, Timer, notify_coordinator, spread};
+use super::{Context, Membership, Timer, notify_catalog, notify_coordinator, spread};
 use crate::agreement::Input as ToReplica;
 use crate::effect::{Priority, ToDetection, ToGossip, ToParticipation, ToSync};
 use crate::event::UnreachableCause;
@@ -29,7 +29,7 @@ impl Membership {
         let ids = self.table.ids(updates.iter().map(Update::subject));
         for (update, known) in updates.iter().zip(ids) {
             match *update {
-                Update::Record(ref record) => self.merge_record(record, known, cx),
+                Update::Record(ref record) => self.merge_record(record, known, header.from, cx),
                 Update::Claim {
                     ref name,
                     instance,
@@ -178,14 +178,21 @@ impl Membership {
             cx.emit(ToReplica::Refuted(name.clone()));
         }
         notify_coordinator(&name, cx);
+        let summary = held.record.tags.summary();
+        match before.as_ref().filter(|_| summary.is_none()) {
+            Some(before) => notify_catalog(&before.record, None, cx),
+            None => notify_catalog(&held.record, None, cx),
+        }
         let priority = match &before {
             None => Priority::Newcomer,
             Some(before) if before.record.apps != held.record.apps => Priority::Urgent,
+            Some(before) if before.record.tags.summary() != summary => Priority::Urgent,
             Some(before) if held.differs_only_in_status(before) => Priority::Belief,
             Some(_) => Priority::Normal,
         };
         spread(&name, priority, cx);
         self.report_change(id, before, cause, cx);
+        self.prune_unrecorded_apps(id);
     }
 
     /// A member has left the rings, on some of which this node had `watched` it.
@@ -232,7 +239,10 @@ impl Membership {
 
     fn remove(&mut self, name: &Name, cx: &mut Context<'_>) -> Option<Statement> {
         cx.emit(ToGossip::Withdraw(self.table.id(name.as_str())?));
-        self.table.forget(name, cx.now)
+        self.unrecorded.remove(name);
+        let removed = self.table.forget(name, cx.now)?;
+        notify_catalog(&removed.record, None, cx);
+        Some(removed)
     }
 
     /// A record says that its member is alive.
@@ -240,6 +250,7 @@ impl Membership {
         &mut self,
         record: &RecordRef<'_>,
         known: Option<MemberId>,
+        from: &str,
         cx: &mut Context<'_>,
     ) {
         let name = record.name.as_str();
@@ -257,6 +268,7 @@ impl Membership {
         }
         let status = cx.agreed.status_under_verdict(name, rank);
         let record = self.records.of(record);
+        notify_catalog(&record, Some(from), cx);
         self.merge(Statement { record, status }, None, cx);
     }
 
@@ -270,7 +282,7 @@ impl Membership {
         let (record, status, rank) = (&entry.record, entry.status, entry.rank());
         let name = record.name.as_str();
         if status == Status::Alive {
-            return self.merge_record(record, known, cx);
+            return self.merge_record(record, known, by.as_str(), cx);
         }
         if name == self.me.name.as_str() {
             return self.on_claim_about_me(rank, Some(record.addr), cx);
@@ -293,7 +305,7 @@ impl Membership {
             }
             Status::Alive | Status::Suspect | Status::Unreachable | Status::Left => {
                 if self.lacks_record(name, rank) {
-                    self.merge_record(record, known, cx);
+                    self.merge_record(record, known, by.as_str(), cx);
                 }
                 self.merge_claim(name, rank, (by.as_str(), &[]), cx);
             }

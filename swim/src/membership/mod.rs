@@ -3,7 +3,9 @@
 
 mod apps;
 mod events;
+mod health_check;
 mod local;
+mod local_apps;
 mod merge;
 mod suspicion;
 mod views;
@@ -15,13 +17,17 @@ use hashbrown::HashMap;
 use crate::action::Deadline;
 use crate::agreement::{Input as ToReplica, Replica, Surroundings, state_with_verdict};
 use crate::context::MembershipContext as Context;
-use crate::effect::{Priority, ToGossip, ToMembership};
+use crate::effect::{Change, Priority, ToGossip, ToMembership};
 use crate::event::{EventKind, MemberInfo};
 use crate::history::View;
-use crate::members::{Instance, Member, Name, Rank, Record, Records, Statement, Status, Table};
+use crate::members::{
+    Apps, Instance, Member, Name, Rank, Record, Records, Statement, Status, Table,
+};
 use crate::rng::Rng;
 use crate::time::Time;
 use crate::timers::Timers;
+pub use health_check::{CheckResult, Thresholds};
+pub use local_apps::Registration;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Timer {
@@ -41,7 +47,9 @@ pub(crate) struct Membership {
     records: Records,
     /// Unreachable members that were forgotten, so that peers do not bring them back.
     forgotten: HashMap<Name, Rank>,
-    attachments: apps::Attachments,
+    local_apps: local_apps::LocalApps,
+    /// The apps of other members that are not in their records.
+    unrecorded: HashMap<Name, (Instance, Apps)>,
     /// When this member last published a change that its leave message must not overtake.
     published: Option<Time>,
     /// The last instance of this node that was in the view, until its removal is reported.
@@ -61,7 +69,8 @@ impl Membership {
             table: Table::new(Statement { record, status }, rings, now),
             records: Records::default(),
             forgotten: HashMap::new(),
-            attachments: apps::Attachments::default(),
+            local_apps: local_apps::LocalApps::default(),
+            unrecorded: HashMap::new(),
             published: None,
             admitted_as: None,
             was_removed: false,
@@ -104,6 +113,10 @@ impl Membership {
             ToMembership::Supersede(instance) => self.supersede(instance, cx),
             ToMembership::NameTaken(addr, instance) => self.on_name_taken(addr, instance, cx),
             ToMembership::Leave => self.leave(cx),
+            ToMembership::Retire => self.unlist_permanently(cx),
+            ToMembership::UnrecordedApps(name, instance, apps) => {
+                self.set_unrecorded_apps(name, instance, &apps, cx)
+            }
         }
     }
 
@@ -168,8 +181,8 @@ impl Membership {
             incarnation: record.incarnation,
             state: member.state(),
             since: member.since,
-            tags: record.tags.clone(),
-            apps: record.apps.clone(),
+            tags: record.tags.without_summary(),
+            apps: self.all_apps(record),
             is_self: record.name == self.me.name,
             rtt: member.round_trip.estimate(),
             verdict: None,
@@ -236,4 +249,14 @@ fn notify_coordinator(name: &Name, cx: &mut Context<'_>) {
 
 fn spread(name: &Name, priority: Priority, cx: &mut Context<'_>) {
     cx.emit(ToGossip::Spread(name.clone(), priority));
+}
+
+/// Lets the catalog follow a change of a member's entry, if the member has services.
+fn notify_catalog(record: &Record, from: Option<&str>, cx: &mut Context<'_>) {
+    if record.tags.summary().is_some() {
+        cx.emit(Change::Summary {
+            member: record.name.clone(),
+            from: from.and_then(|from| Name::new(from).ok()),
+        });
+    }
 }

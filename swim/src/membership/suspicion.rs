@@ -134,6 +134,7 @@ impl Membership {
         };
         cx.emit(ToGossip::Withdraw(id));
         let held = &self.table.member(id).statement;
+        super::notify_catalog(&held.record, None, cx);
         if held.status.is_present() {
             let (record, status) = (Arc::clone(&held.record), Status::Unreachable);
             let watched = self.table.rings().watched_on(name);

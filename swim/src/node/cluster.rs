@@ -69,7 +69,7 @@ impl Node {
             name: me.name.clone(),
             addr: me.addr,
             instance: me.instance,
-            tags: me.tags.clone(),
+            tags: me.tags.without_summary(),
         }
     }
 
@@ -123,9 +123,16 @@ impl Node {
 
     /// Replaces all tags. Has no effect once the node is leaving. See the example of
     /// [`Node::set_tag`].
+    ///
+    /// Nothing changes if [`Node::check_tags`] refuses them.
     pub fn set_tags(&mut self, tags: Tags, now: Time) {
         self.enter(now);
         step!(self.membership.set_tags(tags));
+    }
+
+    /// Checks that these tags leave room for this member's services, which share their limits.
+    pub fn check_tags(&self, tags: &Tags) -> Result<(), TagError> {
+        self.membership.me().tags.replaced_by(tags).map(drop)
     }
 
     /// This node's apps. See the example of [`Node::attach`].

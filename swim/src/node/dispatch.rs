@@ -154,10 +154,13 @@ impl Node {
                 self.queue(ToMembership::Report(EventKind::QuorumLost));
                 self.queue(ToGossip::QuorumLost);
                 self.queue(ToDetection::QuorumLost);
+                self.queue(Change::Quorum);
             }
-            Output::QuorumRegained => self.queue(ToMembership::Report(EventKind::QuorumRegained {
-                recovered: false,
-            })),
+            Output::QuorumRegained => {
+                let kind = EventKind::QuorumRegained { recovered: false };
+                self.queue(ToMembership::Report(kind));
+                self.queue(Change::Quorum);
+            }
         }
     }
 }

@@ -40,6 +40,14 @@ impl Node {
         command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
     ) -> T {
         self.enter(now);
+        self.run_feature(command)
+    }
+
+    /// Continues a command that has already entered the node.
+    pub(super) fn run_feature<F: Feature, T>(
+        &mut self,
+        command: impl FnOnce(&mut F, &mut feature::Context<'_>) -> T,
+    ) -> T {
         step!(self.features.command(command, &self.versions))
     }
 }
@@ -306,9 +314,7 @@ impl Node {
     ) -> Result<Attachment, AppError> {
         self.enter(now);
         let attachment = step!(self.membership.attach(app, health, note))?;
-        let resume =
-            |ledgers: &mut Ledgers, cx: &mut feature::Context<'_>| ledgers.resume(app, history, cx);
-        step!(self.features.command(resume, &self.versions));
+        self.run_feature(|ledgers: &mut Ledgers, cx| ledgers.resume(app, history, cx));
         Ok(attachment)
     }
 

@@ -53,6 +53,7 @@ impl Participation {
             return self.drain(cx);
         }
         self.departure.retires_until = Some(cx.now + cx.config.leave_timeout);
+        cx.emit(ToMembership::Retire);
         if cx.agreed.votes() {
             cx.emit(ToMembership::SetVoter(VoterId::NEVER));
         }

@@ -236,7 +236,7 @@ pub(crate) fn owned_frame(frame: Frame<RecordRef<'_>>) -> Frame {
 fn assert_record_within_limits(record: &Record) {
     assert!(record.name.as_str().len() <= limits::NAME_BYTES);
     assert!(super::is_reachable(record.addr), "{record:?}");
-    let tags: Vec<_> = record.tags.iter().collect();
+    let tags: Vec<_> = record.tags.on_wire().collect();
     assert!(tags.len() <= limits::TAGS);
     let bytes: usize = tags
         .iter()

@@ -31,6 +31,7 @@ mod partitions;
 mod preformed;
 mod releases;
 mod replay;
+mod services;
 mod simulated_faults;
 mod storage;
 mod support;

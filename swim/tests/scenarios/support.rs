@@ -41,7 +41,7 @@ pub(crate) fn options() -> Options {
     clippy::disallowed_methods,
     reason = "environment variables select the seed of a failing test"
 )]
-fn setting<T: FromStr>(name: &str) -> Option<T> {
+pub(crate) fn setting<T: FromStr>(name: &str) -> Option<T> {
     std::env::var(name).ok()?.parse().ok()
 }
 

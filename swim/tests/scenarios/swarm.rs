@@ -10,6 +10,7 @@ mod draws;
 mod outsiders;
 mod regressions;
 mod reordering;
+mod services;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -251,6 +252,7 @@ impl Swarm {
             assert!(self.cluster.is_unanimous(), "all still have the same view");
         }
         self.check_quiet();
+        services::check(self);
         outsiders::rotate(self);
         self.cluster.check();
     }

@@ -129,7 +129,12 @@ fn an_invalid_request_is_refused_and_changes_nothing() {
 
 #[test]
 fn ended_apps_are_evicted_oldest_first_and_running_ones_never() {
-    let mut node = TestNode::new();
+    // Without a manifest, all apps must fit into the record.
+    let config = crate::Config {
+        protocol: 4,
+        ..crate::Config::lan()
+    };
+    let mut node = TestNode::with(config, super::harness::identity("me", 1, 100));
     let names: Vec<String> = (0..limits::APPS).map(|n| format!("app{n}")).collect();
     for name in &names {
         node.attach(name).expect("there is room");

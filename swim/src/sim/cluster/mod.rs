@@ -6,6 +6,7 @@ mod forgery;
 mod inspection;
 mod locks;
 mod processes;
+mod services;
 mod snapshots;
 mod writing;
 

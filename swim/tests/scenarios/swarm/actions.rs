@@ -5,7 +5,7 @@ use std::time::Duration;
 use muster_swim::sim::{ClockJump, Condition, Dice, Keeping, Launch, Pid};
 use muster_swim::{AppHealth, Ending};
 
-use super::{ANCHORS, Swarm, draws, outsiders, reordering};
+use super::{ANCHORS, Swarm, draws, outsiders, reordering, services};
 use crate::support::*;
 
 /// One scheduled action.
@@ -23,7 +23,7 @@ struct Kind {
 }
 
 /// Add new kinds at the end: simultaneous actions run in this order.
-static KINDS: [Kind; 56] = [
+static KINDS: [Kind; 59] = [
     kind("crash", crash),
     kind("crash host", crash_host),
     kind("start", start),
@@ -84,6 +84,9 @@ static KINDS: [Kind; 56] = [
     kind("leave for good", retire),
     kind("change hands", reassign_address),
     kind("overtaken", reordering::overtaken),
+    kind("register", services::register),
+    kind("services change", services::change),
+    kind("services change again", services::change),
 ];
 
 const fn kind(name: &'static str, apply: fn(&mut Swarm, &mut Dice)) -> Kind {

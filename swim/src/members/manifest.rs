@@ -1,0 +1,232 @@
+//! What a member publishes about its services, and about the apps that do not fit into its record
+//! (design: Services).
+//!
+//! The [`Manifest`] has the definitions, and other members fetch it. The [`Summary`] has its hash
+//! and one character of state for each of its slots, and travels with the record.
+
+use std::sync::Arc;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::apps::{App, AppHealth, AppState, Apps, Attachment, Ending, check_name};
+use super::service::Service;
+use crate::bounded::at_most;
+use crate::limits;
+
+/// The protocol version that introduced manifests.
+pub(crate) const SINCE: usize = 5;
+
+/// Whether an endpoint is ready, and why not.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum EndpointState {
+    /// It works.
+    Passing,
+    /// It works, but its check or the app itself gives a warning.
+    Warning,
+    /// Its check has no result yet.
+    Starting,
+    /// Its check fails.
+    CheckFailed,
+    /// The app reports that it is failing.
+    ReportedFailing,
+    /// It is being drained.
+    Draining,
+    /// Its member is being drained.
+    MemberDraining,
+}
+
+/// The state of one slot of a manifest.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SlotState {
+    Up(EndpointState),
+    /// The slot is empty, or its app has ended.
+    Ended,
+    /// The member is leaving permanently.
+    Leaving,
+}
+
+/// The character of each state. An unknown one counts as a failed check.
+const CODES: [(u8, SlotState); 9] = [
+    (b'p', SlotState::Up(EndpointState::Passing)),
+    (b'w', SlotState::Up(EndpointState::Warning)),
+    (b's', SlotState::Up(EndpointState::Starting)),
+    (b'f', SlotState::Up(EndpointState::CheckFailed)),
+    (b'r', SlotState::Up(EndpointState::ReportedFailing)),
+    (b'd', SlotState::Up(EndpointState::Draining)),
+    (b'm', SlotState::Up(EndpointState::MemberDraining)),
+    (b'-', SlotState::Ended),
+    (b'l', SlotState::Leaving),
+];
+
+/// The length of the hash in a summary.
+const HASH_DIGITS: usize = 16;
+
+/// The hash of a manifest in hexadecimal, followed by the state of each slot.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Summary(Box<str>);
+
+/// The definitions of one member's services and additional apps.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Manifest {
+    pub(crate) contents: Contents,
+    pub(crate) hash: u64,
+    /// As its member encoded it. A later release may append fields.
+    pub(crate) encoded: Vec<u8>,
+}
+
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Contents {
+    /// How long the endpoints outlive the agent.
+    pub(crate) grace_ms: u32,
+    /// An app keeps its slot, so a summary also applies to an earlier manifest.
+    #[serde(deserialize_with = "at_most::<{ limits::MEMBER_APPS }, _, _>")]
+    pub(crate) slots: Vec<Option<Slot>>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Slot {
+    pub(crate) app: Arc<str>,
+    pub(crate) service: Option<Arc<Service>>,
+    /// What the record would say about an app that does not fit into it.
+    pub(crate) unrecorded: Option<(Attachment, Option<Ending>)>,
+}
+
+impl EndpointState {
+    /// The health that the app is shown with.
+    pub fn health(self) -> AppHealth {
+        match self {
+            EndpointState::Passing => AppHealth::Passing,
+            EndpointState::Warning => AppHealth::Warning,
+            EndpointState::Starting
+            | EndpointState::CheckFailed
+            | EndpointState::ReportedFailing
+            | EndpointState::Draining
+            | EndpointState::MemberDraining => AppHealth::Failing,
+        }
+    }
+
+    /// Whether the endpoint may receive traffic.
+    pub fn is_ready(self) -> bool {
+        self.health() != AppHealth::Failing
+    }
+
+    /// The value used in listings and JSON.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            EndpointState::Passing => "passing",
+            EndpointState::Warning => "warning",
+            EndpointState::Starting => "starting",
+            EndpointState::CheckFailed => "check-failed",
+            EndpointState::ReportedFailing => "reported-failing",
+            EndpointState::Draining => "draining",
+            EndpointState::MemberDraining => "member-draining",
+        }
+    }
+
+    /// The state of an app that reports this health.
+    pub(crate) fn reported(health: AppHealth) -> EndpointState {
+        match health {
+            AppHealth::Passing => EndpointState::Passing,
+            AppHealth::Warning => EndpointState::Warning,
+            AppHealth::Failing => EndpointState::ReportedFailing,
+        }
+    }
+}
+
+impl SlotState {
+    pub(crate) fn code(self) -> u8 {
+        let known = CODES.iter().find(|(_, state)| *state == self);
+        known.expect("every state has a code").0
+    }
+
+    pub(crate) fn of_code(code: u8) -> SlotState {
+        let known = CODES.iter().find(|(known, _)| *known == code);
+        known.map_or(SlotState::Up(EndpointState::CheckFailed), |(_, state)| {
+            *state
+        })
+    }
+}
+
+impl Summary {
+    pub(crate) fn new(hash: u64, states: impl Iterator<Item = SlotState>) -> Summary {
+        let mut text = format!("{hash:016x}");
+        text.extend(states.map(|state| char::from(state.code())));
+        Summary(text.into())
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Summary> {
+        Summary::is_valid(text).then(|| Summary(text.into()))
+    }
+
+    pub(crate) fn is_valid(text: &str) -> bool {
+        let hash = text.as_bytes().get(..HASH_DIGITS);
+        hash.is_some_and(|hash| hash.iter().all(u8::is_ascii_hexdigit))
+    }
+
+    pub(crate) fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    pub(crate) fn hash(&self) -> u64 {
+        u64::from_str_radix(&self.0[..HASH_DIGITS], 16).expect("it was validated")
+    }
+
+    pub(crate) fn state(&self, slot: usize) -> SlotState {
+        let code = self.0.as_bytes().get(HASH_DIGITS + slot);
+        code.map_or(SlotState::Ended, |code| SlotState::of_code(*code))
+    }
+}
+
+impl Manifest {
+    pub(crate) fn new(contents: Contents) -> Manifest {
+        let encoded = postcard::to_allocvec(&contents).expect("a manifest serializes into memory");
+        Manifest {
+            contents,
+            hash: xxh3_64(&encoded),
+            encoded,
+        }
+    }
+
+    /// `None` if the manifest is malformed or exceeds a limit.
+    pub(crate) fn decode(encoded: Vec<u8>) -> Option<Manifest> {
+        let contents: Contents = postcard::from_bytes(&encoded).ok()?;
+        let slots = || contents.slots.iter().flatten();
+        let services = || slots().filter_map(|slot| slot.service.as_deref());
+        let mut apps: Vec<&str> = slots().map(|slot| &*slot.app).collect();
+        apps.sort_unstable();
+        let is_valid = apps.is_sorted_by(|one, next| one < next)
+            && apps.iter().all(|app| check_name(app).is_ok())
+            && services().all(|service| service.check().is_ok())
+            && services().map(Service::size).sum::<usize>() <= limits::SERVICES_BYTES;
+        is_valid.then(|| Manifest {
+            contents,
+            hash: xxh3_64(&encoded),
+            encoded,
+        })
+    }
+
+    /// The apps that are not in the record. `None` once the summary no longer shows their health.
+    pub(crate) fn unrecorded_apps(&self, summary: &Summary) -> Option<Apps> {
+        let mut apps = Vec::new();
+        for (at, slot) in self.contents.slots.iter().enumerate() {
+            let Some((slot, (attachment, ending))) = slot
+                .as_ref()
+                .and_then(|slot| Some((slot, slot.unrecorded?)))
+            else {
+                continue;
+            };
+            let state = match (ending, summary.state(at)) {
+                (Some(ending), _) => AppState::Down(ending),
+                (None, SlotState::Up(state)) => AppState::Up {
+                    health: state.health(),
+                    note: Arc::default(),
+                },
+                (None, SlotState::Ended | SlotState::Leaving) => return None,
+            };
+            apps.push((Arc::clone(&slot.app), App { attachment, state }));
+        }
+        Some(Apps::unrecorded(apps))
+    }
+}

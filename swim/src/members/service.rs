@@ -1,0 +1,119 @@
+//! Services: what an app publishes so that others can connect to it.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use super::apps::{AppError, check_name};
+use crate::limits;
+
+/// The definition of one endpoint of a service; see the example of
+/// [`Node::attach_service`](crate::Node::attach_service).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Service {
+    /// The name of the service, which follows the rules for app names.
+    pub name: String,
+    /// The port, which is not 0.
+    pub port: u16,
+    /// The address. `None` means that of the member.
+    pub address: Option<IpAddr>,
+    /// Labels by which clients select endpoints.
+    pub tags: Vec<String>,
+    /// Key-value pairs for clients.
+    pub meta: BTreeMap<String, String>,
+}
+
+/// Why a change to a service was refused. Nothing was changed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ServiceError {
+    /// The app itself was refused.
+    #[error(transparent)]
+    App(#[from] AppError),
+    /// The name is empty, too long or contains a forbidden character.
+    #[error("a service name must be 1 to {max} bytes of printable characters, without '='", max = limits::TAG_KEY_BYTES)]
+    Name,
+    /// The port is 0.
+    #[error("a service's port must be from 1 to 65535")]
+    Port,
+    /// Nobody could connect to the address.
+    #[error("{0} is not an address that clients can connect to")]
+    Address(IpAddr),
+    /// A tag or a metadata key is empty, or some text contains a control character.
+    #[error("tags and metadata keys must not be empty, and must not contain control characters")]
+    Text,
+    /// There are more than [`limits::SERVICE_TAGS`] tags or metadata entries.
+    #[error("a service can have at most {max} tags and {max} metadata entries", max = limits::SERVICE_TAGS)]
+    TooManyTags,
+    /// The tags and metadata exceed [`limits::SERVICE_BYTES`].
+    #[error("the service's tags and metadata total {0} bytes; the limit is {max}", max = limits::SERVICE_BYTES)]
+    TooLarge(usize),
+    /// Those of all of the member's services would exceed [`limits::SERVICES_BYTES`].
+    #[error("the tags and metadata of this member's services would total {0} bytes; the limit is {max}", max = limits::SERVICES_BYTES)]
+    MemberTooLarge(usize),
+    /// The member's own tags leave no room for the tag that summarizes its services.
+    #[error(
+        "the member's own tags leave no room for its services, which need one tag and up to 100 bytes: remove or shorten a tag"
+    )]
+    NoRoom,
+    /// The app has no port.
+    #[error("{0:?} is not a service: attach it with a port")]
+    NotAService(String),
+    /// This member is set to an older protocol version.
+    #[error("services need the latest protocol version: remove the setting `protocol`")]
+    Protocol,
+}
+
+impl Service {
+    /// A service at the member's address, without tags or metadata.
+    pub fn new(name: impl Into<String>, port: u16) -> Service {
+        Service {
+            name: name.into(),
+            port,
+            address: None,
+            tags: Vec::new(),
+            meta: BTreeMap::new(),
+        }
+    }
+
+    /// Checks the fields and their limits.
+    pub fn check(&self) -> Result<(), ServiceError> {
+        check_name(&self.name).map_err(|_| ServiceError::Name)?;
+        if self.port == 0 {
+            return Err(ServiceError::Port);
+        }
+        if let Some(ip) = self
+            .address
+            .filter(|ip| ip.is_unspecified() || ip.is_multicast())
+        {
+            return Err(ServiceError::Address(ip));
+        }
+        if self.size() > limits::SERVICE_BYTES {
+            return Err(ServiceError::TooLarge(self.size()));
+        }
+        if self.tags.len().max(self.meta.len()) > limits::SERVICE_TAGS {
+            return Err(ServiceError::TooManyTags);
+        }
+        let has_empty = self
+            .tags
+            .iter()
+            .chain(self.meta.keys())
+            .any(String::is_empty);
+        if has_empty || self.texts().any(|text| text.chars().any(char::is_control)) {
+            return Err(ServiceError::Text);
+        }
+        Ok(())
+    }
+
+    /// The bytes of the tags and metadata, as the limits count them.
+    pub fn size(&self) -> usize {
+        self.texts().map(String::len).sum()
+    }
+
+    fn texts(&self) -> impl Iterator<Item = &String> {
+        let meta = self.meta.iter().flat_map(|(key, value)| [key, value]);
+        self.tags.iter().chain(meta)
+    }
+}

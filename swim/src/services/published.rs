@@ -1,0 +1,192 @@
+//! What one instance of a member has published about its services.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::endpoint::Endpoint;
+use crate::agreement::Quorum;
+use crate::feature::Context;
+use crate::history::{Evidence, Finding, Reason, Verdict};
+use crate::limits;
+use crate::members::{
+    AppState, Apps, EndpointState, Manifest, Record, SlotState, Statement, Status,
+};
+use crate::state::Silence;
+
+#[derive(Debug)]
+pub(super) struct Published {
+    pub(super) record: Arc<Record>,
+    pub(super) is_unreachable: bool,
+    /// The latest manifest that was received. The record may already refer to another one.
+    pub(super) manifest: Option<Arc<Manifest>>,
+    /// The state of each of its slots.
+    states: Vec<SlotState>,
+}
+
+impl Published {
+    pub(super) fn new(held: &Statement) -> Published {
+        Published {
+            record: Arc::clone(&held.record),
+            is_unreachable: false,
+            manifest: None,
+            states: Vec::new(),
+        }
+    }
+
+    /// Applies the instance's latest statement. `offered` is used if the record refers to it.
+    pub(super) fn update(&mut self, held: &Statement, offered: Option<&Arc<Manifest>>) {
+        self.record = Arc::clone(&held.record);
+        self.is_unreachable = held.status == Status::Unreachable;
+        let Some(summary) = held.record.tags.summary() else {
+            (self.manifest, self.states) = (None, Vec::new());
+            return;
+        };
+        let mut known = offered.into_iter().chain(&self.manifest);
+        if let Some(manifest) = known.find(|known| known.hash == summary.hash()).cloned() {
+            self.states = (0..manifest.contents.slots.len())
+                .map(|slot| summary.state(slot))
+                .collect();
+            self.manifest = Some(manifest);
+            return;
+        }
+        // Bad news must not wait for the new manifest. Good news may be about another app that has
+        // taken the slot.
+        for (slot, known) in self.states.iter_mut().enumerate() {
+            let state = summary.state(slot);
+            let is_ready = matches!(state, SlotState::Up(state) if state.is_ready());
+            if !is_ready && *known != SlotState::Ended {
+                *known = state;
+            }
+        }
+    }
+
+    /// The hash of the manifest that the record refers to, if this node lacks it.
+    pub(super) fn missing(&self) -> Option<u64> {
+        let hash = self.record.tags.summary()?.hash();
+        (self.manifest.as_ref().map(|manifest| manifest.hash) != Some(hash)).then_some(hash)
+    }
+
+    /// The apps that are not in the record, unless they are not known at the moment.
+    pub(super) fn unrecorded_apps(&self) -> Option<Apps> {
+        let Some(summary) = self.record.tags.summary() else {
+            return Some(Apps::default());
+        };
+        let manifest = self
+            .manifest
+            .as_ref()
+            .filter(|_| self.missing().is_none())?;
+        manifest.unrecorded_apps(summary)
+    }
+
+    /// The running endpoints, of one service or of all.
+    pub(super) fn endpoints(&self, of: Option<&str>) -> impl Iterator<Item = Endpoint> {
+        let slots = self
+            .manifest
+            .iter()
+            .flat_map(|manifest| &manifest.contents.slots);
+        slots.zip(&self.states).filter_map(move |(slot, state)| {
+            let (Some(slot), SlotState::Up(state)) = (slot, *state) else {
+                return None;
+            };
+            let service = slot.service.as_ref();
+            let service = service.filter(|service| of.is_none_or(|of| of == service.name))?;
+            let note = match self.record.apps.get(&slot.app).map(|app| &app.state) {
+                Some(AppState::Up { note, .. }) => Arc::clone(note),
+                Some(AppState::Down(_)) | None => Arc::default(),
+            };
+            Some(Endpoint {
+                member: self.record.name.clone(),
+                member_address: self.record.addr.ip(),
+                member_tags: self.record.tags.without_summary(),
+                app: Arc::clone(&slot.app),
+                service: Arc::clone(service),
+                state,
+                note,
+                is_retained: false,
+                is_unreachable: self.is_unreachable,
+                is_listed: false,
+            })
+        })
+    }
+
+    /// Whether this instance knows better than an earlier one how the app is.
+    pub(super) fn supersedes(&self, app: &str) -> bool {
+        let slots = self
+            .manifest
+            .iter()
+            .flat_map(|manifest| &manifest.contents.slots);
+        slots.zip(&self.states).any(|(slot, state)| {
+            let is_app = slot.as_ref().is_some_and(|slot| &*slot.app == app);
+            *state == SlotState::Leaving
+                || is_app && *state != SlotState::Up(EndpointState::Starting)
+        })
+    }
+
+    /// How long the endpoints stay after this instance has ended: zero unless its host is still up.
+    /// `was_unreachable` is the hint from before that.
+    pub(super) fn grace(&self, was_unreachable: bool, cx: &Context<'_>) -> Duration {
+        let Record { name, instance, .. } = &*self.record;
+        let held = cx
+            .members
+            .get(name.as_str())
+            .map(|member| &member.statement);
+        let agreed = cx
+            .agreed
+            .roster()
+            .and_then(|roster| roster.agreed_on(name.as_str(), *instance));
+        let has_left = matches!(agreed, Some((Verdict::Left, ..)))
+            || held.is_some_and(|held| {
+                held.status == Status::Left && held.record.instance == *instance
+            });
+        let is_replaced = held.is_some_and(|held| held.record.instance > *instance)
+            || cx.agreed.newer_instance(name.as_str(), *instance).is_some();
+        let files = cx.agreed.case_files(name.as_str());
+        let is_host_up = match files
+            .iter()
+            .find(|file| file.removed && file.instance == *instance)
+        {
+            _ if has_left => true,
+            Some(file) => shows_that_host_is_up(&file.evidence),
+            // Without a quorum, its endpoints were left out already, and the host may have rebooted.
+            None => {
+                is_replaced && (!was_unreachable || cx.agreed.quorum(&cx.around()) == Quorum::Held)
+            }
+        };
+        let manifest = self.manifest.as_ref().filter(|_| is_host_up);
+        let grace_ms = manifest.map_or(0, |manifest| manifest.contents.grace_ms);
+        Duration::from_millis(grace_ms.into()).min(limits::RESTART_GRACE)
+    }
+}
+
+/// Whether an instance has ended, as far as its endpoints are concerned.
+pub(super) fn is_over(held: &Statement, cx: &Context<'_>) -> bool {
+    let Record { name, instance, .. } = &*held.record;
+    let roster = cx.agreed.roster();
+    match roster.map(|roster| roster.agreed_on(name.as_str(), *instance)) {
+        _ if held.status == Status::Left => true,
+        Some(Some((verdict, ..))) => verdict != Verdict::Up,
+        // It is not in the view, so no verdict will come.
+        Some(None) => {
+            held.status == Status::Unreachable
+                && !cx.agreed.succeeds_a_member(name.as_str(), *instance)
+        }
+        None => false,
+    }
+}
+
+/// Whether most observers got an answer from the member's kernel.
+fn shows_that_host_is_up(evidence: &Evidence) -> bool {
+    let silences = || {
+        evidence
+            .testimonies
+            .iter()
+            .filter_map(|testimony| match testimony.finding {
+                Finding::Unreached(silence) => Some(silence),
+                Finding::Reached | Finding::NoTestimony => None,
+            })
+    };
+    let cut_off = silences()
+        .filter(|silence| *silence == Silence::CutOff)
+        .count();
+    evidence.reason == Reason::Unreached && 2 * cut_off < silences().count()
+}

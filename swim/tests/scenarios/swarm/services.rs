@@ -1,0 +1,110 @@
+//! Services under random faults.
+
+use muster_swim::sim::Dice;
+use muster_swim::{AppHealth, CatalogState, CheckResult, Ending};
+
+use super::Swarm;
+use super::actions::running;
+use super::regressions::REGRESSIONS;
+use crate::services::{GRACE, checked, endpoints, published};
+use crate::support::*;
+
+/// More than fit into a record.
+const APPS: usize = 12;
+
+fn app(dice: &mut Dice) -> String {
+    format!("app{}", dice.number(0..APPS))
+}
+
+pub(super) fn register(swarm: &mut Swarm, dice: &mut Dice) {
+    if REGRESSIONS.iter().any(|(kept, _)| *kept == swarm.seed) {
+        return;
+    }
+    for pid in running(swarm) {
+        swarm.cluster.open_catalog(pid, GRACE);
+        for _ in 0..*dice.pick(&[0, 0, 1, 2, 2 * APPS]) {
+            let (app, service) = (app(dice), *dice.pick(&["web", "db"]));
+            // These fail if the app is attached, or if the member is leaving or of release 0.1.
+            let _ = match dice.chance(0.8) {
+                true => swarm
+                    .cluster
+                    .attach_service(pid, &app, &checked(service, 80))
+                    .is_ok(),
+                false => swarm.cluster.attach(pid, &app).is_ok(),
+            };
+            if dice.chance(0.7) {
+                let _ = swarm.cluster.report_check(pid, &app, &CheckResult::Passed);
+            }
+        }
+    }
+}
+
+/// Each change fails for an app that is not attached.
+pub(super) fn change(swarm: &mut Swarm, dice: &mut Dice) {
+    for pid in running(swarm) {
+        for _ in 0..dice.number(0..6) {
+            let (cluster, app) = (&mut swarm.cluster, app(dice));
+            let failed = CheckResult::Failed("timeout".to_owned());
+            let _ = match dice.number(0..7) {
+                0 => cluster
+                    .report_check(pid, &app, &CheckResult::Passed)
+                    .is_ok(),
+                1 => cluster.report_check(pid, &app, &failed).is_ok(),
+                2 => cluster
+                    .report_app(pid, &app, *dice.pick(&AppHealth::ALL), "why")
+                    .is_ok(),
+                3 => cluster.drain_app(pid, &app, dice.chance(0.5)).is_ok(),
+                4 => cluster
+                    .update_service(pid, &app, &checked("web", 81))
+                    .is_ok(),
+                _ => cluster
+                    .end_app(pid, &app, Ending::Exited { status: 1 })
+                    .is_ok(),
+            };
+        }
+    }
+}
+
+/// Once all is quiet, every member of this release lists what the members themselves have.
+pub(super) fn check(swarm: &mut Swarm) {
+    let cluster = &mut swarm.cluster;
+    let mut current = cluster.up();
+    current.retain(|pid| cluster.node(*pid).protocol() > 1);
+    let expected = published(cluster, &current);
+    for pid in &current {
+        assert_eq!(
+            endpoints(cluster, *pid),
+            expected,
+            "the endpoints at {pid:?}"
+        );
+        for other in &current {
+            let apps = |at| {
+                let member = cluster
+                    .node(at)
+                    .member(cluster.launched(*other).name.as_str());
+                let apps = member.map(|member| member.apps).unwrap_or_default();
+                let running = apps
+                    .running()
+                    .map(|(name, app)| (name.clone(), app.attachment));
+                running.collect::<Vec<_>>()
+            };
+            assert_eq!(apps(*pid), apps(*other), "the apps of {other:?} at {pid:?}");
+        }
+    }
+    if !expected.is_empty() && cluster.has_quorum() {
+        current
+            .iter()
+            .for_each(|pid| cluster.open_catalog(*pid, GRACE));
+        must(
+            cluster,
+            GRACE + secs(10),
+            "all catalogs are complete",
+            |cluster| {
+                let state = |pid: &_| cluster.node(*pid).catalog_state();
+                current
+                    .iter()
+                    .all(|pid| state(pid) == CatalogState::Complete)
+            },
+        );
+    }
+}
