@@ -19,10 +19,15 @@ pub mod api;
 pub mod cli;
 pub mod clock;
 mod compat;
+mod connection;
 pub mod daemon;
+mod directory;
+mod dns;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 pub mod log;
 mod proc_status;
+mod service;
 pub mod settings;
 pub mod shapes;
+mod worker;

@@ -6,6 +6,7 @@ mod apps;
 mod events;
 mod keys;
 mod locks;
+mod services;
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -26,6 +27,7 @@ pub use muster_client::shapes::{
     Testimony, Word, WrittenLedger,
 };
 pub use muster_swim::{Dropped, Stats};
+pub(crate) use services::{endpoint, endpoint_health};
 
 use crate::clock::Clock;
 

@@ -14,6 +14,7 @@ use crate::lines::LinesRequest;
 use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Response};
 use crate::question::{self, Question};
+use crate::shapes::Registration;
 use crate::shapes::{App, CallSummary, Called, LockLine, Offered};
 use crate::sse::StreamData;
 use crate::stream::Stream;
@@ -97,12 +98,23 @@ impl AsyncClient {
 
     /// Attaches an app to the local member. See [`Client::attach`].
     pub async fn attach(&self, app: &str, pid: Option<i32>) -> Result<AsyncAttached, Error> {
-        let question = question::attach(app, pid);
-        let mut attaching = Attaching::new(self.socket(), question.request());
+        self.hold(question::attach(app, pid).request()).await
+    }
+
+    /// Attaches an app as an endpoint of a service. See [`Client::attach_service`].
+    pub async fn attach_service(
+        &self,
+        app: &str,
+        registration: &Registration,
+    ) -> Result<AsyncAttached, Error> {
+        self.hold(question::attach_service(app, registration).request())
+            .await
+    }
+
+    async fn hold(&self, request: &Request<'_>) -> Result<AsyncAttached, Error> {
+        let mut attaching = Attaching::new(self.socket(), request);
         match finish_async(&mut attaching, self.patience()).await {
-            Ok(opened) => {
-                Attached::start(self.socket(), question.request(), opened).map(AsyncAttached)
-            }
+            Ok(opened) => Attached::start(self.socket(), request, opened).map(AsyncAttached),
             Err(error) => Err(self.with_agent_version(error).await),
         }
     }

@@ -308,13 +308,17 @@ pub(crate) struct Attaching<'a> {
     lines: Option<Lines<AppLine>>,
     /// Until then, the name may still belong to a handle that this request has superseded.
     retries_until: Option<Instant>,
+    /// Whether the request has a port, which an older agent would silently ignore.
+    needs_service: bool,
 }
 
 impl<'a> Attaching<'a> {
     pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> Attaching<'a> {
         let supersedes = registry::supersede(socket, request);
+        let body = serde_json::from_slice::<serde_json::Value>(request.body());
         Attaching {
             retries_until: supersedes.then(|| Instant::now() + SUPERSEDING),
+            needs_service: body.is_ok_and(|body| !body["port"].is_null()),
             ..Attaching::resuming(socket, request, "new", Canceller::new())
         }
     }
@@ -331,6 +335,7 @@ impl<'a> Attaching<'a> {
             opening: opening.with(format!("muster-resume: {resume}\r\n"), canceller),
             lines: None,
             retries_until: None,
+            needs_service: false,
         }
     }
 
@@ -354,6 +359,12 @@ impl Operation for Attaching<'_> {
             return Ok(None);
         };
         let first = next_line(lines)?;
+        if self.needs_service && first.as_ref().is_some_and(|first| first.service.is_none()) {
+            return Err(Error::unreadable(
+                lines.socket(),
+                "it does not support services",
+            ));
+        }
         Ok(self.lines.take_if(|_| first.is_some()).zip(first))
     }
 

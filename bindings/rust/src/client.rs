@@ -14,6 +14,7 @@ use crate::lines::{LinesRequest, PendingLines};
 use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Pending, Response};
 use crate::question::{self, Question};
+use crate::shapes::Registration;
 use crate::socket_paths::socket_candidates;
 use crate::waiting::{Operation, Readiness, finish};
 
@@ -166,6 +167,22 @@ impl Client {
     /// It is attached again if the agent restarts.
     pub fn attach(&self, app: &str, pid: Option<i32>) -> Result<Attached, Error> {
         self.hold(question::attach(app, pid).request())
+    }
+
+    /// Attaches an app as an endpoint of a service. It is listed while its check passes.
+    ///
+    /// ```no_run
+    /// use muster_client::{Client, shapes::Registration};
+    ///
+    /// let web = Client::find(None)?.attach_service("web", &Registration::new(8080))?;
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn attach_service(
+        &self,
+        app: &str,
+        registration: &Registration,
+    ) -> Result<Attached, Error> {
+        self.hold(question::attach_service(app, registration).request())
     }
 
     /// Sends a call. [`Outcomes`] has one outcome for each member that was called.

@@ -25,6 +25,7 @@
 //! | query or control the agent | [`Client`], which has a method for each [`question`] |
 //! | watch events | [`Client::watch`], whose [`Events`] yield [`StreamData`] |
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
+//! | publish and find services | [`Client::attach_service`], [`Client::service`] |
 //! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
 //! | call other members | [`Client::call`] with a [`Call`] |
 //! | receive calls | [`Client::inbox`] |

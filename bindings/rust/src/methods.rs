@@ -10,7 +10,7 @@ use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Reloaded, Removed, Rings, Status, StatusReport, WrittenLedger,
+    Reloaded, Removed, Rings, Service, Services, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -167,6 +167,35 @@ methods! {
     fn report_app(app: &str, health: &str, note: &str) -> () {
         question::report_app(app, health, note)
     }
+
+    /// Lists all services with their endpoints. `parameters` are those of `service`.
+    [r#"let all = client.services(&[])"#, r#"println!("{} services", all.services.len());"#]
+    fn services(parameters: &[(&str, &str)]) -> Services { question::services(parameters) }
+
+    /// Returns the listed endpoints of a service, from the agent's local copy. `parameters` are
+    /// those of `GET /v1/services/{name}`: `tag`, `all`, `key` and `near`. Fails with
+    /// `not-synchronized` instead of returning a list that may be falsely empty.
+    [
+        r#"let cache = client.service("cache", &[("key", "user:17")])"#,
+        r#"println!("{:?}", cache.endpoints.first().map(|endpoint| endpoint.addr()));"#
+    ]
+    fn service(name: &str, parameters: &[(&str, &str)]) -> Service {
+        question::service(name, parameters)
+    }
+
+    /// Like `service`, but first waits up to `wait` (at most five minutes) for a change after the
+    /// cursor `since`.
+    [r#"let web = client.service_since("web", &[], "17", std::time::Duration::from_secs(30))"#]
+    fn service_since(
+        name: &str, parameters: &[(&str, &str)], since: &str, wait: Duration
+    ) -> Service {
+        question::service_since(name, parameters, since, wait)
+    }
+
+    /// Unlists the endpoint of a local app, or with `None` all endpoints of the local member. With
+    /// `is_draining` false, lists them again.
+    [r#"client.drain(Some("web"), true)"#]
+    fn drain(app: Option<&str>, is_draining: bool) -> () { question::drain(app, is_draining) }
 
     /// Marks a call from an inbox as started. Do no work for the call until this has succeeded. It
     /// fails with `no-such-call` if the caller is no longer waiting.

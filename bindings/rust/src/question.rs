@@ -38,8 +38,10 @@ use crate::shapes::{
 use crate::uri::{percent_encoded, query, target};
 
 mod keys;
+mod services;
 
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
+pub use services::{attach_service, drain, service, service_since, services};
 
 /// The longest timeout that an agent accepts.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(300);

@@ -30,6 +30,7 @@ mod ledgers;
 mod locks;
 #[cfg(feature = "schema")]
 mod schema;
+mod services;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -49,6 +50,7 @@ pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
 pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
+pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 
 /// A value from a set that may grow, such as a state, an event type or a cause.
 pub type Word = Cow<'static, str>;
@@ -294,6 +296,15 @@ pub struct StatusReport<S = Counters> {
     /// Absent before release 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fault_tolerance: Option<u64>,
+    /// Present and true while this member's endpoints are unlisted by `muster drain`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub draining: bool,
+    /// The address of the DNS listener, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dns: Option<SocketAddr>,
+    /// The address of the listener for Consul's API, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub consul_http: Option<SocketAddr>,
 }
 
 impl<S> From<Status<S>> for StatusReport<S> {
@@ -301,6 +312,9 @@ impl<S> From<Status<S>> for StatusReport<S> {
         StatusReport {
             status,
             fault_tolerance: None,
+            draining: false,
+            dns: None,
+            consul_http: None,
         }
     }
 }

@@ -9,6 +9,9 @@ export! {
     /// when it ends. The app is up until the handle is freed with `muster_attached_free`, or the
     /// process exits. `body` is the JSON body of `POST /v1/apps/{app}`, or NULL.
     ///
+    /// With a port, the app is an endpoint of a service: `{"port": 8080, "check": "http:/healthz"}`.
+    /// To find endpoints, use `muster_client_request` with `GET /v1/services/{name}`.
+    ///
     /// If the agent restarts, a thread of the library attaches the app again, with its health and
     /// its ledger. That thread blocks all signals.
     ///

@@ -4,8 +4,9 @@ use std::any::Any;
 use std::cell::{Cell, OnceCell, RefCell, RefMut};
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::net::SocketAddr;
 use std::path::PathBuf;
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -13,12 +14,14 @@ use std::time::Duration;
 use muster_swim::{Epoch, Lifecycle, Name, Node, Quorum, Time, View};
 use smol::channel::{Receiver, Sender, bounded, unbounded};
 use smol::future::or;
+use smol::{LocalExecutor, Task};
 
 use super::command::{Command, CommandError, Outcome, ReloadAnswer, ReloadError, Request};
 use super::storage::StoreMetrics;
 use super::trigger::{JobId, Trigger};
 use crate::agent::EventLog;
 use crate::clock::Clock;
+use crate::directory::Directory;
 
 /// The capacity of the command queue. Senders wait while it is full.
 const COMMAND_QUEUE: usize = 64;
@@ -57,6 +60,17 @@ struct Shared {
     paths: RefCell<Paths>,
     /// Where reload requests go, once the loop runs.
     reloads: RefCell<Option<Sender<ReloadAnswer>>>,
+    directory: Arc<Directory>,
+    /// Weak, because its tasks have handles.
+    executor: RefCell<Weak<LocalExecutor<'static>>>,
+    listeners: Cell<Listeners>,
+}
+
+/// The bound addresses of the listeners for service discovery.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Listeners {
+    pub(crate) dns: Option<SocketAddr>,
+    pub(crate) consul_http: Option<SocketAddr>,
 }
 
 /// The agent's files. The paths are absolute, because a client has its own working directory.
@@ -89,6 +103,9 @@ impl Handle {
     ) -> (Handle, Receiver<Request>) {
         let (requests, receiver) = bounded(COMMAND_QUEUE);
         let shared = Shared {
+            directory: Arc::new(Directory::new(node.identity().instance.0)),
+            executor: RefCell::default(),
+            listeners: Cell::default(),
             node: RefCell::new(node),
             log,
             clock,
@@ -150,6 +167,32 @@ impl Handle {
     /// The app that this member waits for before it joins, if it does.
     pub fn waits_for(&self) -> Option<String> {
         self.0.waits_for.borrow().clone()
+    }
+
+    pub(crate) fn directory(&self) -> &Arc<Directory> {
+        &self.0.directory
+    }
+
+    pub(crate) fn listeners(&self) -> Listeners {
+        self.0.listeners.get()
+    }
+
+    pub(crate) fn set_listeners(&self, listeners: Listeners) {
+        self.0.listeners.set(listeners);
+    }
+
+    /// Sets where the features run their tasks.
+    pub(crate) fn set_executor(&self, executor: &Rc<LocalExecutor<'static>>) {
+        self.0.executor.replace(Rc::downgrade(executor));
+    }
+
+    /// Starts a task on the agent's thread. `None` if there is no executor.
+    pub(super) fn spawn<T: 'static>(
+        &self,
+        task: impl Future<Output = T> + 'static,
+    ) -> Option<Task<T>> {
+        let executor = self.0.executor.borrow().upgrade()?;
+        Some(executor.spawn(task))
     }
 
     pub(crate) fn paths(&self) -> Paths {

@@ -15,6 +15,7 @@ mod keys;
 mod log_limit;
 pub(crate) mod notify;
 pub(crate) mod process;
+mod process_watch;
 mod publisher;
 mod reactor;
 pub(crate) mod report;
@@ -45,9 +46,9 @@ pub use command::{
     LedgerCommand, LockCommand, Locking, Outcome, Request, Watching,
 };
 pub use events::EventLog;
-pub(crate) use features::{AppSnapshot, Resumption};
+pub(crate) use features::{AppSnapshot, Resumption, ServiceFailure, Serving};
 pub use handle::Handle;
-pub(crate) use handle::Paths;
+pub(crate) use handle::{Listeners, Paths};
 pub use keys::KeyFileError;
 #[cfg(feature = "fuzz")]
 pub(crate) use keys::render as render_keys;
@@ -70,6 +71,7 @@ use crate::settings::Settings;
 pub(crate) use event_loop::EventLoop;
 use keys::KeyFileManager;
 pub(crate) use process::Signal;
+pub(crate) use process_watch::ProcessWatch;
 pub(crate) use reactor::Reactor;
 pub(crate) use required_app::AppWait;
 pub(crate) use sockets::Sockets;

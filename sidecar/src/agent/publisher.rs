@@ -30,6 +30,7 @@ impl Publisher {
         let now = handle.clock().now();
         self.log_limit.log_summary(now);
         while let Some(event) = handle.change(|node| node.poll_event()) {
+            handle.note_member(&event.member.name);
             if !self.is_new(&event.member) {
                 continue;
             }
@@ -41,6 +42,7 @@ impl Publisher {
                 report::event(event);
             }
         }
+        handle.publish_members();
     }
 
     /// Whether an event about this member is new: the member is live, or this agent has seen this

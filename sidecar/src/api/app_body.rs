@@ -9,10 +9,10 @@ use muster_swim::Attachment;
 use smol::Timer;
 
 use super::app_resume;
-use super::process_watch::ProcessWatch;
 use super::shared::Stopping;
 use crate::agent::events::ReaderId;
-use crate::agent::{AppSnapshot, Attached, Handle};
+use crate::agent::{AppSnapshot, Handle, ProcessWatch, Serving};
+use crate::service::ServiceSpec;
 use crate::shapes::{self, App, AttachedLine};
 
 /// Sends one line when the app is attached and one when it ends. A client that will resume the app
@@ -24,7 +24,9 @@ pub(super) struct AttachedBody {
     name: String,
     attachment: u64,
     /// Dropped when the monitored process exits, which ends the app.
-    attached: Option<Attached>,
+    attached: Option<Serving>,
+    /// The name of its service, and any warning about that.
+    service: Option<(String, Option<String>)>,
     process: Option<ProcessWatch>,
     /// Wakes this body on each event, because any event may be the app's end.
     reader: ReaderId,
@@ -41,7 +43,7 @@ pub(super) struct AttachedBody {
 impl AttachedBody {
     pub(super) fn new(
         handle: &Handle,
-        attached: Attached,
+        (serving, spec): (Serving, Option<ServiceSpec>),
         process: Option<ProcessWatch>,
         will_resume: bool,
         keep_alive_interval: Duration,
@@ -50,9 +52,10 @@ impl AttachedBody {
         AttachedBody {
             handle: handle.clone(),
             member: handle.read(|node| node.identity().name.to_string()),
-            name: attached.app().to_owned(),
-            attachment: attached.attachment().0,
-            attached: Some(attached),
+            name: serving.attached.app().to_owned(),
+            attachment: serving.attached.attachment().0,
+            attached: Some(serving),
+            service: spec.map(|spec| (spec.service.name.clone(), spec.dns_warning())),
             process,
             reader: handle.log().borrow_mut().add_reader(),
             will_resume,
@@ -92,8 +95,7 @@ impl AttachedBody {
             .borrow_mut()
             .wait(self.reader, context.waker());
         if let Some(snapshot) = &self.snapshot {
-            self.handle
-                .watch_ledger(&self.name, &snapshot.ledger, context.waker());
+            self.handle.watch_app(&self.name, snapshot, context.waker());
         }
         let ended = |process: &mut ProcessWatch| process.poll_exit(context).is_ready();
         if self.process.as_mut().is_some_and(ended) {
@@ -131,6 +133,11 @@ impl AttachedBody {
             line,
             resume: snapshot.map(app_resume::encode),
             ledger_closed: snapshot.is_some_and(|snapshot| snapshot.ledger.is_closed),
+            service: self.service.as_ref().map(|(name, _)| name.clone()),
+            warning: self
+                .service
+                .as_ref()
+                .and_then(|(_, warning)| warning.clone()),
         };
         let mut text = serde_json::to_vec(&line).expect("all map keys are strings");
         text.push(b'\n');

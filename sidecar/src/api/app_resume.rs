@@ -15,7 +15,7 @@ pub(super) fn encode(snapshot: &AppSnapshot) -> String {
     let owners = ledger.owners.iter();
     let owners = owners.map(|(instance, attachment)| format!("{}.{}", instance.0, attachment.0));
     format!(
-        "member={}&owners={}&unsettled={}&replicated={}&closed={}&health={}&note={}",
+        "member={}&owners={}&unsettled={}&replicated={}&closed={}&health={}&note={}{}",
         percent_encoded(ledger.member.as_ref().map_or("", Name::as_str)),
         owners.collect::<Vec<_>>().join(","),
         ledger.unsettled,
@@ -23,11 +23,17 @@ pub(super) fn encode(snapshot: &AppSnapshot) -> String {
         ledger.is_closed,
         snapshot.health.as_str(),
         percent_encoded(&snapshot.note),
+        if snapshot.is_draining {
+            "&draining=true"
+        } else {
+            ""
+        },
     )
 }
 
 pub(super) fn decode(text: &str) -> Option<AppSnapshot> {
     let (mut health, mut note, mut ledger) = (None, String::new(), LedgerHistory::default());
+    let mut is_draining = false;
     for (key, value) in query::parameters(text).ok()? {
         match key.as_str() {
             "member" => ledger.member = Name::new(&value).ok(),
@@ -40,6 +46,7 @@ pub(super) fn decode(text: &str) -> Option<AppSnapshot> {
             "closed" => ledger.is_closed = value.parse().ok()?,
             "health" => health = AppHealth::ALL.into_iter().find(|one| one.as_str() == value),
             "note" => note = value,
+            "draining" => is_draining = value.parse().ok()?,
             _ => {}
         }
     }
@@ -48,6 +55,7 @@ pub(super) fn decode(text: &str) -> Option<AppSnapshot> {
     Some(AppSnapshot {
         health,
         note,
+        is_draining,
         ledger,
     })
 }

@@ -34,6 +34,12 @@ pub struct HttpError {
     error: io::Error,
 }
 
+impl HttpError {
+    pub(crate) fn into_cause(self) -> io::Error {
+        self.error
+    }
+}
+
 impl HttpListener {
     /// The bound address. If port 0 was requested, it has the port that the kernel chose.
     pub fn addr(&self) -> SocketAddr {

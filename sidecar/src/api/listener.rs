@@ -10,11 +10,11 @@ use hyper::StatusCode;
 use hyper::http::request::Parts;
 use smol::io::{AsyncRead, AsyncWrite};
 
-use super::connection::Connection;
 use super::http::{self, HttpListener};
 use super::problem::{Kind, Problem};
 use super::socket::Listener;
 use crate::access::{Access, Peer};
+use crate::connection::Connection;
 
 /// A listener that the server can accept connections from.
 pub(super) trait Acceptor {

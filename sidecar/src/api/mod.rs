@@ -8,7 +8,7 @@ mod app_body;
 mod app_resume;
 mod call_body;
 mod client_clock;
-mod connection;
+mod consul;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod http;
@@ -17,7 +17,6 @@ mod lock_body;
 mod member_list;
 mod metrics;
 mod problem;
-mod process_watch;
 mod query;
 mod readiness;
 mod routes;
@@ -32,6 +31,7 @@ pub(crate) mod testing;
 mod tests;
 mod timer;
 
+pub(crate) use consul::Consul;
 pub use http::{HttpError, HttpListener, bind_http};
 pub use server::in_turns;
 pub use socket::{Listener, SocketError, bind};

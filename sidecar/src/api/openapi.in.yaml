@@ -305,7 +305,8 @@ paths:
         `pid` exits, or a `DELETE` request reports how the app ended. Shutting down the sending side of the connection
         (`shutdown(SHUT_WR)`) ends the request. If the request ends or the process exits, the agent has no exit status
         and reports the cause `lost`. Only a process's parent can learn its exit status, so a parent should omit `pid`,
-        keep this request open, and report the status with `DELETE`.
+        keep this request open, and report the status with `DELETE`. With `port`, the app is also an endpoint of a
+        service.
       header:
         Muster-Resume:
           description: >-
@@ -354,6 +355,103 @@ paths:
         204:
           description: The health was recorded, and published to the cluster if it changed.
       errors: [NoSuchApp, AppsFull, UnsupportedMediaType]
+
+  /v1/apps/{app}/drain:
+    path: { app: *app_name }
+    put:
+      operationId: drain_app
+      summary: Unlist an app's endpoint, while the app keeps running.
+      responses:
+        204:
+          description: The endpoint is drained.
+      errors: [NoSuchApp, NotAService]
+    delete:
+      operationId: undrain_app
+      summary: List an app's endpoint again.
+      responses:
+        204:
+          description: The endpoint is no longer drained.
+      errors: [NoSuchApp, NotAService]
+
+  /v1/drain:
+    put:
+      operationId: drain
+      summary: Unlist all endpoints of this member, also across restarts of the agent.
+      responses:
+        204:
+          description: The member is drained.
+      errors: [DrainNotStored]
+    delete:
+      operationId: undrain
+      summary: List the endpoints of this member again.
+      responses:
+        204:
+          description: The member is no longer drained.
+      errors: [DrainNotStored]
+
+  /v1/services:
+    get:
+      operationId: services
+      summary: List all services with their endpoints.
+      query: &service_selection
+        tag: &service_tag
+          description: Only endpoints with this tag, ignoring case. Can be repeated; an endpoint must have all.
+          schema: *strings
+        all: &service_all
+          description: Include the endpoints that are not listed.
+          schema: { type: boolean, default: false }
+        key:
+          description: >-
+            Order the endpoints by rendezvous hashing for this key. Agents with the same list give the same order. It
+            does not give an endpoint exclusive ownership of the key.
+          schema: { type: string }
+        near:
+          description: Put the endpoints in this member's zone first.
+          schema: { type: boolean, default: false }
+        since:
+          description: Wait until the `cursor` of the response differs from this one.
+          schema: { type: string, pattern: '^[0-9]{1,19}$' }
+        wait:
+          description: >-
+            The maximum time to wait for a change, or for the agent to synchronize. The response then has the current
+            state. The default is `30s` with `since`, and the limit is `5m`.
+          schema: *wait
+      responses:
+        200:
+          description: The services, from this agent's local copy.
+          json: Services
+      errors: [NotSynchronized]
+
+  /v1/services/{name}:
+    path:
+      name:
+        description: The service's name, percent-encoded. Case is ignored.
+        schema: { type: string, minLength: 1 }
+    get:
+      operationId: service
+      summary: List the endpoints of one service.
+      query: *service_selection
+      responses:
+        200:
+          description: The service, from this agent's local copy. An unknown service has no endpoints.
+          json: Service
+      errors: [NotSynchronized]
+
+  /v1/sd/prometheus:
+    get:
+      operationId: prometheus_targets
+      summary: List endpoints in the format of Prometheus' `http_sd_configs`.
+      query:
+        service:
+          description: Only this service. Can be repeated.
+          schema: *strings
+        tag: *service_tag
+        all: *service_all
+      responses:
+        200:
+          description: One target group for each endpoint.
+          json: TargetGroups
+      errors: [NotSynchronized]
 
   /v1/calls/{target}/{topic}:
     path:
@@ -910,13 +1008,14 @@ errors:
       The member is still responding, and would rejoin automatically (`still-alive`). Use `force=true` to remove it
       anyway. Or the member is the coordinator, which cannot remove itself even with `force` (`is-coordinator`). Make it
       leave, or stop it.
-    SettingsRefused: The settings file or the key file has an error, and nothing was changed (`settings-refused`).
+    SettingsRefused: A settings file, service file or key file has an error, and nothing was changed (`settings-refused`).
     NotRecovered: >-
       The quorum was not restored, and nothing was changed: `no-history`, `quorum-held`, `no-such-survivor`,
       `unnamed-survivor`, `behind` or `non-voting`.
     AppRefused: >-
       An app with this name is already attached (`app-attached`), or this member's apps would exceed the limit on their
-      number or size (`apps-full`).
+      number or size (`apps-full`), or its tags leave no room for a service (`tags-full`).
+    NotAService: The app has no port (`not-a-service`).
     AppsFull: The records of this member's apps would exceed their size limit (`apps-full`).
     SeedsFull: The agent has reached its limit of seeds (`seeds-full`).
     KeysBusy: Another key change is in progress on this member (`keys-busy`).
@@ -953,6 +1052,13 @@ errors:
     Unavailable: >-
       The agent is stopping (`stopping`), has too many connections (`too-many-connections`), or is waiting for a
       required app before it joins (`waits-for-app`).
+    NotSynchronized: >-
+      The answer could be falsely empty or incomplete, because the agent has just started, or its cluster has just
+      formed or regained its quorum (`not-synchronized`). Keep using the last answer. `too-many-waiting` and the errors
+      of `Unavailable` are also possible.
+    DrainNotStored: >-
+      The state could not be written to disk, and nothing was changed (`drain-not-stored`). The errors of `Unavailable`
+      are also possible.
     NoCoordinator: >-
       There is no coordinator (`no-coordinator`), too many requests are waiting (`too-many-waiting`), or the agent is
       stopping (`stopping`) or has too many connections (`too-many-connections`).
@@ -982,6 +1088,18 @@ errors:
 
 # Schemas that have no Rust type in `muster_client::shapes`.
 schemas:
+  TargetGroups:
+    description: The targets in Prometheus' `http_sd` format.
+    type: array
+    items:
+      type: object
+      required: [targets, labels]
+      properties:
+        targets: { description: The address and port of the endpoint., type: array, items: { type: string } }
+        labels:
+          description: Labels whose names start with `__meta_muster_`.
+          type: object
+          additionalProperties: { type: string }
   CallLine:
     description: 'A line of the response to a call: the outcome on one member, or the final summary.'
     oneOf: [{ $ref: '#/components/schemas/Called' }, { $ref: '#/components/schemas/CallSummary' }]

@@ -6,11 +6,11 @@ use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
     AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, OfferError, RecoverError,
-    SeedError, TagError,
+    SeedError, ServiceError, TagError,
 };
 
 use crate::access::Peer;
-use crate::agent::{CommandError, ReloadError};
+use crate::agent::{CommandError, ReloadError, ServiceFailure};
 use crate::shapes;
 
 /// The media type of a problem document.
@@ -132,6 +132,12 @@ pub(super) enum Kind {
     LocksFull,
     /// A member runs an earlier release that lacks the feature.
     EarlierRelease,
+    /// The agent's copy of the services may be incomplete.
+    NotSynchronized,
+    /// The app has no port.
+    NotAService,
+    /// The drain state could not be stored.
+    DrainNotStored,
     /// A reload found an error in the settings file or the key file.
     SettingsRefused,
 }
@@ -157,6 +163,14 @@ impl Problem {
 
     pub(super) fn is(&self, kind: Kind) -> bool {
         self.kind == kind
+    }
+
+    pub(super) fn status(&self) -> StatusCode {
+        self.kind.status()
+    }
+
+    pub(super) fn into_detail(self) -> String {
+        self.detail
     }
 
     /// Identifies the client, and explains how to grant it access.
@@ -224,6 +238,7 @@ impl Kind {
             | Kind::SeedsFull
             | Kind::AppAttached
             | Kind::AppsFull
+            | Kind::NotAService
             | Kind::StillAlive
             | Kind::IsCoordinator
             | Kind::NoHistory
@@ -251,6 +266,8 @@ impl Kind {
             | Kind::TooManyConnections
             | Kind::WaitsForApp
             | Kind::NotReady
+            | Kind::NotSynchronized
+            | Kind::DrainNotStored
             | Kind::Stuck
             | Kind::KeysNotKept
             | Kind::TooFewCopies
@@ -328,6 +345,9 @@ impl Kind {
             Kind::LockFree => ("lock-free", "The lock is not held"),
             Kind::LocksFull => ("locks-full", "Too many locks or waiters"),
             Kind::EarlierRelease => ("earlier-release", "A member runs an earlier release"),
+            Kind::NotSynchronized => ("not-synchronized", "The endpoints are not known yet"),
+            Kind::NotAService => ("not-a-service", "The app is not a service"),
+            Kind::DrainNotStored => ("drain-not-stored", "The drain state could not be saved"),
             Kind::SettingsRefused => ("settings-refused", "The settings are invalid"),
         }
     }
@@ -372,6 +392,22 @@ impl From<ReloadError> for Problem {
             }
             ReloadError::Unavailable(error) => error.into(),
         }
+    }
+}
+
+impl From<ServiceFailure> for Problem {
+    fn from(failure: ServiceFailure) -> Problem {
+        let text = failure.to_string();
+        let kind = match failure {
+            ServiceFailure::Command(error) => return error.into(),
+            ServiceFailure::Service(ServiceError::App(error)) => return from_app_error(&error),
+            ServiceFailure::Service(ServiceError::MemberTooLarge(_)) => Kind::AppsFull,
+            ServiceFailure::Service(ServiceError::NoRoom) => Kind::TagsFull,
+            ServiceFailure::Service(ServiceError::NotAService(_)) => Kind::NotAService,
+            ServiceFailure::Service(_) | ServiceFailure::ForeignAddress(_) => Kind::InvalidRequest,
+            ServiceFailure::Storage(..) => Kind::DrainNotStored,
+        };
+        Problem::new(kind, text)
     }
 }
 

@@ -10,6 +10,7 @@ mod keys;
 mod ledgers;
 mod locks;
 mod monitoring;
+mod services;
 mod state;
 mod version;
 mod waiting;
@@ -21,6 +22,7 @@ use muster_client::shapes::Reloaded;
 use muster_swim::AskError;
 
 use self::context::{Result, json, whole};
+use self::services::Form;
 use super::client_clock::ClientClock;
 use super::listener::{Caller, ListenerName, Traffic};
 use super::problem::{Kind, Problem};
@@ -49,6 +51,11 @@ pub(super) enum Endpoint {
     Apps,
     App,
     AppHealth,
+    DrainApp,
+    Drain,
+    Services,
+    Service,
+    PrometheusTargets,
     Call,
     Inbox,
     Begin,
@@ -80,7 +87,7 @@ impl Endpoint {
 }
 
 /// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 37] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
@@ -92,6 +99,11 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 32] = [
     ("/v1/apps", Endpoint::Apps, READ),
     ("/v1/apps/{app}", Endpoint::App, "POST, DELETE"),
     ("/v1/apps/{app}/health", Endpoint::AppHealth, "PUT"),
+    ("/v1/apps/{app}/drain", Endpoint::DrainApp, "PUT, DELETE"),
+    ("/v1/drain", Endpoint::Drain, "PUT, DELETE"),
+    ("/v1/services", Endpoint::Services, READ),
+    ("/v1/services/{name}", Endpoint::Service, READ),
+    ("/v1/sd/prometheus", Endpoint::PrometheusTargets, READ),
     ("/v1/calls/{target}/{topic}", Endpoint::Call, "POST"),
     ("/v1/inbox/{topic}", Endpoint::Inbox, "POST"),
     ("/v1/inbox/{id}/begin", Endpoint::Begin, "POST"),
@@ -216,6 +228,9 @@ impl Context {
             | Endpoint::WriteLedger
             | Endpoint::Ledger
             | Endpoint::LockValue
+            | Endpoint::Services
+            | Endpoint::Service
+            | Endpoint::PrometheusTargets
             | Endpoint::Apps => false,
             Endpoint::Key => !deletes,
             Endpoint::Lock => !deletes && !posts,
@@ -226,6 +241,8 @@ impl Context {
             | Endpoint::Tag
             | Endpoint::App
             | Endpoint::AppHealth
+            | Endpoint::DrainApp
+            | Endpoint::Drain
             | Endpoint::Begin
             | Endpoint::Join
             | Endpoint::Leave
@@ -267,6 +284,11 @@ impl Context {
             Endpoint::App if deletes => self.end_app(argument, &head.headers, body).await,
             Endpoint::App => self.attach(argument, &head.headers, body).await,
             Endpoint::AppHealth => self.report_app(argument, &head.headers, body).await,
+            Endpoint::DrainApp => self.drain_app(argument, !deletes).await,
+            Endpoint::Drain => self.drain_member(!deletes).await,
+            Endpoint::Services => self.services(Form::All, &query).await,
+            Endpoint::Service => self.services(Form::One(argument), &query).await,
+            Endpoint::PrometheusTargets => self.services(Form::Prometheus, &query).await,
             Endpoint::Call => {
                 let clock = ClientClock::of(&head.headers)?;
                 self.call((&argument, &second), &query, clock, body).await
@@ -332,7 +354,7 @@ impl Context {
 }
 
 /// Tells browsers not to load the response into other sites, or to guess its content type.
-fn add_browser_protections(headers: &mut HeaderMap) {
+pub(super) fn add_browser_protections(headers: &mut HeaderMap) {
     headers.insert(
         "cross-origin-resource-policy",
         HeaderValue::from_static("same-origin"),

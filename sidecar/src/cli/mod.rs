@@ -13,6 +13,7 @@ mod attach;
 mod call;
 mod coordinator;
 mod doctor;
+mod drain;
 mod explain;
 mod join;
 mod keys;
@@ -29,6 +30,7 @@ mod reload;
 mod remove;
 mod retry;
 mod ring;
+mod services;
 mod show_settings;
 mod simulate;
 mod status;
@@ -60,6 +62,7 @@ Examples:
   muster members --state unreachable     list the members that do not respond
   muster explain n3                      show why n3 was suspected or removed
   muster attach -- ./server              notify all members when the server exits
+  muster services web                    list the endpoints of a service
   muster call n3 kill 4711               send a request to `muster answer kill` on n3
   muster lock scheduler -- ./scheduler   run the scheduler on only one host at a time
   muster watch --exec 'notify-send \"$MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME\"'
@@ -115,7 +118,11 @@ enum Command {
     /// Show or change the tags that this member publishes
     Tag(tag::TagArgs),
     /// Run a command as an app of this member, and notify all members when it exits
-    Attach(attach::AttachArgs),
+    Attach(Box<attach::AttachArgs>),
+    /// List the services, their endpoints, and why an endpoint is left out
+    Services(services::ServicesArgs),
+    /// Unlist this member's endpoints for maintenance, or list them again
+    Drain(drain::DrainArgs),
     /// Send a request to a member, and print its answer
     Call(call::CallArgs),
     /// Run a command for each call on a topic, and answer with its output
@@ -155,6 +162,9 @@ enum Command {
     /// Removes the temporary directory of `muster dev` when standard input is closed.
     #[command(hide = true, name = dev::JANITOR)]
     Janitor(dev::JanitorArgs),
+    /// Runs one endpoint of the demo service of `muster dev`.
+    #[command(hide = true, name = dev::DEMO)]
+    Demo(dev::DemoArgs),
 }
 
 impl Command {
@@ -323,6 +333,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
             dev::clean_up(&args);
             Ok(())
         }
+        Command::Demo(args) => dev::serve_demo(socket, &args),
         Command::Version => print_line(concat!("muster ", env!("CARGO_PKG_VERSION"))),
         Command::Completions { shell } => completions(shell),
         Command::Manual { folder } => manual::write(Cli::command(), &folder),
@@ -350,6 +361,10 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Keys(args) => keys::run(socket, &args),
         Command::Tag(args) => with_client(socket, async |client| tag::run(client, &args).await),
         Command::Attach(args) => attach::run(socket, &args),
+        Command::Services(args) => {
+            with_client(socket, async |client| services::run(client, &args).await)
+        }
+        Command::Drain(args) => with_client(socket, async |client| drain::run(client, &args).await),
         Command::Call(args) => call::run(socket, &args),
         Command::Answer(args) => answer::run(socket, &args),
         Command::Ledger(args) => {

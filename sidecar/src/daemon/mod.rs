@@ -1,12 +1,13 @@
 //! Runs a complete agent: the member itself, and its API on the local socket and the TCP address.
 
+mod discovery;
 mod embedded;
 #[cfg(test)]
 mod tests;
 
 use std::cell::Cell;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use muster_swim::{Node, limits};
@@ -171,6 +172,7 @@ async fn run_instance(
     }
     let listener = api::bind(&socket, &settings.access)?;
     let http = open_http(&settings)?;
+    let discovery = discovery::Sockets::bind(&settings)?;
     let seed = agent::generate_seed().map_err(system("generate random numbers"))?;
     let origin = identity.instance.0;
     let node = Node::new(settings.swim.clone(), identity, memory, seed, clock.now());
@@ -185,11 +187,15 @@ async fn run_instance(
     if let Some(http) = &http {
         announce_http(http);
     }
+    let drain_file = drain_file(store.as_ref().map(Store::dir), &socket);
     serving(socket);
 
     let events = EventLog::new(origin, settings.event_buffer);
     let (handle, requests) = Handle::new(node, Rc::new(events.into()), clock);
     handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
+    handle.set_executor(&executor);
+    handle.start_services(&settings, drain_file, log.is_none());
+    let _listeners = discovery.start(&settings, &handle)?;
     let (stop, stopped) = bounded::<()>(1);
     let until_stopped = async move {
         // Nothing is sent on this channel: closing it is the signal.
@@ -260,6 +266,13 @@ async fn unless_stopped<T>(
     let step = async { step.await.map(Some) };
     let step = smol::future::or(ended, step).await?;
     Ok(step.map(|step| (step, missed.take())))
+}
+
+/// The file that marks this member as drained. Without a data directory, it is beside the socket.
+fn drain_file(data_dir: Option<&Path>, socket: &Path) -> PathBuf {
+    let mut beside = socket.as_os_str().to_owned();
+    beside.push(".draining");
+    data_dir.map_or(beside.into(), |dir| dir.join("draining"))
 }
 
 fn open_http(settings: &Settings) -> Result<Option<HttpListener>, HttpError> {

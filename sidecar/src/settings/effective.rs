@@ -75,6 +75,9 @@ impl Settings {
             "socket" => path(self.socket.as_ref()?),
             "socket_group" => self.access.group.clone()?,
             "http" => self.http?.to_string(),
+            "service_dir" => path(self.service_dir.as_ref()?),
+            "dns" => self.dns?.to_string(),
+            "consul_http" => self.consul_http?.to_string(),
             _ => (setting.show)(self),
         };
         let typed = match setting.form {

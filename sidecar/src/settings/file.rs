@@ -8,9 +8,9 @@ use toml::de::{DeString, DeTable, DeValue};
 
 use super::document::{Document, read_text};
 use super::layer::{self, Given, Layer};
-use super::misplaced;
 use super::problem::Problem;
 use super::table::{self, Form, Setting};
+use super::{misplaced, services};
 
 /// Which settings a table may contain, and which of them are used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,6 +73,13 @@ struct Reader<'a> {
 
 impl Reader<'_> {
     fn top_level(&mut self, key: &Spanned<DeString<'_>>, value: &Spanned<DeValue<'_>>) {
+        if self.scope != Scope::Protocol && ["service", "services"].contains(&&**key.get_ref()) {
+            if self.scope == Scope::Agent && self.document.has_key(&key.span()) {
+                let defined = services::from_value(self.document, value, None, self.found);
+                self.layer.services.extend(defined);
+            }
+            return;
+        }
         let setting = table::find(key.get_ref());
         let Some(setting) = setting.filter(|setting| self.is_known(setting)) else {
             self.unknown(key, setting.is_some());

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ffi::OsString;
 
 use super::problem::{Place, Problem};
+use super::services::Defined;
 use super::table::{Form, Setting, TABLE};
 
 /// One value from a source.
@@ -27,15 +28,19 @@ impl Given {
 
 /// All values from one source, keyed by setting name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Layer(BTreeMap<&'static str, Vec<Given>>);
+pub(crate) struct Layer {
+    values: BTreeMap<&'static str, Vec<Given>>,
+    /// Only a file has any.
+    pub(super) services: Vec<Defined>,
+}
 
 impl Layer {
     pub(crate) fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.values.is_empty()
     }
 
     pub(super) fn values(&self, name: &str) -> &[Given] {
-        self.0.get(name).map_or(&[], Vec::as_slice)
+        self.values.get(name).map_or(&[], Vec::as_slice)
     }
 
     pub(super) fn texts(&self, name: &str) -> impl Iterator<Item = &str> {
@@ -43,7 +48,7 @@ impl Layer {
     }
 
     pub(super) fn add(&mut self, name: &'static str, given: Given) {
-        self.0.entry(name).or_default().push(given);
+        self.values.entry(name).or_default().push(given);
     }
 }
 

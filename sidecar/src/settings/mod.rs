@@ -11,6 +11,7 @@ mod layer;
 mod misplaced;
 mod problem;
 mod protocol;
+mod services;
 mod socket;
 mod state;
 mod table;
@@ -29,6 +30,7 @@ use muster_swim::{Config, Name, Plaintext, TagError, Tags, limits};
 use tracing::level_filters::LevelFilter;
 
 use crate::access::Access;
+use crate::service::ServiceSpec;
 
 pub use flags::{Flags, Parent};
 pub use problem::{Place, Problem, SettingsError};
@@ -78,7 +80,7 @@ pub struct Settings {
     pub non_voting: bool,
     /// An app that must be attached for this member to be in the cluster.
     pub require: Option<String>,
-    /// How long the ledgers of attached apps are withheld from takers after a graceful stop.
+    /// How long the ledgers and endpoints of apps outlive a stopped agent.
     pub restart_grace: Duration,
     /// Whether a signal makes this member leave permanently, instead of stopping for a restart.
     pub leave_on_terminate: bool,
@@ -90,6 +92,18 @@ pub struct Settings {
     pub http: Option<SocketAddr>,
     /// The host names that the read-only API accepts in `Host`, in lower case.
     pub http_hosts: Vec<String>,
+    /// The directory with one file for each service, if there is one.
+    pub service_dir: Option<PathBuf>,
+    /// The services of the settings file and of that directory.
+    pub(crate) services: Vec<ServiceSpec>,
+    /// The address of the DNS listener, if it is enabled.
+    pub dns: Option<SocketAddr>,
+    /// The DNS zone, in lower case and without a final dot.
+    pub dns_domain: String,
+    /// How long DNS answers may be cached, in whole seconds.
+    pub dns_ttl: Duration,
+    /// The address of the listener for Consul's read API, if it is enabled.
+    pub consul_http: Option<SocketAddr>,
     /// The number of events kept for clients that reconnect.
     pub event_buffer: usize,
     /// The log level.
@@ -347,7 +361,13 @@ impl Settings {
         let is_reloadable = |name: &str| {
             matches!(
                 name,
-                "log_level" | "tags" | "key_file" | "key_grace" | "plaintext" | "restart_grace"
+                "log_level"
+                    | "tags"
+                    | "key_file"
+                    | "key_grace"
+                    | "plaintext"
+                    | "restart_grace"
+                    | "service_dir"
             )
         };
         let fixed = fixed.filter(|name| !is_reloadable(name));
@@ -416,6 +436,7 @@ impl Settings {
         doubts.extend(zoned.map(|seed| format!("join: {seed} is unreachable, because {ZONED}")));
         doubts.extend(self.unread.iter().map(Problem::to_string));
         doubts.extend(self.given.doubts());
+        doubts.extend(self.services.iter().filter_map(ServiceSpec::dns_warning));
         doubts
     }
 
@@ -440,6 +461,12 @@ impl Settings {
             access: Access::default(),
             http: None,
             http_hosts: Vec::new(),
+            service_dir: None,
+            services: Vec::new(),
+            dns: None,
+            dns_domain: "muster".to_owned(),
+            dns_ttl: Duration::ZERO,
+            consul_http: None,
             event_buffer: 65_536,
             log_level: LevelFilter::INFO,
             log_format: LogFormat::Text,
@@ -503,6 +530,12 @@ fn merge(layers: Layers, problems: &mut Vec<Problem>) -> Settings {
             text: "plaintext is accept, which needs a key; specify one with --key-file".to_owned(),
         });
     }
+    let mut defined = settings.given.file.services.clone();
+    if let Some(directory) = &settings.service_dir {
+        defined.extend(services::from_directory(directory, problems));
+    }
+    services::check(&defined, problems);
+    settings.services = defined.into_iter().map(|(spec, _)| spec).collect();
     if !problems.is_empty() {
         // A setting that became a tag, such as `key_file`, may be the cause.
         problems.extend(misplaced::in_layer(&settings.given.file));
@@ -539,7 +572,7 @@ fn refusal(setting: &Setting, text: &str) -> Option<&'static str> {
     let bare = text.trim_matches(['"', '\'', ' ', '\r']);
     match setting.name {
         "key_file" if values::is_secret(bare) => Some(KEY_INSTEAD_OF_PATH),
-        "bind" | "advertise" | "http" if text.contains('%') => Some(ZONED),
+        "bind" | "advertise" | "http" | "dns" | "consul_http" if text.contains('%') => Some(ZONED),
         _ => None,
     }
 }

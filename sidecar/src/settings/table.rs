@@ -311,13 +311,13 @@ pub static TABLE: &[Setting] = &[
         allowed: Allowed::Words(
             "an IP address with an optional port, such as 127.0.0.1:7980 or 127.0.0.1",
         ),
-        take: |s, text| put(&mut s.http, values::http(text).map(Some)),
+        take: |s, text| put(&mut s.http, values::listener(text, 7980).map(Some)),
         show: |_| "none".to_owned(),
     },
     Setting {
         name: "http_hosts",
-        doc: "Names allowed in the Host header on the http address, besides IP addresses and \
-              localhost",
+        doc: "Names allowed in the Host header on the http and consul_http addresses, besides IP \
+              addresses and localhost",
         value_name: "NAME",
         form: Form::List(|s| &mut s.http_hosts),
         allowed: Allowed::Words("up to 64 host names without a port"),
@@ -325,9 +325,59 @@ pub static TABLE: &[Setting] = &[
         show: |_| "none".to_owned(),
     },
     Setting {
+        name: "service_dir",
+        doc: "Directory with one TOML file for each service on this member",
+        value_name: "DIR",
+        form: Form::Text,
+        allowed: Allowed::Words("the path of a directory"),
+        take: |s, text| put(&mut s.service_dir, values::directory(text).map(Some)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
+        name: "dns",
+        doc: "UDP and TCP address that answers DNS queries for services and members, without \
+              authentication",
+        value_name: "IP:PORT",
+        form: Form::Text,
+        allowed: Allowed::Words(
+            "an IP address with an optional port, such as 127.0.0.1:8600 or 127.0.0.1",
+        ),
+        take: |s, text| put(&mut s.dns, values::listener(text, 8600).map(Some)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
+        name: "dns_domain",
+        doc: "DNS zone of the services and members; `consul` makes Consul's names work",
+        value_name: "DOMAIN",
+        form: Form::Text,
+        allowed: Allowed::Words("a domain name of up to 128 letters, digits, hyphens and dots"),
+        take: |s, text| put(&mut s.dns_domain, values::domain(text)),
+        show: |s| s.dns_domain.clone(),
+    },
+    Setting {
+        name: "dns_ttl",
+        doc: "How long DNS answers may be cached",
+        value_name: "DURATION",
+        form: Form::Choice,
+        allowed: Allowed::Words("whole seconds from 0s to 1h"),
+        take: |s, text| put(&mut s.dns_ttl, values::ttl(text)),
+        show: |s| values::human(s.dns_ttl),
+    },
+    Setting {
+        name: "consul_http",
+        doc: "TCP address that serves the services through Consul's read API, without authentication",
+        value_name: "IP:PORT",
+        form: Form::Text,
+        allowed: Allowed::Words(
+            "an IP address with an optional port, such as 127.0.0.1:8500 or 127.0.0.1",
+        ),
+        take: |s, text| put(&mut s.consul_http, values::listener(text, 8500).map(Some)),
+        show: |_| "none".to_owned(),
+    },
+    Setting {
         name: "restart_grace",
-        doc: "How long the ledgers of attached apps are withheld from takeover after this agent \
-              stops gracefully",
+        doc: "How long this member's endpoints stay listed after its agent stops or is killed, and \
+              how long the ledgers of attached apps are withheld from takeover after a graceful stop",
         value_name: "DURATION",
         form: Form::Duration,
         allowed: Allowed::Words("0s to 1h; with 0s, takeover starts immediately"),

@@ -10,9 +10,8 @@ use tracing::level_filters::LevelFilter;
 
 use super::{Advertise, DEFAULT_PORT, PATH_BYTES};
 
-/// The default port of `http`.
-const HTTP_PORT: u16 = 7980;
 use crate::access::{is_group, is_user};
+use crate::service::is_dns_label;
 
 /// The maximum length of a host name (RFC 1035, section 2.3.4).
 const HOST_BYTES: usize = 255;
@@ -36,11 +35,26 @@ pub(super) fn advertise(text: &str) -> Option<Advertise> {
     usable.then_some(Advertise { ip, port })
 }
 
-/// Parses the listen address of the read-only API.
-pub(super) fn http(text: &str) -> Option<SocketAddr> {
+/// Parses the address of a listener.
+pub(super) fn listener(text: &str, default_port: u16) -> Option<SocketAddr> {
     let (ip, port) = address(text)?;
-    let port = port.unwrap_or(HTTP_PORT);
-    Some(SocketAddr::new(ip.to_canonical(), port))
+    Some(SocketAddr::new(
+        ip.to_canonical(),
+        port.unwrap_or(default_port),
+    ))
+}
+
+/// Parses a DNS zone that leaves room for the names in it. Dots at its ends are ignored.
+pub(super) fn domain(text: &str) -> Option<String> {
+    let domain = text.trim_matches('.').to_ascii_lowercase();
+    (domain.len() <= 128 && domain.split('.').all(is_dns_label)).then_some(domain)
+}
+
+/// Parses a time to live, in which a bare number means seconds.
+pub(super) fn ttl(text: &str) -> Option<Duration> {
+    let seconds = text.parse().map(Duration::from_secs);
+    let ttl = seconds.or_else(|_| humantime::parse_duration(text)).ok()?;
+    (ttl.subsec_nanos() == 0 && ttl.as_secs() <= 3600).then_some(ttl)
 }
 
 /// Parses a host name as it appears in a `Host` header.

@@ -77,6 +77,10 @@ impl Membership {
         self.local_apps.registration(app)
     }
 
+    pub(crate) fn own_report(&self, app: &str) -> Option<(AppHealth, &str, bool)> {
+        self.local_apps.own_report(app)
+    }
+
     pub(crate) fn report_app(
         &mut self,
         app: &str,

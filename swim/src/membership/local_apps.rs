@@ -206,6 +206,15 @@ impl LocalApps {
         })
     }
 
+    pub(super) fn own_report(&self, name: &str) -> Option<(AppHealth, &str, bool)> {
+        let (_, endpoint) = self.running_endpoints().find(|(app, _)| &***app == name)?;
+        Some((
+            endpoint.reported.0,
+            &endpoint.reported.1,
+            endpoint.is_draining,
+        ))
+    }
+
     /// Updates the health of the services' apps, and returns what to publish besides the apps.
     pub(super) fn render(&mut self) -> Option<(Manifest, Summary)> {
         let shown = self.running_endpoints().map(|(app, endpoint)| {

@@ -2,7 +2,7 @@
 //!
 //! [`Node`] only dispatches. Each input goes to the part that it concerns, which may emit effects
 //! for other parts. `dispatch` delivers these until none is left. `network` routes datagrams and
-//! streams, and `cluster`, `features` and `services` forward the remaining public methods.
+//! streams, and `cluster` and `features` forward the remaining public methods.
 
 /// The context of a part.
 macro_rules! context {
@@ -38,7 +38,6 @@ mod cluster;
 mod dispatch;
 mod features;
 mod network;
-mod services;
 #[cfg(feature = "sim")]
 pub(crate) mod simulated;
 #[cfg(test)]

@@ -32,6 +32,8 @@ pub(crate) struct Services {
     catalog: Catalog,
     fetches: Fetches,
     startup: Startup,
+    /// This member's manifest, which outlives its instance.
+    own: Option<Arc<Manifest>>,
 }
 
 impl Services {
@@ -60,6 +62,7 @@ impl Services {
 
     /// Brings the catalog up to date with a member's entry in the table.
     fn refresh(&mut self, name: &Name, manifest: Option<Arc<Manifest>>, cx: &mut Context<'_>) {
+        let manifest = manifest.or_else(|| self.own.clone().filter(|_| *name == cx.me.name));
         let missing = self.catalog.refresh(name, manifest, cx);
         self.fetches
             .want(name, missing.filter(|_| *name != cx.me.name), cx.now);
@@ -114,7 +117,8 @@ impl Feature for Services {
             }
             Change::Manifest(manifest) => {
                 let me = cx.me;
-                self.refresh(&me.name, Some(Arc::clone(manifest)), cx);
+                self.own = Some(Arc::clone(manifest));
+                self.refresh(&me.name, None, cx);
             }
             Change::Coordinator | Change::Quorum => {
                 // A roster that was adopted whole may have other verdicts.

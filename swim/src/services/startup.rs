@@ -121,7 +121,16 @@ impl Startup {
         }
         self.settles_at.take_if(|at| *at <= cx.now);
         let is_done = matches!(self.stage, Stage::Synchronized) && has_quorum;
-        let poll = cx.now + (cx.now.since(self.opened) / 10).clamp(POLL_MIN, POLL_MAX);
+        let poll = match self.stage {
+            Stage::Waiting { until, .. } if until > cx.now => until,
+            Stage::Closed
+            | Stage::Waiting { .. }
+            | Stage::Asking { .. }
+            | Stage::Fetching
+            | Stage::Synchronized => {
+                cx.now + (cx.now.since(self.opened) / 10).clamp(POLL_MIN, POLL_MAX)
+            }
+        };
         self.next = (!is_done)
             .then_some(poll)
             .into_iter()

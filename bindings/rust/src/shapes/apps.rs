@@ -120,7 +120,7 @@ pub struct App {
 pub struct Apps {
     /// The member's name.
     pub name: String,
-    /// The running and recently ended apps, by name. Up to 8.
+    /// The running and recently ended apps, by name.
     pub apps: BTreeMap<String, App>,
 }
 
@@ -163,11 +163,18 @@ pub struct ResumableAppLine {
     /// takeover during a restart.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ledger_closed: bool,
+    /// The name of the app's service. Present if it has a port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// Present if the app was registered, but may not work as intended.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The options for attaching an app.
 ///
-/// The body of `POST /v1/apps/{app}`.
+/// The body of `POST /v1/apps/{app}` for an app without a port; see also
+/// [`Registration`](super::Registration).
 ///
 /// ```
 /// use muster_client::shapes::Attach;

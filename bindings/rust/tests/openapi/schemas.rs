@@ -27,7 +27,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
     let requests = schemas!(
         settings.clone().for_deserialize(),
         [
-            shapes::Attach,
+            shapes::Registration,
             shapes::Ended,
             shapes::Health,
             shapes::Join,
@@ -40,7 +40,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Apps, shapes::CallSummary, shapes::Called, shapes::Coordinator, shapes::Event,
             shapes::Evidence, shapes::Keys, shapes::LeftLedgers, shapes::Locks, shapes::Members,
             shapes::Offered, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
-            shapes::Reset, shapes::Rings, shapes::StatusReport<Stats>, shapes::WrittenLedger,
+            shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>, shapes::WrittenLedger,
             ResumableAppLine, ResumableLockLine,
         ]
     );

@@ -120,8 +120,8 @@ impl EventLoop {
         }
     }
 
-    /// Applies the log level, tags and keys, or nothing if there is an error. Returns the changed
-    /// settings that need a restart.
+    /// Applies the log level, tags, keys and services, or nothing if there is an error. Returns the
+    /// changed settings that need a restart.
     fn apply_settings(
         &mut self,
         reloaded: Settings,
@@ -131,6 +131,10 @@ impl EventLoop {
         let tags = self.handle.read(|node| node.identity().tags.clone());
         let changed = reloaded.changed_tags(&self.current, &tags);
         let changed = changed.map_err(|error| error.to_string())?;
+        let has_room = self.handle.read(|node| node.check_tags(&changed));
+        has_room.map_err(|error| error.to_string())?;
+        self.handle.check_services(&reloaded)?;
+        self.handle.configure_services(&reloaded);
         if changed != tags {
             self.handle.change(|node| node.set_tags(changed, now));
             self.drain_once();

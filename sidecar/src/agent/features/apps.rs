@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::task::Waker;
 
 use muster_swim::{
-    AppError, AppHealth, AppState, Attachment, Ending, LedgerHistory, Node, Time, limits,
+    App, AppError, AppHealth, AppState, Attachment, Ending, LedgerHistory, Node, Time, limits,
 };
 
 use crate::agent::command::{AppCommand, Attached, CommandError, Outcome};
@@ -16,14 +16,15 @@ use crate::agent::handle::{Feature, Handle};
 pub(crate) struct AppSnapshot {
     pub(crate) health: AppHealth,
     pub(crate) note: String,
+    pub(crate) is_draining: bool,
     pub(crate) ledger: LedgerHistory,
 }
 
 /// The clients that attach their apps again after a restart.
 #[derive(Default)]
 struct Resumers {
-    /// For each app, the ledger history that its client knows, and the task that sends the next.
-    watching: BTreeMap<String, (LedgerHistory, Waker)>,
+    /// For each app, the snapshot that its client knows, and the task that sends the next.
+    watching: BTreeMap<String, (AppSnapshot, Waker)>,
 }
 
 impl AppSnapshot {
@@ -34,19 +35,30 @@ impl AppSnapshot {
         let AppState::Up { health, note } = &held.state else {
             return None;
         };
+        // A service's health also depends on its check, which the next agent runs itself.
+        let (health, note, is_draining) = node.own_report(app).unwrap_or((*health, note, false));
         Some(AppSnapshot {
-            health: *health,
-            note: note.to_string(),
+            health,
+            note: note.to_owned(),
+            is_draining,
             ledger: node.ledger_history(app).unwrap_or_default(),
         })
+    }
+
+    fn is_current(&self, node: &Node, app: &str) -> bool {
+        let report = (self.health, self.note.as_str(), self.is_draining);
+        node.own_report(app).is_none_or(|current| current == report)
+            && (self.ledger.member.is_none()
+                || node.ledger_history(app).as_ref() == Some(&self.ledger))
     }
 }
 
 impl Feature for Resumers {
-    /// Wakes the tasks whose ledger history has changed. No event reports that.
+    /// Wakes the tasks whose snapshot has changed in a way that no event may report.
     fn deliver(&mut self, handle: &Handle) {
         self.watching.retain(|app, (known, waker)| {
-            let is_same = handle.read(|node| node.ledger_history(app)).as_ref() == Some(known);
+            let is_up = handle.read(|node| node.apps().get(app).is_some_and(App::is_up));
+            let is_same = is_up && handle.read(|node| known.is_current(node, app));
             if !is_same {
                 waker.wake_by_ref();
             }
@@ -61,7 +73,7 @@ impl Handle {
         &self,
         app: String,
         snapshot: AppSnapshot,
-    ) -> Result<Outcome, CommandError> {
+    ) -> Result<Attached, CommandError> {
         let resume = move |handle: &Handle, now| {
             let attachment = with_note(&snapshot.note, |note| {
                 let ledger = snapshot.ledger.clone();
@@ -72,14 +84,12 @@ impl Handle {
         self.run_in_loop(resume).await
     }
 
-    /// Wakes a task once the ledger history of `app` differs from `known`.
-    pub(crate) fn watch_ledger(&self, app: &str, known: &LedgerHistory, waker: &Waker) {
-        if known.member.is_some() {
-            let watcher = (known.clone(), waker.clone());
-            self.feature::<Resumers>()
-                .watching
-                .insert(app.to_owned(), watcher);
-        }
+    /// Wakes a task once the snapshot of `app` differs from `known`.
+    pub(crate) fn watch_app(&self, app: &str, known: &AppSnapshot, waker: &Waker) {
+        let watcher = (known.clone(), waker.clone());
+        self.feature::<Resumers>()
+            .watching
+            .insert(app.to_owned(), watcher);
     }
 }
 
@@ -89,7 +99,7 @@ impl AppCommand {
         match self {
             AppCommand::Attach { app } => {
                 let attachment = handle.change(|node| node.attach(&app, now))?;
-                Ok(attached(app, attachment, handle))
+                Ok(Outcome::Attached(attached(app, attachment, handle)))
             }
             AppCommand::End {
                 app,
@@ -109,13 +119,13 @@ impl AppCommand {
     }
 }
 
-fn attached(app: String, attachment: Attachment, handle: &Handle) -> Outcome {
+pub(super) fn attached(app: String, attachment: Attachment, handle: &Handle) -> Attached {
     let name = app.clone();
     let trigger = handle.on_drop(move |handle, now| {
         // This fails if the app has already ended, which was reported then.
         let _ = handle.change(|node| node.end_app(&name, Some(attachment), Ending::Lost, now));
     });
-    Outcome::Attached(Attached::new(&app, attachment, trigger))
+    Attached::new(&app, attachment, trigger)
 }
 
 /// Publishes a health with its note, or without if the notes of other apps leave no room.
@@ -131,7 +141,7 @@ const ELLIPSIS: char = '…';
 
 /// Reduces a note to one line within the core's size limit. A failing app often passes on an
 /// arbitrary error message, and its report must not be rejected for that.
-fn fit_note(note: &str) -> Cow<'_, str> {
+pub(super) fn fit_note(note: &str) -> Cow<'_, str> {
     if note.len() <= limits::APP_NOTE_BYTES && !note.chars().any(char::is_control) {
         return Cow::Borrowed(note);
     }

@@ -1,4 +1,4 @@
-//! The agent's side of apps, calls, ledgers and locks. Each is a
+//! The agent's side of apps, calls, ledgers, locks and services. Each is a
 //! [`Feature`](super::handle::Feature) that keeps its own table of clients.
 //!
 //! A new feature needs only a module here. Its routes change the node through
@@ -8,6 +8,7 @@ mod apps;
 mod calls;
 mod ledgers;
 mod locks;
+mod services;
 
 use muster_swim::Time;
 
@@ -16,6 +17,7 @@ use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
 pub(crate) use locks::Resumption;
+pub(crate) use services::{ServiceFailure, Serving};
 
 impl Request {
     /// Executes the command of a feature, and returns any other request.

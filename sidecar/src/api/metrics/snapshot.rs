@@ -1,6 +1,7 @@
 //! A consistent snapshot of the values that the metrics report.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use muster_swim::{Agreement, App, LinkState, Node, Stats, Time};
@@ -10,6 +11,7 @@ use crate::agent::StoreMetrics;
 use crate::api::listener::{ListenerName, Traffic};
 use crate::api::readiness::why_not_ready;
 use crate::api::shared::Shared;
+use crate::directory::Directory;
 use crate::shapes::{EVENT_TYPES, RESET, STATES};
 
 #[derive(Debug)]
@@ -32,6 +34,9 @@ pub(super) struct Snapshot {
     pub(super) buddies: usize,
     pub(super) links: Vec<(&'static str, usize)>,
     pub(super) apps: usize,
+    pub(super) is_draining: bool,
+    /// Its counters are not part of the snapshot, because other threads update them.
+    pub(super) directory: Arc<Directory>,
     pub(super) seeds: usize,
     pub(super) failing_seeds: usize,
     pub(super) stats: Stats,
@@ -78,6 +83,7 @@ impl Snapshot {
             subscribers: log.readers(),
             listeners: listeners.into(),
             store: shared.handle.store().cloned(),
+            directory: Arc::clone(shared.handle.directory()),
             start: start.unwrap_or_default(),
             cpu_seconds: process::cpu_seconds(),
             resident_bytes: process::resident_bytes(),
@@ -119,6 +125,8 @@ impl Snapshot {
                 .iter()
                 .filter(|(_, app)| App::is_up(app))
                 .count(),
+            is_draining: node.is_draining(),
+            directory: Arc::new(Directory::new(0)),
             seeds: node.seeds().len(),
             failing_seeds: node
                 .seed_errors()

@@ -3,12 +3,14 @@
 use std::time::Duration;
 
 use muster_swim::stats::Counted;
-use muster_swim::{Quorum, Role, Stats};
+use muster_swim::{AppHealth, Quorum, Role, Stats};
 use prometheus_client::registry::Unit;
 
 use super::snapshot::{Snapshot, TrafficSnapshot};
 use super::{Kind, Metric, Read, Samples};
 use crate::agent::StoreMetrics;
+use crate::directory::{Counter, DNS_OUTCOMES};
+use crate::shapes;
 
 const QUORUMS: [Quorum; 3] = [Quorum::Forming, Quorum::Held, Quorum::Lost];
 
@@ -171,6 +173,26 @@ static TABLE: &[Metric] = &[
         |s| count(s.apps)
     ),
     metric!(
+        Gauge "muster_draining"
+        "1 while this member's endpoints are unlisted by `muster drain`",
+        |s| whole(flag(s.is_draining))
+    ),
+    metric!(
+        Gauge "muster_services_synchronized"
+        "1 once this agent has the cluster's endpoints and answers queries about them",
+        |s| whole(flag(s.directory.snapshot().refusal(false).is_none()))
+    ),
+    metric!(
+        Gauge "muster_services"
+        "Services that this agent knows",
+        |s| count(s.directory.snapshot().services().count())
+    ),
+    metric!(
+        Gauge "muster_endpoints"
+        "Endpoints of all services by health, as this agent sees them",
+        endpoints
+    ),
+    metric!(
         Gauge "muster_seeds"
         "Seeds that this agent joins through",
         |s| count(s.seeds)
@@ -189,6 +211,31 @@ static TABLE: &[Metric] = &[
         Counter "muster_dropped"
         "Input that was dropped and work that was rejected, by reason",
         |s| each("reason", s.stats.dropped.each())
+    ),
+    metric!(
+        Counter "muster_checks"
+        "Health checks that this agent ran, by result",
+        |s| counted("result", AppHealth::ALL.map(AppHealth::as_str), &s.directory.counters.checks)
+    ),
+    metric!(
+        Counter "muster_dns_queries"
+        "DNS queries by response code",
+        |s| counted("rcode", DNS_OUTCOMES, &s.directory.counters.dns)
+    ),
+    metric!(
+        Counter "muster_dns_truncated"
+        "DNS answers that did not fit into a datagram, so that the client had to use TCP",
+        |s| whole(s.directory.counters.dns_truncated.get())
+    ),
+    metric!(
+        Counter "muster_dns_subsets"
+        "DNS answers that were too large even for TCP, and had a random subset of the endpoints",
+        |s| whole(s.directory.counters.dns_subsets.get())
+    ),
+    metric!(
+        Counter "muster_consul_responses"
+        "Responses of the listener for Consul's API, by class of status",
+        |s| counted("status", ["2xx", "4xx", "5xx"], &s.directory.counters.consul)
     ),
     metric!(
         Counter "muster_events"
@@ -313,6 +360,34 @@ fn each<'a>(label: &'static str, list: impl IntoIterator<Item = (&'a str, u64)>)
     let samples = list.into_iter();
     let samples = samples.map(|(word, number)| (word.to_owned(), real(number)));
     Samples::Each(label, samples.collect())
+}
+
+fn counted<const N: usize>(
+    label: &'static str,
+    names: [&str; N],
+    counters: &[Counter; N],
+) -> Samples {
+    each(
+        label,
+        names.into_iter().zip(counters.iter().map(Counter::get)),
+    )
+}
+
+fn endpoints(snapshot: &Snapshot) -> Samples {
+    let (services, mut counts) = (snapshot.directory.snapshot(), [0; 3]);
+    for endpoint in services
+        .services()
+        .flat_map(|entry| &entry.listing.endpoints)
+    {
+        counts[shapes::endpoint_health(endpoint).0 as usize] += 1;
+    }
+    each(
+        "health",
+        AppHealth::ALL
+            .map(AppHealth::as_str)
+            .into_iter()
+            .zip(counts),
+    )
 }
 
 fn storage_failed(snapshot: &Snapshot) -> Samples {

@@ -7,22 +7,35 @@ use muster_swim::Attachment;
 use rustix::process::Pid;
 
 use super::context::{Context, Result, empty, json, unknown_parameter, with_type};
-use crate::agent::{AppCommand, Command, Outcome};
+use crate::agent::{AppCommand, Command, Outcome, ProcessWatch, Serving};
 use crate::api::app_body::AttachedBody;
 use crate::api::app_resume;
 use crate::api::problem::Problem;
-use crate::api::process_watch::ProcessWatch;
 use crate::api::stream::ResponseBody;
+use crate::service::{Origin, ServiceSpec};
 use crate::shapes::{self, HEALTHS};
 
-/// The size limit of request bodies, except for health reports.
+/// The size limit of the request that ends an app.
 const APP_BYTES: usize = 1024;
+
+/// The size limit of the request that attaches one, with room for escaped tags and metadata.
+const ATTACH_BYTES: usize = 32 * 1024;
 
 /// The size limit of a health report. Its note can be a whole stack trace, which is then truncated.
 const REPORT_BYTES: usize = 256 * 1024;
 
 /// The media type of JSON lines.
 const LINES: &str = "application/x-ndjson";
+
+/// The body of the request that attaches an app.
+#[derive(Default, serde::Deserialize)]
+struct AttachBody {
+    #[serde(flatten)]
+    attach: shapes::Attach,
+    /// The fields of a service have a parser of their own.
+    #[serde(flatten)]
+    rest: serde_json::Map<String, serde_json::Value>,
+}
 
 impl Context {
     /// Lists this member's apps, optionally filtered by name.
@@ -48,35 +61,51 @@ impl Context {
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
-        let example = r#"{"pid":4711}, or empty"#;
-        let attach: shapes::Attach = self
-            .document_if_any(headers, body, APP_BYTES, example)
+        let example = r#"{"pid":4711}, {"port":8080}, or empty"#;
+        let AttachBody { attach, rest } = self
+            .document_if_any(headers, body, ATTACH_BYTES, example)
             .await?;
+        let spec = ServiceSpec::parse(&app, &rest, Origin::Api)
+            .map_err(|error| Problem::invalid(error.text))?;
         let process = attach.pid.map(process).transpose()?;
         let resume = headers.get("muster-resume");
-        let outcome = match resume.filter(|value| *value != "new") {
-            Some(value) => {
-                let snapshot = value.to_str().ok().and_then(app_resume::decode);
-                let snapshot = snapshot.ok_or_else(|| {
+        let snapshot = resume.filter(|value| *value != "new").map(|value| {
+            value
+                .to_str()
+                .ok()
+                .and_then(app_resume::decode)
+                .ok_or_else(|| {
                     Problem::invalid(
                         "Muster-Resume must be `new`, or the last `resume` value of the app's \
-                         previous attachment",
+                     previous attachment",
                     )
-                })?;
-                self.handle.resume_app(app, snapshot).await?
-            }
-            None => {
-                self.command(Command::App(AppCommand::Attach { app }))
+                })
+        });
+        let unchecked = |attached| Serving {
+            attached,
+            checks: None,
+        };
+        let serving = match (&spec, snapshot.transpose()?) {
+            (Some(spec), snapshot) => {
+                self.handle
+                    .attach_service(spec, Origin::Api, snapshot)
                     .await?
             }
-        };
-        let Outcome::Attached(attached) = outcome else {
-            unreachable!("an attach command returns an attachment")
+            (None, Some(snapshot)) => unchecked(self.handle.resume_app(app, snapshot).await?),
+            (None, None) => {
+                let outcome = self
+                    .command(Command::App(AppCommand::Attach { app }))
+                    .await?;
+                let Outcome::Attached(attached) = outcome else {
+                    unreachable!("an attach command returns an attachment")
+                };
+                unchecked(attached)
+            }
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = AttachedBody::new(
             &self.handle,
-            attached,
+            (serving, spec),
             process,
             resume.is_some(),
             keep_alive,

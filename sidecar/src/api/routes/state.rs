@@ -43,7 +43,10 @@ impl Context {
             code,
             &self.handle.read(|node| {
                 let waits_for = self.handle.waits_for();
-                status(node, clock, self.started, waits_for, self.handle.paths())
+                let mut report = status(node, clock, self.started, waits_for, self.handle.paths());
+                let listeners = self.handle.listeners();
+                (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
+                report
             }),
         )
     }
@@ -195,6 +198,7 @@ fn status(
     };
     let mut report = shapes::StatusReport::from(status);
     report.fault_tolerance = Some(node.fault_tolerance(clock.now()) as u64);
+    report.draining = node.is_draining();
     report
 }
 

@@ -57,7 +57,7 @@ impl Freshness {
 }
 
 /// Counts a request as waiting until it is dropped.
-struct WaitGuard(Rc<Cell<usize>>);
+pub(super) struct WaitGuard(Rc<Cell<usize>>);
 
 impl Drop for WaitGuard {
     fn drop(&mut self) {
@@ -178,7 +178,7 @@ impl Context {
         or(work, late).await
     }
 
-    fn start_waiting(&self) -> Result<WaitGuard> {
+    pub(super) fn start_waiting(&self) -> Result<WaitGuard> {
         if self.waiting.get() >= self.max_waiting {
             let most = self.max_waiting;
             let detail = format!("{most} requests are already waiting; try again in a moment");
@@ -197,11 +197,16 @@ pub(super) fn switch(key: &str, value: &str) -> Result<bool> {
 
 /// Parses a timeout such as `500ms` or `10s`.
 pub(super) fn timeout(value: &str) -> Result<Duration> {
+    duration("timeout", value)
+}
+
+/// Parses the parameter `key`, which limits how long a request waits.
+pub(super) fn duration(key: &str, value: &str) -> Result<Duration> {
     let duration = humantime::parse_duration(value).ok();
     let duration = duration.filter(|duration| *duration <= LONGEST);
     duration.ok_or_else(|| {
         Problem::invalid(format!(
-            "`timeout` must be a duration from 0s to 5m, such as 500ms or 10s, not {value:?}"
+            "`{key}` must be a duration from 0s to 5m, such as 500ms or 10s, not {value:?}"
         ))
     })
 }

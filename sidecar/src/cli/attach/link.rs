@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use muster_client::shapes::Registration;
 use muster_client::{AsyncAttached, AsyncClient, AttachmentState};
 use smol::Timer;
 
@@ -18,6 +19,7 @@ const RETRY_LAST: Duration = Duration::from_secs(1);
 pub(super) struct Link {
     client: AsyncClient,
     app: String,
+    registration: Registration,
     held: Option<AsyncAttached>,
     /// The last state of `held` that was reported.
     state: AttachmentState,
@@ -28,10 +30,16 @@ pub(super) struct Link {
 }
 
 impl Link {
-    pub(super) fn new(client: AsyncClient, app: String, held: AsyncAttached) -> Link {
+    pub(super) fn new(
+        client: AsyncClient,
+        app: String,
+        registration: Registration,
+        held: AsyncAttached,
+    ) -> Link {
         Link {
             client,
             app,
+            registration,
             held: Some(held),
             state: AttachmentState::Attached,
             pause: RETRY_FIRST,
@@ -92,7 +100,11 @@ impl Link {
     }
 
     async fn try_again(&mut self) {
-        match self.client.attach(&self.app, None).await {
+        match self
+            .client
+            .attach_service(&self.app, &self.registration)
+            .await
+        {
             Ok(held) => {
                 self.held = Some(held);
                 self.refused = None;

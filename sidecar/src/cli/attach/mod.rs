@@ -5,23 +5,28 @@
 //! agent, and is attached again when the agent is back.
 
 mod link;
+mod service_args;
 
 use std::ffi::{OsStr, OsString};
 use std::path::Path;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use clap::Args;
 use humantime::parse_duration;
+use muster_client::shapes::Registration;
 use muster_client::{AsyncClient, Error};
 use muster_swim::App;
 use rustix::process::Signal;
+use smol::Timer;
 use smol::future::or;
 
 use self::link::Link;
+use self::service_args::ServiceArgs;
 use super::output::notice;
 use super::retry::retry_transient;
 use super::supervisor::{End, Program, Role, Signals, Supervised};
 use super::{Failure, messages};
+use crate::service::dns_warning;
 use crate::shapes;
 
 /// The exit status when `attach` itself failed, as with `timeout` and `env`.
@@ -29,6 +34,9 @@ const OWN_FAILURE: u8 = 125;
 
 /// How long reporting the command's exit to the agent may take.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The pause between attempts to drain.
+const DRAIN_RETRY: Duration = Duration::from_millis(20);
 
 const EXAMPLES: &str = "\
 All members are notified when the app starts and when it exits, including how it exited. The signals
@@ -39,6 +47,7 @@ the app is attached again, with its health and its ledger.
 Examples:
   muster attach -- /usr/sbin/nginx -g 'daemon off;'
   muster attach --name web --leave-on-exit --wait 30s -- ./server --port 80
+  muster attach --name web --port 8080 --check http:/healthz --drain 2s -- ./server
   muster members --app web                 list where it runs
   muster watch --types app-up,app-down     follow when and how it ends
 
@@ -63,6 +72,9 @@ pub(super) struct AttachArgs {
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
+
+    #[command(flatten)]
+    service: ServiceArgs,
 }
 
 impl AttachArgs {
@@ -96,9 +108,14 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
         signals.map_err(|error| Failure::Message(format!("cannot handle signals: {error}")))?;
     let (client, status) = match Program::find(&args.command) {
         Ok(program) => {
-            let link = signals.unless_terminated(connect(socket, &app, args.wait));
+            let link = signals.unless_terminated(connect(
+                socket,
+                &app,
+                args.service.registration(),
+                args.wait,
+            ));
             let mut link = link.await.map_err(Failure::Signalled)??;
-            let status = supervise(&program, &mut link, &mut signals).await;
+            let status = supervise(&program, &mut link, &mut signals, args.service.drain).await;
             (link.client().clone(), status)
         }
         // An app that never started is not announced.
@@ -118,11 +135,25 @@ async fn attach(socket: Option<&Path>, args: &AttachArgs) -> Result<(), Failure>
 }
 
 /// Attaches the app as soon as an agent answers.
-async fn connect(socket: Option<&Path>, app: &str, wait: Duration) -> Result<Link, Error> {
+async fn connect(
+    socket: Option<&Path>,
+    app: &str,
+    registration: Registration,
+    wait: Duration,
+) -> Result<Link, Error> {
+    let service = registration.service.as_deref().unwrap_or(app);
+    if let Some(warning) = registration.port.and_then(|_| dns_warning(service)) {
+        notice!("{warning}; choose another with --service");
+    }
     let attach = async || {
         let client = AsyncClient::find(socket)?;
-        let held = client.attach(app, None).await?;
-        Ok(Link::new(client, app.to_owned(), held))
+        let held = client.attach_service(app, &registration).await?;
+        Ok(Link::new(
+            client,
+            app.to_owned(),
+            registration.clone(),
+            held,
+        ))
     };
     retry_transient(wait, attach).await
 }
@@ -132,7 +163,14 @@ async fn supervise(
     program: &Program,
     link: &mut Link,
     signals: &mut Signals,
+    drain_time: Option<Duration>,
 ) -> Result<(), Failure> {
+    let (client, app) = (link.client().clone(), link.app().to_owned());
+    let before_term = async {
+        if let Some(time) = drain_time {
+            drain(&client, &app, time).await;
+        }
+    };
     let variables = [
         ("MUSTER_SOCKET", link.client().socket().as_os_str()),
         ("MUSTER_APP", OsStr::new(link.app())),
@@ -146,7 +184,7 @@ async fn supervise(
                     link.keep().await;
                 }
             };
-            let outcome = or(command.wait(Some(signals)), keep_attached).await;
+            let outcome = or(command.wait_with(Some(signals), before_term), keep_attached).await;
             (outcome.end, outcome.was_interrupted)
         }
         Err(problem) => (problem.report(), false),
@@ -156,6 +194,19 @@ async fn supervise(
         true => Err(Failure::Signalled(Signal::INT)),
         false => Failure::unless_zero(end.code()),
     }
+}
+
+/// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long again
+/// to come back.
+async fn drain(client: &AsyncClient, app: &str, time: Duration) {
+    let (client, since) = (client.clone().with_patience(REPORT_TIMEOUT), Instant::now());
+    while let Err(error) = client.drain(Some(app), true).await {
+        if since.elapsed() >= time {
+            return notice!("cannot drain {app:?}: {}", messages::describe(&error));
+        }
+        Timer::after(DRAIN_RETRY).await;
+    }
+    Timer::after(time).await;
 }
 
 async fn report_end(link: &Link, end: End) {

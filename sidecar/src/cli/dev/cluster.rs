@@ -16,6 +16,7 @@ use super::super::output::tone_of;
 use super::super::table::{Cell, Table, Tone};
 use super::children::{Child, ProcessState, Setup};
 use super::commands::{self, Act, Command, HELP};
+use super::demo;
 use super::event_log::{EventLog, ProcessChange};
 use super::watchers::{self, Report, Snapshot, Source};
 use super::{DevError, Frame, Input};
@@ -45,6 +46,8 @@ struct Sidecar {
     /// When it was last paused or resumed.
     signalled: SystemTime,
     watchers: Vec<Task<()>>,
+    /// Its endpoint of the demo service, which outlives the agent.
+    web: Option<demo::Endpoint>,
 }
 
 impl Cluster {
@@ -74,6 +77,7 @@ impl Cluster {
             restart_when_ended: false,
             signalled: SystemTime::UNIX_EPOCH,
             watchers: Vec::new(),
+            web: None,
         });
     }
 
@@ -142,15 +146,22 @@ impl Cluster {
         match report {
             Report::Ended(at) => self.handle_exit(source.child, at)?,
             Report::Polled(snapshot) => {
+                let mut starts_web = false;
                 if let Some(snapshot) = &snapshot {
                     let mut members = snapshot.members.members.iter();
                     let own = members.find(|member| member.is_self);
                     sidecar.child.addr = own.map(|member| member.addr);
                     if sidecar.child.state == ProcessState::Starting {
                         sidecar.child.state = ProcessState::Running;
+                        starts_web = source.start_count == 1 && source.child < demo::ENDPOINTS;
                     }
                 }
                 sidecar.last_snapshot = snapshot;
+                if starts_web && let Err(problem) = self.act_on_web(Act::Restart, source.child + 1)
+                {
+                    self.event_log
+                        .note(SystemTime::now(), problem, Tone::Warning);
+                }
             }
             Report::Event(message) => self.event(source.child, &message),
         }
@@ -163,6 +174,7 @@ impl Cluster {
         let now = SystemTime::now();
         for index in 0..self.sidecars.len() {
             self.handle_exit(index, now)?;
+            self.sidecars[index].web.take_if(|web| web.has_exited());
             let Sidecar {
                 child, signalled, ..
             } = &self.sidecars[index];
@@ -217,6 +229,12 @@ impl Cluster {
     }
 
     fn act(&mut self, act: Act, name: &str) -> Result<(), String> {
+        if let Some(number) = name
+            .strip_prefix("web")
+            .and_then(|number| number.parse().ok())
+        {
+            return self.act_on_web(act, number);
+        }
         let index = self
             .sidecars
             .iter()
@@ -252,6 +270,32 @@ impl Cluster {
             self.paused_or_resumed(index, change, now);
         }
         Ok(())
+    }
+
+    /// Kills or starts the endpoint of the demo service on the agent with this number.
+    fn act_on_web(&mut self, act: Act, number: usize) -> Result<(), String> {
+        let sidecar = number
+            .checked_sub(1)
+            .and_then(|index| self.sidecars.get_mut(index));
+        let sidecar =
+            sidecar.ok_or_else(|| format!("there is no agent n{number} for web{number}"))?;
+        match act {
+            Act::Kill if sidecar.web.take().is_some() => Ok(()),
+            Act::Kill => Err(format!(
+                "web{number} is not running; start it with: restart web{number}"
+            )),
+            Act::Restart => {
+                sidecar.web = None;
+                let started =
+                    demo::Endpoint::start(&self.setup.program, &sidecar.child.socket, number);
+                sidecar.web =
+                    Some(started.map_err(|error| format!("cannot start web{number}: {error}"))?);
+                Ok(())
+            }
+            Act::Leave | Act::Pause | Act::Resume => {
+                Err(format!("web{number} can only be killed or restarted"))
+            }
+        }
     }
 
     fn paused_or_resumed(&mut self, index: usize, change: ProcessChange, at: SystemTime) {
@@ -401,6 +445,29 @@ impl Cluster {
         table
     }
 
+    /// A query for the demo service, and how to change its answer.
+    fn dig_hint(&self) -> String {
+        let mut snapshots = self
+            .sidecars
+            .iter()
+            .filter_map(|sidecar| sidecar.last_snapshot.as_ref());
+        let Some(dns) = snapshots.find_map(|snapshot| snapshot.dns) else {
+            return "-".to_owned();
+        };
+        let last = self
+            .sidecars
+            .iter()
+            .rev()
+            .find_map(|sidecar| sidecar.web.as_ref());
+        let then = last.map(|web| format!("   # then kill -9 {}", web.pid()));
+        format!(
+            "dig @{} -p {} +short web.service.muster{}",
+            dns.ip(),
+            dns.port(),
+            then.unwrap_or_default()
+        )
+    }
+
     /// Suggested commands, with real values so that they can be copied.
     fn hints(&self) -> Vec<Vec<Cell>> {
         let hint = |label: &str, text: String| {
@@ -411,7 +478,7 @@ impl Cluster {
         };
         let command = hint(
             "type",
-            "kill n3 · pause n3 · resume n3 · restart n3 · add · quit · help".into(),
+            "kill n3 · pause n3 · resume n3 · restart n3 · kill web2 · add · quit · help".into(),
         );
         let running: Vec<&Child> = self
             .sidecars
@@ -429,10 +496,7 @@ impl Cluster {
         let pid = last.pid().unwrap_or_default();
         vec![
             hint("list", format!("{program} members --socket {socket}")),
-            hint(
-                "",
-                format!("curl --unix-socket {socket} http://muster/v1/members"),
-            ),
+            hint("dns", self.dig_hint()),
             hint(
                 "why",
                 format!("{program} explain {} --socket {socket}", last.name),

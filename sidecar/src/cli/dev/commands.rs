@@ -29,12 +29,13 @@ pub(super) enum Act {
 }
 
 /// The output of `help`.
-pub(super) const HELP: [&str; 8] = [
+pub(super) const HELP: [&str; 9] = [
     "kill n3      kill the agent, as `kill -9` or a crash does",
     "leave n3     stop the agent gracefully, as `kill` does",
     "pause n3     suspend the agent, as `kill -STOP` or a stalled host does",
     "resume n3    resume a paused agent",
     "restart n3   start a new instance with the same name",
+    "kill web2    kill the demo service on n2; restart web2 starts it again",
     "add          start another agent",
     "quit         stop all agents and remove their files, as Ctrl-C and TERM do",
     "kill, leave, pause, resume and restart take several names: kill n2 n3",

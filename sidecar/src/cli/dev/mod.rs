@@ -6,6 +6,7 @@
 mod children;
 mod cluster;
 mod commands;
+mod demo;
 mod event_log;
 mod janitor;
 mod plain;
@@ -34,6 +35,7 @@ use self::screen::{Screen, Typed};
 use self::watchers::{Report, Source};
 use super::table::{Cell, Style, Table};
 
+pub(super) use self::demo::{DEMO, DemoArgs, serve as serve_demo};
 pub(super) use self::janitor::{JANITOR, JanitorArgs, clean_up};
 
 /// The interval for polling what no watcher reports, such as stopped processes, and for redrawing.
@@ -51,6 +53,9 @@ directory are removed when this command exits, even after `kill -9`.
 
 Commands at the prompt: kill n3, leave n3, pause n3, resume n3, restart n3, add, help, quit. The
 table shows each agent's PID and socket, so you can also kill or query it from another terminal.
+
+The first three agents have an endpoint of the demo service `web`, and all agents serve DNS. Copy
+the `dig` command from the screen, type `kill web2`, and run it again. `restart web2` undoes that.
 
 Examples:
   muster dev
@@ -274,6 +279,13 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
         format!("--cluster={}", args.cluster),
         format!("--preset={}", args.preset),
     ];
+    if !args
+        .agent_arguments
+        .iter()
+        .any(|given| given.split('=').next() == Some("--dns"))
+    {
+        arguments.push("--dns=127.0.0.1:0".to_owned());
+    }
     arguments.extend(args.agent_arguments.iter().cloned());
     arguments
 }

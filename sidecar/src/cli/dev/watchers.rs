@@ -1,5 +1,6 @@
 //! Tasks that watch the agents of `muster dev`. They only report to the main loop.
 
+use std::net::SocketAddr;
 use std::os::fd::OwnedFd;
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -54,6 +55,8 @@ pub(super) struct Snapshot {
     pub(super) members: Members,
     /// The coordinator, if there is one.
     pub(super) coordinator: Option<String>,
+    /// The address of its DNS listener.
+    pub(super) dns: Option<SocketAddr>,
 }
 
 /// Watches one instance of an agent until the returned tasks are dropped.
@@ -110,9 +113,11 @@ async fn poll(source: Source, client: AsyncClient, every: Duration, inputs: Send
 async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
     let members = client.members(&[]).await.ok()?;
     let coordinator = client.coordinator(None).await;
+    let status = client.status_report().await.ok()?;
     Some(Snapshot {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),
+        dns: status.dns,
     })
 }
 

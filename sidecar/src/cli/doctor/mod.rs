@@ -9,6 +9,7 @@ mod keys;
 mod path;
 mod reach;
 mod seeds;
+mod services;
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -69,6 +70,7 @@ struct Agent {
     gone: Vec<Member>,
     /// The error from `GET /readyz`, if the agent is not ready.
     unready: Option<String>,
+    services: Result<muster_client::shapes::Services, Error>,
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &DoctorArgs) -> Result<(), Failure> {
@@ -111,6 +113,7 @@ fn ask(socket: Option<&Path>) -> Result<Agent, Error> {
             alive: client.members(&[("state", "alive")]).await?.members,
             gone: client.members(&[("state", agent::GONE)]).await?.members,
             unready: client.ready().await.err().as_ref().map(messages::describe),
+            services: client.services(&[("all", "true")]).await,
             socket: client.socket().to_owned(),
         })
     })
@@ -141,6 +144,7 @@ fn of_agent(agent: &Agent, config: Option<&Path>) -> Vec<Finding> {
     ));
     findings.extend(buddies);
     findings.extend(agent::drops(status));
+    findings.extend(services::check(&agent.report, &agent.services));
     let seeds = status.seeds.iter().map(|seed| seeds::Seed {
         name: seed.seed.clone(),
         joined: seed.joined,

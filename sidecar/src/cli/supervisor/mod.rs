@@ -221,6 +221,17 @@ impl Supervised {
     /// Waits until the command has exited, and under a lock its descendants too. Forwards
     /// `signals` meanwhile. Call it once.
     pub(super) async fn wait(&self, signals: Option<&mut Signals>) -> Outcome {
+        self.wait_with(signals, async {}).await
+    }
+
+    /// Like [`Supervised::wait`], but the first TERM is forwarded only after `before_term`, or when
+    /// another signal asks to stop.
+    pub(super) async fn wait_with(
+        &self,
+        signals: Option<&mut Signals>,
+        before_term: impl Future<Output = ()>,
+    ) -> Outcome {
+        let mut before_term = Some(before_term);
         let (mut guard, mut witness) = self.helpers.take().expect("it is called once");
         let (mut was_asked_to_stop, mut got_group_interrupt) = (false, false);
         let forward = async {
@@ -236,6 +247,9 @@ impl Supervised {
                 // The sender may signal this process first and its group next, as `timeout` does.
                 let sent_to_group = witness.received(signal).await || sent_to_group;
                 signals.discard(signal);
+                if let Some(first) = before_term.take_if(|_| signal == Signal::TERM) {
+                    or(first, signals.until_asked_to_stop()).await;
+                }
                 let signal = signal.as_raw();
                 self.channel.send(&Order::Signal {
                     signal,

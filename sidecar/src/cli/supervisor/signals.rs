@@ -69,6 +69,18 @@ impl Signals {
         }
     }
 
+    /// Returns at the next TERM or INT. All signals stay queued.
+    pub(super) async fn until_asked_to_stop(&mut self) {
+        while !self
+            .queued
+            .iter()
+            .any(|queued| [Signal::TERM, Signal::INT].contains(queued))
+        {
+            let signal = self.receive().await;
+            self.queued.push_back(signal);
+        }
+    }
+
     /// Drops further deliveries of `signal` that have arrived, as the kernel merges pending ones.
     pub(super) fn discard(&mut self, signal: Signal) {
         while let Some(arrived) = block_on(poll_once(self.receive())) {

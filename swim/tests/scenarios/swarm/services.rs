@@ -17,7 +17,8 @@ fn app(dice: &mut Dice) -> String {
 }
 
 pub(super) fn register(swarm: &mut Swarm, dice: &mut Dice) {
-    if REGRESSIONS.iter().any(|(kept, _)| *kept == swarm.seed) {
+    // The protocols of the papers have no verdicts, and no agent runs them.
+    if !swarm.config.parts.verdicts || REGRESSIONS.iter().any(|(kept, _)| *kept == swarm.seed) {
         return;
     }
     for pid in running(swarm) {
@@ -71,6 +72,18 @@ pub(super) fn check(swarm: &mut Swarm) {
     let mut current = cluster.up();
     current.retain(|pid| cluster.node(*pid).protocol() > 1);
     let expected = published(cluster, &current);
+    let services = |pid: &_| {
+        let node = cluster.node(*pid);
+        node.apps()
+            .running()
+            .filter(|(app, _)| node.registration(app).is_some())
+            .count()
+    };
+    assert_eq!(
+        expected.len(),
+        current.iter().map(services).sum(),
+        "{expected:?}"
+    );
     for pid in &current {
         assert_eq!(
             endpoints(cluster, *pid),

@@ -12,11 +12,11 @@ use smol::io::{AsyncRead, AsyncWrite};
 
 /// A non-blocking connection. Clones share the socket.
 #[derive(Debug)]
-pub(super) struct Connection<S: AsFd>(Arc<Async<ProcessLocal<S>>>);
+pub(crate) struct Connection<S: AsFd>(Arc<Async<ProcessLocal<S>>>);
 
 impl<S: AsFd> Connection<S> {
     /// Waits until `accept` returns a connection of the listener.
-    pub(super) async fn accept<L: AsFd>(
+    pub(crate) async fn accept<L: AsFd>(
         listener: &Async<ProcessLocal<L>>,
         accept: impl Fn(&L) -> io::Result<S>,
     ) -> io::Result<Connection<S>> {
@@ -24,7 +24,7 @@ impl<S: AsFd> Connection<S> {
         Ok(Connection(Arc::new(Async::new(accepting.await?)?)))
     }
 
-    pub(super) fn socket(&self) -> &S {
+    pub(crate) fn socket(&self) -> &S {
         self.0.get_ref()
     }
 

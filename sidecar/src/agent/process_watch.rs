@@ -5,6 +5,7 @@ use std::os::fd::OwnedFd;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
 use rustix::process::{Pid, PidfdFlags, pidfd_open};
 use smol::stream::StreamExt;
@@ -16,7 +17,7 @@ use crate::proc_status::StatusFile;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A watched process. Neither variant is affected by the reuse of its ID.
-pub(super) enum ProcessWatch {
+pub(crate) enum ProcessWatch {
     /// The descriptor becomes readable when the process exits.
     Pidfd(Async<OwnedFd>),
     /// For kernels before Linux 5.3, and seccomp profiles that deny `pidfd_open`.
@@ -24,7 +25,7 @@ pub(super) enum ProcessWatch {
 }
 
 impl ProcessWatch {
-    pub(super) fn new(pid: Pid) -> io::Result<ProcessWatch> {
+    pub(crate) fn new(pid: Pid) -> io::Result<ProcessWatch> {
         match pidfd_open(pid, PidfdFlags::empty()) {
             // It is never read, so it need not be non-blocking.
             Ok(pidfd) => Async::new_nonblocking(pidfd).map(ProcessWatch::Pidfd),
@@ -37,8 +38,20 @@ impl ProcessWatch {
         }
     }
 
+    /// `None` if the process has exited already, although its ID still exists.
+    pub(crate) fn if_running(mut self) -> Option<ProcessWatch> {
+        let is_running = match &mut self {
+            ProcessWatch::Pidfd(pidfd) => {
+                let mut watched = [PollFd::new(pidfd, PollFlags::IN)];
+                poll(&mut watched, Some(&Timespec::default())) == Ok(0)
+            }
+            ProcessWatch::Polled(file, _) => file.read().is_ok_and(|status| !status.has_exited),
+        };
+        is_running.then_some(self)
+    }
+
     /// Ready once the process has exited, whether or not it has been reaped.
-    pub(super) fn poll_exit(&mut self, context: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_exit(&mut self, context: &mut Context<'_>) -> Poll<()> {
         match self {
             ProcessWatch::Pidfd(pidfd) => pidfd.poll_readable(context).map(drop),
             ProcessWatch::Polled(file, timer) => loop {

@@ -1,0 +1,51 @@
+//! The requests about services.
+
+use std::time::Duration;
+
+use super::{Question, document, ignore_body, path};
+use crate::shapes::{Registration, Service, Services};
+use crate::uri::{query, target};
+
+/// `POST /v1/apps/{app}` with a body. The response stays open while the app is attached.
+pub fn attach_service(app: &str, registration: &Registration) -> Question<'static, ()> {
+    Question::new("POST", path("/v1/apps/", app), ignore_body).with(registration)
+}
+
+/// `GET /v1/services`, with these parameters.
+pub fn services(parameters: &[(&str, &str)]) -> Question<'static, Services> {
+    Question::new("GET", target("/v1/services", &query(parameters)), document)
+}
+
+/// `GET /v1/services/{name}`, with these parameters.
+///
+/// ```
+/// # use muster_client::question;
+/// let question = question::service("web", &[("tag", "v2")]);
+/// assert_eq!(question.request().target(), "/v1/services/web?tag=v2");
+/// ```
+pub fn service(name: &str, parameters: &[(&str, &str)]) -> Question<'static, Service> {
+    Question::new(
+        "GET",
+        target(&path("/v1/services/", name), &query(parameters)),
+        document,
+    )
+}
+
+/// `GET /v1/services/{name}`. The agent waits up to `wait` for a change after the cursor `since`.
+pub fn service_since(
+    name: &str,
+    parameters: &[(&str, &str)],
+    since: &str,
+    wait: Duration,
+) -> Question<'static, Service> {
+    let written = super::written(wait);
+    let parameters = [parameters, &[("since", since), ("wait", &written)]].concat();
+    service(name, &parameters).with_agent_wait(wait)
+}
+
+/// `PUT` or `DELETE` of `/v1/drain`, or of `/v1/apps/{app}/drain`.
+pub fn drain(app: Option<&str>, is_draining: bool) -> Question<'static, ()> {
+    let owner = app.map_or_else(|| "/v1".to_owned(), |app| path("/v1/apps/", app));
+    let method = if is_draining { "PUT" } else { "DELETE" };
+    Question::new(method, format!("{owner}/drain"), ignore_body)
+}

@@ -1,0 +1,208 @@
+//! Services, their endpoints, and how they are registered.
+
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use super::Word;
+
+/// The options for attaching an app. With a port, the app is an endpoint of a service.
+///
+/// The body of `POST /v1/apps/{app}`.
+///
+/// ```
+/// use muster_client::shapes::Registration;
+///
+/// let mut web = Registration::new(8080);
+/// web.check = Some("http:/healthz".parse()?);
+/// assert_eq!(serde_json::to_string(&web)?, r#"{"port":8080,"check":{"http":"/healthz"}}"#);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "Attach"))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Registration {
+    /// A process to monitor, by its ID in the agent's PID namespace. The app ends when that process
+    /// exits or the request ends.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1, max = i32::MAX)))]
+    pub pid: Option<i32>,
+    /// The port that clients connect to. The fields below require it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "schema", schemars(range(min = 1)))]
+    pub port: Option<u16>,
+    /// The name of the service. The default is the app's name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The IP address that clients connect to. The default is the member's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub address: Option<IpAddr>,
+    /// Labels by which clients select endpoints. Together with `meta`, up to 2 KiB.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub tags: Vec<String>,
+    /// Key-value pairs for clients.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub meta: BTreeMap<String, String>,
+    /// The health check. The default is a TCP connection to the port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub check: Option<Check>,
+}
+
+/// A health check, which the local agent runs. It connects only to addresses of its own host.
+///
+/// It can be parsed from `http:/PATH`, `http://IP:PORT/PATH`, `tcp`, `tcp:PORT` or `none`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(default)]
+#[non_exhaustive]
+pub struct Check {
+    /// A path or an `http://` URL to request. Status 2xx passes, 429 warns, and any other fails.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub http: Option<String>,
+    /// True to check that a TCP connection can be opened. False, without `http`, for no check.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tcp: Option<bool>,
+    /// The port to check, if it is not the service's.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub port: Option<u16>,
+    /// The time between checks, from `100ms` to `1h`. The default is `1s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub interval: Option<String>,
+    /// How long one check may take, from `10ms` to `5m`. The default is `2s`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub timeout: Option<String>,
+    /// How many failures in a row make the endpoint fail. The default is 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failures: Option<u16>,
+    /// How many successes in a row make it pass. The default is 1.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub successes: Option<u16>,
+}
+
+/// The text is not the short form of a [`Check`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a check must be http:/PATH, http://IP:PORT/PATH, tcp, tcp:PORT or none")]
+#[non_exhaustive]
+pub struct InvalidCheck;
+
+/// One app of a service on one member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Endpoint {
+    /// The member on which it runs.
+    pub member: String,
+    /// The app.
+    pub app: String,
+    /// The IP address that clients connect to.
+    pub address: IpAddr,
+    /// The port.
+    pub port: u16,
+    /// Its tags.
+    pub tags: Vec<String>,
+    /// Its metadata.
+    pub meta: BTreeMap<String, String>,
+    /// The member's `zone` tag, or `None`.
+    pub zone: Option<String>,
+    /// `passing`, `warning` or `failing`. A failing endpoint is not listed.
+    pub health: Word,
+    /// The reason for its health: `passing`, `warning`, `starting`, `check-failed`,
+    /// `reported-failing`, `draining`, `member-draining` or `member-unreachable`. More values may be
+    /// added.
+    pub reason: Word,
+    /// The details from its check or from the app, which may be empty.
+    pub note: String,
+    /// Whether this is its last state from before its agent stopped.
+    pub retained: bool,
+}
+
+/// The endpoints of a service.
+///
+/// The response of `GET /v1/services/{name}`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Service {
+    /// The name of the service.
+    pub name: String,
+    /// The endpoints, by default sorted by member and app. Empty if the service is unknown.
+    pub endpoints: Vec<Endpoint>,
+    /// Whether this is the last known list: there is no quorum, and all of these endpoints are on
+    /// unreachable members.
+    pub stale: bool,
+    /// Pass it as `since` to wait for the next change of this service.
+    pub cursor: String,
+}
+
+/// All known services.
+///
+/// The response of `GET /v1/services`.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct Services {
+    /// The services, sorted by name. One stays known for an hour after its last endpoint.
+    pub services: Vec<Service>,
+    /// Pass it as `since` to wait for the next change of any service.
+    pub cursor: String,
+}
+
+impl Registration {
+    /// An endpoint at the member's address, with a TCP check.
+    pub fn new(port: u16) -> Registration {
+        Registration {
+            port: Some(port),
+            ..Registration::default()
+        }
+    }
+}
+
+impl FromStr for Check {
+    type Err = InvalidCheck;
+
+    fn from_str(text: &str) -> Result<Check, InvalidCheck> {
+        let mut check = Check::default();
+        match text.split_once(':').unwrap_or((text, "")) {
+            ("http" | "https", rest) if rest.starts_with("//") => {
+                check.http = Some(text.to_owned())
+            }
+            ("http", "") => check.http = Some("/".to_owned()),
+            ("http", path) if path.starts_with('/') => check.http = Some(path.to_owned()),
+            ("tcp", "") => check.tcp = Some(true),
+            ("tcp", port) => {
+                (check.tcp, check.port) = (Some(true), Some(port.parse().or(Err(InvalidCheck))?));
+            }
+            ("none", "") => check.tcp = Some(false),
+            _ => return Err(InvalidCheck),
+        }
+        Ok(check)
+    }
+}
+
+impl Endpoint {
+    /// A passing endpoint without tags, for example for a test.
+    pub fn new(member: &str, app: &str, addr: SocketAddr) -> Endpoint {
+        Endpoint {
+            member: member.to_owned(),
+            app: app.to_owned(),
+            address: addr.ip(),
+            port: addr.port(),
+            tags: Vec::new(),
+            meta: BTreeMap::new(),
+            zone: None,
+            health: "passing".into(),
+            reason: "passing".into(),
+            note: String::new(),
+            retained: false,
+        }
+    }
+
+    /// Where clients connect.
+    pub fn addr(&self) -> SocketAddr {
+        SocketAddr::new(self.address, self.port)
+    }
+}

@@ -1,0 +1,141 @@
+//! Keeps the services of the configuration files registered.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use muster_swim::{AppError, Ending, Node, ServiceError, limits};
+use smol::Timer;
+use smol::channel::{Receiver, Sender, bounded};
+use smol::future::{or, pending};
+
+use super::{ServiceFailure, Serving};
+use crate::agent::handle::Handle;
+use crate::service::{Origin, ServiceSpec};
+
+/// The pause before a service that could not be registered is tried again.
+const RETRY: Duration = Duration::from_secs(1);
+
+/// The task that registers the services. It ends when this is dropped.
+pub(super) struct Configured {
+    sender: Sender<Vec<ServiceSpec>>,
+    apps: BTreeSet<String>,
+}
+
+impl Configured {
+    pub(super) fn start(handle: &Handle) -> Configured {
+        let (sender, receiver) = bounded(1);
+        if let Some(task) = handle.spawn(run(handle.clone(), receiver)) {
+            task.detach();
+        }
+        Configured {
+            sender,
+            apps: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn set(&mut self, services: Vec<ServiceSpec>) {
+        self.apps = services.iter().map(|spec| spec.app.clone()).collect();
+        // This replaces a list that the task has not taken yet.
+        let _ = self.sender.force_send(services);
+    }
+
+    /// Checks that these services fit beside the apps that clients have attached.
+    pub(super) fn check(&self, services: &[ServiceSpec], node: &Node) -> Result<(), String> {
+        let running = node.apps().running().map(|(name, _)| &**name);
+        let attached: Vec<&str> = running.filter(|name| !self.apps.contains(*name)).collect();
+        if let Some(spec) = services
+            .iter()
+            .find(|spec| attached.contains(&spec.app.as_str()))
+        {
+            return Err(AppError::Attached(spec.app.clone()).to_string());
+        }
+        if attached.len() + services.len() > limits::MEMBER_APPS {
+            return Err(AppError::TooMany.to_string());
+        }
+        let theirs = attached
+            .iter()
+            .filter_map(|app| Some(node.registration(app)?.service.size()));
+        match theirs
+            .chain(services.iter().map(|spec| spec.service.size()))
+            .sum()
+        {
+            bytes if bytes > limits::SERVICES_BYTES => {
+                Err(ServiceError::MemberTooLarge(bytes).to_string())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+async fn run(handle: Handle, lists: Receiver<Vec<ServiceSpec>>) {
+    let (mut wanted, mut registered) = (Vec::new(), BTreeMap::new());
+    let mut errors: BTreeMap<String, String> = BTreeMap::new();
+    loop {
+        let retry = async {
+            if errors.is_empty() {
+                pending::<()>().await;
+            }
+            Timer::after(RETRY).await;
+            Ok(None)
+        };
+        let Ok(list) = or(async { lists.recv().await.map(Some) }, retry).await else {
+            return;
+        };
+        wanted = list.unwrap_or(wanted);
+        remove_others(&handle, &wanted, &mut registered).await;
+        let earlier = std::mem::take(&mut errors);
+        for spec in &wanted {
+            if let Err(error) = register(&handle, spec, &mut registered)
+                .await
+                .map_err(|error| error.to_string())
+            {
+                if earlier.get(&spec.app) != Some(&error) {
+                    tracing::error!(app = spec.app, error, "service-refused");
+                }
+                errors.insert(spec.app.clone(), error);
+            }
+        }
+    }
+}
+
+type Registered = BTreeMap<String, (ServiceSpec, Serving)>;
+
+/// Ends the services that are no longer wanted, and forgets those that a client has ended.
+async fn remove_others(handle: &Handle, wanted: &[ServiceSpec], registered: &mut Registered) {
+    for (app, (spec, serving)) in std::mem::take(registered) {
+        let attachment = serving.attached.attachment();
+        let is_up = handle.read(|node| {
+            node.apps()
+                .running()
+                .any(|(_, app)| app.attachment == attachment)
+        });
+        if is_up && wanted.iter().any(|spec| spec.app == app) {
+            registered.insert(app, (spec, serving));
+        } else {
+            let end = move |node: &mut Node, now| {
+                Ok(node.end_app(&app, Some(attachment), Ending::Detached, now)?)
+            };
+            // This fails if it has ended already.
+            let _ = handle.change_service(end).await;
+        }
+    }
+}
+
+async fn register(
+    handle: &Handle,
+    spec: &ServiceSpec,
+    registered: &mut Registered,
+) -> Result<(), ServiceFailure> {
+    match registered.get_mut(&spec.app) {
+        Some((known, _)) if known == spec => {}
+        Some((known, serving)) => {
+            handle.update_service(spec, serving).await?;
+            known.clone_from(spec);
+        }
+        None => {
+            let serving = handle.attach_service(spec, Origin::File, None).await?;
+            registered.insert(spec.app.clone(), (spec.clone(), serving));
+        }
+    }
+    Ok(())
+}

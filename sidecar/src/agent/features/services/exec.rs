@@ -1,0 +1,143 @@
+//! Runs the command of an `exec` check, with limits on its time and its output.
+
+use std::io::{self, PipeReader, Read};
+use std::os::unix::process::{CommandExt, ExitStatusExt};
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use muster_swim::AppHealth;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process_group, waitid};
+
+use super::checks::Finding;
+
+/// A command that prints more is killed.
+const OUTPUT_BYTES: usize = 1024 * 1024;
+
+/// How much of the output is kept for the note.
+const KEPT_BYTES: usize = 512;
+
+/// How often a command is checked for its exit while its output is silent.
+const POLL: Duration = Duration::from_millis(20);
+
+/// The process group of the command, as long as its ID cannot have been reused.
+#[derive(Clone, Default)]
+struct Group(Arc<Mutex<Option<Pid>>>);
+
+/// Kills the command if its check is cancelled.
+struct KillOnDrop(Group);
+
+impl Group {
+    fn lock(&self) -> MutexGuard<'_, Option<Pid>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn kill(&self) {
+        let mut group = self.lock();
+        if let Some(leader) = group.take() {
+            // This fails if all of its processes have exited.
+            let _ = kill_process_group(leader, Signal::KILL);
+        }
+    }
+}
+
+impl Drop for KillOnDrop {
+    fn drop(&mut self) {
+        self.0.kill();
+    }
+}
+
+/// As for Nagios and Consul, exit status 0 passes, 1 warns, and any other fails.
+pub(super) async fn run(command: Vec<String>, timeout: Duration) -> Finding {
+    let guard = KillOnDrop(Group::default());
+    let group = guard.0.clone();
+    // Starting a program blocks while its disk does.
+    let finished = smol::unblock(move || match start(&command) {
+        Ok((child, output)) => finish(child, output, &group, timeout),
+        Err(error) => (
+            AppHealth::Failing,
+            format!("cannot run the check: {}: {error}", command[0]),
+        ),
+    });
+    let hung = async {
+        smol::Timer::after(timeout + Duration::from_secs(1)).await;
+        (AppHealth::Failing, "timed out".to_owned())
+    };
+    smol::future::or(finished, hung).await
+}
+
+fn start(command: &[String]) -> io::Result<(Child, PipeReader)> {
+    let (output, writer) = io::pipe()?;
+    let child = Command::new(&command[0])
+        .args(&command[1..])
+        .env_remove("NOTIFY_SOCKET")
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .process_group(0)
+        .spawn()?;
+    Ok((child, output))
+}
+
+fn finish(mut child: Child, output: PipeReader, group: &Group, timeout: Duration) -> Finding {
+    let pid = Pid::from_child(&child);
+    *group.lock() = Some(pid);
+    let mut kept = Vec::new();
+    let waited = wait(pid, output, &mut kept, Instant::now() + timeout);
+    // Also what it left running, which would otherwise pile up with every check.
+    group.kill();
+    let status = child.wait();
+    let (health, cause) = match (waited, status) {
+        (Err(cause), _) => (AppHealth::Failing, cause.to_owned()),
+        (Ok(()), Ok(status)) => judge(status),
+        (Ok(()), Err(error)) => (AppHealth::Failing, format!("no exit status: {error}")),
+    };
+    match String::from_utf8_lossy(&kept).trim() {
+        "" => (health, cause),
+        text => (health, format!("{cause}: {text}")),
+    }
+}
+
+/// Reads the output until the process has exited, without reaping it.
+fn wait(
+    pid: Pid,
+    mut output: PipeReader,
+    kept: &mut Vec<u8>,
+    deadline: Instant,
+) -> Result<(), &'static str> {
+    let (mut buffer, mut total, mut is_open) = ([0; 8192], 0, true);
+    let mut pause = Duration::from_millis(1);
+    loop {
+        let options = WaitIdOptions::EXITED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let has_exited = !matches!(waitid(WaitId::Pid(pid), options), Ok(None));
+        let wait = Timespec::try_from(if has_exited { Duration::ZERO } else { pause }).ok();
+        let mut watched = [PollFd::new(&output, PollFlags::IN)];
+        if poll(&mut watched[..usize::from(is_open)], wait.as_ref()).is_ok_and(|ready| ready > 0) {
+            let count = output.read(&mut buffer).unwrap_or(0);
+            kept.extend(buffer[..count].iter().take(KEPT_BYTES - kept.len()));
+            (total, is_open) = (total + count, count > 0);
+        } else {
+            pause = (pause * 2).min(POLL);
+        }
+        if has_exited {
+            return Ok(());
+        } else if total > OUTPUT_BYTES {
+            return Err("printed more than 1 MiB");
+        } else if Instant::now() >= deadline {
+            return Err("timed out");
+        }
+    }
+}
+
+fn judge(status: ExitStatus) -> Finding {
+    match (status.code(), status.signal()) {
+        (Some(0), _) => (AppHealth::Passing, String::new()),
+        (Some(1), _) => (AppHealth::Warning, "exit status 1".to_owned()),
+        (Some(code), _) => (AppHealth::Failing, format!("exit status {code}")),
+        (None, signal) => (
+            AppHealth::Failing,
+            format!("killed by signal {}", signal.unwrap_or_default()),
+        ),
+    }
+}

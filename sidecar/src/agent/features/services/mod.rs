@@ -1,0 +1,291 @@
+//! This member's services, and the directory of all services.
+//!
+//! `checks` runs the health checks, `configured` keeps the services of the settings registered, and
+//! `drain` stores whether the member is drained.
+
+mod checks;
+mod configured;
+mod drain;
+mod exec;
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use muster_swim::{AppError, CatalogState, Name, Node, ServiceError, Time};
+use smol::Task;
+
+use self::configured::Configured;
+use super::apps::{AppSnapshot, attached, fit_note};
+use crate::agent::command::{Attached, CommandError};
+use crate::agent::handle::{Feature, Handle};
+use crate::agent::sockets::own_addresses;
+use crate::service::{Origin, Probe, ServiceSpec};
+use crate::settings::Settings;
+
+/// Why a request about a service failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ServiceFailure {
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    #[error(transparent)]
+    Service(#[from] ServiceError),
+    #[error(
+        "the check would connect to {0}, which is not an address of this host; turn it off with \
+         `--check none`, or define the service in the agent's configuration"
+    )]
+    ForeignAddress(IpAddr),
+    #[error("cannot store the drain state in {}: {}; nothing was changed", .0.display(), .1)]
+    Storage(PathBuf, io::Error),
+}
+
+/// A registered service, which is checked until this is dropped.
+#[derive(Debug)]
+pub(crate) struct Serving {
+    pub(crate) attached: Attached,
+    pub(crate) checks: Option<Task<()>>,
+}
+
+/// The state of this feature.
+#[derive(Default)]
+struct Services {
+    /// What the directory has.
+    state: CatalogState,
+    /// Set if the directory must have the members: how long their names resolve after they end.
+    member_grace: Option<Duration>,
+    /// The members that had an event since the directory was updated.
+    changed_members: Vec<Name>,
+    /// Whether the endpoints end with the agent, as those of an embedding program do.
+    is_embedded: bool,
+    drain_file: Option<Arc<drain::File>>,
+    configured: Option<Configured>,
+}
+
+impl Feature for Services {
+    /// Copies the node's changes to the directory.
+    fn deliver(&mut self, handle: &Handle) {
+        let changed = std::iter::from_fn(|| handle.change(Node::poll_service_change));
+        let changed: Vec<_> = changed
+            .map(|name| (handle.read(|node| node.service(&name)), name))
+            .collect();
+        let state = handle.read(Node::catalog_state);
+        if !changed.is_empty() || state != self.state {
+            self.state = state;
+            handle.directory().update(|snapshot| {
+                snapshot.state = state;
+                for (listing, name) in changed {
+                    snapshot.set_service(name, listing);
+                }
+            });
+        }
+    }
+}
+
+impl Handle {
+    /// Opens the catalog, and registers the services of the settings. Call it before any client can
+    /// attach. `drain_file` exists while the member is drained.
+    pub(crate) fn start_services(
+        &self,
+        settings: &Settings,
+        drain_file: PathBuf,
+        is_embedded: bool,
+    ) {
+        let drain_file = drain::File::new(drain_file);
+        let is_draining = drain_file.exists();
+        self.change_soon(move |node, now| node.set_draining(is_draining, now));
+        let has_listener = settings.dns.is_some() || settings.consul_http.is_some();
+        *self.feature() = Services {
+            member_grace: has_listener.then_some(settings.restart_grace),
+            changed_members: vec![settings.name.clone()],
+            is_embedded,
+            drain_file: Some(Arc::new(drain_file)),
+            configured: Some(Configured::start(self)),
+            ..Services::default()
+        };
+        self.configure_services(settings);
+    }
+
+    /// Why the services of reloaded settings cannot be applied, if that is so.
+    pub(in crate::agent) fn check_services(&self, settings: &Settings) -> Result<(), String> {
+        let services = self.feature::<Services>();
+        let configured = services.configured.as_ref();
+        configured.map_or(Ok(()), |configured| {
+            self.read(|node| configured.check(&settings.services, node))
+        })
+    }
+
+    /// Applies the services and the grace period of the settings.
+    pub(in crate::agent) fn configure_services(&self, settings: &Settings) {
+        let mut services = self.feature::<Services>();
+        let grace = settings.restart_grace;
+        let own_grace = if services.is_embedded {
+            Duration::ZERO
+        } else {
+            grace
+        };
+        services.member_grace = services.member_grace.and(Some(grace));
+        self.change_soon(move |node, now| node.set_restart_grace(own_grace, now));
+        self.change_soon(move |node, now| node.open_catalog(grace, now));
+        if let Some(configured) = &mut services.configured {
+            configured.set(settings.services.clone());
+        }
+    }
+
+    /// Notes that a member may have changed.
+    pub(in crate::agent) fn note_member(&self, name: &Name) {
+        let mut services = self.feature::<Services>();
+        if services.member_grace.is_some() {
+            services.changed_members.push(name.clone());
+        }
+    }
+
+    /// Updates the noted members in the directory.
+    pub(in crate::agent) fn publish_members(&self) {
+        let mut services = self.feature::<Services>();
+        if let Some(grace) = services
+            .member_grace
+            .filter(|_| !services.changed_members.is_empty())
+        {
+            let coordinator = self.read(|node| node.agreement(self.clock().now()).coordinator_addr);
+            self.directory().update(|snapshot| {
+                snapshot.coordinator = coordinator;
+                for name in services.changed_members.drain(..) {
+                    let member = self.read(|node| node.member(name.as_str()));
+                    if let Some(member) = member.filter(|member| snapshot.differs_from(member)) {
+                        snapshot.set_member(&member, grace);
+                    }
+                }
+            });
+        }
+    }
+
+    /// Attaches a service, and starts its checks. `snapshot` is its state before the agent restarted.
+    pub(crate) async fn attach_service(
+        &self,
+        spec: &ServiceSpec,
+        origin: Origin,
+        snapshot: Option<AppSnapshot>,
+    ) -> Result<Serving, ServiceFailure> {
+        let address = self.checked_address(spec);
+        let connects = matches!(spec.check.probe, Some(Probe::Tcp | Probe::Http(_)));
+        if origin == Origin::Api && connects && !is_local(address) {
+            return Err(ServiceFailure::ForeignAddress(address));
+        }
+        let (app, mut registration) = (spec.app.clone(), spec.registration());
+        let ledger = snapshot.map(|snapshot| {
+            (registration.health, registration.is_draining) =
+                (snapshot.health, snapshot.is_draining);
+            registration.note = fit_note(&snapshot.note).into_owned();
+            snapshot.ledger
+        });
+        let attach = move |handle: &Handle, now| {
+            let attachment =
+                handle.change(|node| node.attach_service(&app, &registration, ledger, now));
+            Ok(attachment.map(|attachment| attached(app, attachment, handle)))
+        };
+        let attached = self.run_in_loop(attach).await??;
+        if let Some(warning) = spec.dns_warning() {
+            tracing::warn!(app = spec.app, warning, "service-not-in-dns");
+        }
+        let checks = self.start_checks(spec, &attached);
+        Ok(Serving { attached, checks })
+    }
+
+    /// Replaces the definition and the checks of a service.
+    async fn update_service(
+        &self,
+        spec: &ServiceSpec,
+        serving: &mut Serving,
+    ) -> Result<(), ServiceFailure> {
+        let (app, registration) = (spec.app.clone(), spec.registration());
+        self.change_service(move |node, now| node.update_service(&app, &registration, now))
+            .await?;
+        serving.checks = self.start_checks(spec, &serving.attached);
+        Ok(())
+    }
+
+    pub(crate) async fn drain_app(
+        &self,
+        app: String,
+        is_draining: bool,
+    ) -> Result<(), ServiceFailure> {
+        self.change_service(move |node, now| node.drain_app(&app, is_draining, now))
+            .await
+    }
+
+    /// Stores the state first, so that a restart cannot undo what was reported as done.
+    pub(crate) async fn drain_member(&self, is_draining: bool) -> Result<(), ServiceFailure> {
+        let file = self.feature::<Services>().drain_file.clone();
+        let handle = self.clone();
+        // A task of its own finishes even if the client disconnects.
+        let task = self.spawn(async move {
+            let _turn = match &file {
+                Some(file) => Some(file.store(is_draining).await?),
+                None => None,
+            };
+            handle
+                .change_service(move |node, now| Ok(node.set_draining(is_draining, now)))
+                .await
+        });
+        let mut task = Detached(task);
+        match &mut task.0 {
+            Some(task) => task.await,
+            None => Err(ServiceError::from(AppError::Leaving).into()),
+        }
+    }
+
+    fn start_checks(&self, spec: &ServiceSpec, attached: &Attached) -> Option<Task<()>> {
+        spec.registration().check?;
+        let address = self.checked_address(spec);
+        self.spawn(checks::run(
+            self.clone(),
+            spec.clone(),
+            attached.attachment(),
+            address,
+        ))
+    }
+
+    /// The address that a check connects to. The member's own may belong to a NAT gateway.
+    fn checked_address(&self, spec: &ServiceSpec) -> IpAddr {
+        let member = self.read(|node| node.identity().addr.ip());
+        match spec
+            .check
+            .address
+            .or(spec.service.address)
+            .unwrap_or(member)
+        {
+            address if address != member || is_local(address) => address,
+            IpAddr::V4(_) => Ipv4Addr::LOCALHOST.into(),
+            IpAddr::V6(_) => Ipv6Addr::LOCALHOST.into(),
+        }
+    }
+
+    async fn change_service(
+        &self,
+        change: impl FnOnce(&mut Node, Time) -> Result<(), ServiceError> + 'static,
+    ) -> Result<(), ServiceFailure> {
+        Ok(self
+            .run_in_loop(|handle, now| Ok(handle.change(|node| change(node, now))))
+            .await??)
+    }
+
+    /// Queues a change for the loop, ahead of any later request.
+    fn change_soon(&self, change: impl FnOnce(&mut Node, Time) + 'static) {
+        drop(self.on_drop(|handle, now| handle.change(|node| change(node, now))));
+    }
+}
+
+/// A task that keeps running when this is dropped.
+struct Detached<T>(Option<Task<T>>);
+
+impl<T> Drop for Detached<T> {
+    fn drop(&mut self) {
+        self.0.take().map(Task::detach);
+    }
+}
+
+fn is_local(address: IpAddr) -> bool {
+    address.is_loopback() || own_addresses().contains(&address)
+}

@@ -1,0 +1,101 @@
+//! The query parameters of Consul's API.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use muster_swim::{Endpoint, Tags};
+
+use crate::api::query::parameters;
+use crate::directory::has_tags;
+
+/// The default and the longest time of a blocking query, as in Consul.
+const WAIT: Duration = Duration::from_secs(300);
+const LONGEST_WAIT: Duration = Duration::from_secs(600);
+
+/// An error response, which is plain text.
+#[derive(Debug)]
+pub(super) struct Refusal(pub(super) StatusCode, pub(super) String);
+
+#[derive(Debug, Default)]
+pub(super) struct Query {
+    /// The index that the client has. The request waits until it changes.
+    pub(super) index: Option<u64>,
+    pub(super) wait: Duration,
+    pub(super) is_passing: bool,
+    tags: Vec<String>,
+    node_meta: Vec<(String, String)>,
+}
+
+impl Refusal {
+    pub(super) fn invalid(text: impl ToString) -> Refusal {
+        Refusal(StatusCode::BAD_REQUEST, text.to_string())
+    }
+}
+
+impl Query {
+    /// Like Consul, it ignores unknown parameters. It refuses those that would select other results.
+    pub(super) fn parse(text: &str, cluster: &str) -> Result<Query, Refusal> {
+        let mut query = Query {
+            wait: WAIT,
+            ..Query::default()
+        };
+        for (key, value) in parameters(text).map_err(Refusal::invalid)? {
+            let invalid = |advice: &str| Refusal::invalid(format!("{key}={value:?}: {advice}"));
+            match (key.as_str(), value.as_str()) {
+                ("passing", "" | "1" | "true" | "True" | "t") => query.is_passing = true,
+                ("passing", "0" | "false" | "False" | "f") => query.is_passing = false,
+                ("passing", _) => return Err(invalid("use true or false")),
+                ("consistent", _) => {
+                    return Err(invalid(
+                        "Muster answers from its local copy; turn off consistent reads",
+                    ));
+                }
+                (_, "") | ("ns" | "partition", "default") => {}
+                ("index", index) => {
+                    query.index = Some(index.parse().map_err(|_| invalid("use X-Consul-Index"))?)
+                }
+                ("wait", wait) => {
+                    let wait = humantime::parse_duration(wait)
+                        .map_err(|_| invalid("use a duration such as 30s"))?;
+                    query.wait = if wait.is_zero() {
+                        WAIT
+                    } else {
+                        wait.min(LONGEST_WAIT)
+                    };
+                }
+                ("tag", _) => query.tags.push(value),
+                ("node-meta", pair) => {
+                    let (key, value) = pair.split_once(':').unwrap_or((pair, ""));
+                    query.node_meta.push((key.to_owned(), value.to_owned()));
+                }
+                ("dc", dc) if !dc.eq_ignore_ascii_case(cluster) => {
+                    return Err(invalid(&format!(
+                        "the only datacenter is the cluster {cluster:?}"
+                    )));
+                }
+                ("filter", _) => {
+                    return Err(invalid(
+                        "Muster has no filter expressions; use tag, passing or node-meta",
+                    ));
+                }
+                ("ns" | "partition" | "peer" | "sameness-group", _) => {
+                    return Err(invalid(
+                        "Muster has no namespaces, partitions or peers; remove it",
+                    ));
+                }
+                _ => {}
+            }
+        }
+        Ok(query)
+    }
+
+    pub(super) fn selects_node(&self, tags: &Tags) -> bool {
+        self.node_meta
+            .iter()
+            .all(|(key, value)| tags.value(key) == Some(value))
+    }
+
+    pub(super) fn selects(&self, endpoint: &Endpoint) -> bool {
+        has_tags(endpoint, &self.tags) && self.selects_node(&endpoint.member_tags)
+    }
+}

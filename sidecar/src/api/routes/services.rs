@@ -1,0 +1,266 @@
+//! Routes that list services, and that drain endpoints.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hyper::{Response, StatusCode};
+use muster_client::shapes::{Service, Services};
+use muster_swim::Endpoint;
+use serde::Serialize;
+use smol::Timer;
+use smol::future::or;
+
+use super::context::{Context, Result, empty, unknown_parameter, whole};
+use super::waiting::{duration, switch};
+use crate::api::problem::{Kind, Problem};
+use crate::api::stream::ResponseBody;
+use crate::directory::{ServiceEntry, Snapshot, endpoint_hash, has_tags};
+use crate::shapes;
+
+/// A response with more endpoints is built on another thread, so that the protocol need not wait.
+const INLINE_ENDPOINTS: usize = 64;
+
+/// How long `since` waits without `wait`.
+const WAIT: Duration = Duration::from_secs(30);
+
+/// The form of a response.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) enum Form {
+    #[default]
+    All,
+    One(String),
+    Prometheus,
+}
+
+#[derive(Debug, Default)]
+struct Selection {
+    form: Form,
+    /// All services if this is empty.
+    names: Vec<String>,
+    tags: Vec<String>,
+    is_all: bool,
+    key: Option<String>,
+    /// The zone whose endpoints come first.
+    zone: Option<String>,
+    since: Option<u64>,
+    wait: Option<Duration>,
+}
+
+/// One element of Prometheus' `http_sd` format.
+#[derive(Serialize)]
+struct TargetGroup {
+    targets: [String; 1],
+    labels: BTreeMap<String, String>,
+}
+
+impl Context {
+    pub(super) async fn services(
+        &self,
+        form: Form,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let selection = self.selection(form, query)?;
+        let directory = self.handle.directory();
+        if let Some(wait) = selection.wait.or(selection.since.map(|_| WAIT)) {
+            let _waiting = self.start_waiting()?;
+            let changed = directory.until(|snapshot| {
+                Some(selection.index(snapshot)) != selection.since
+                    && selection.refusal(snapshot).is_none()
+            });
+            let over = async { _ = or(changed, async { _ = Timer::after(wait).await }).await };
+            or(async { Ok(over.await) }, self.until(|_| None)).await?;
+        }
+        let snapshot = directory.snapshot();
+        if let Some(why) = selection.refusal(&snapshot) {
+            return Err(Problem::new(Kind::NotSynchronized, why));
+        }
+        let size: usize = selection
+            .entries(&snapshot)
+            .map(|entry| entry.listing.endpoints.len())
+            .sum();
+        let render = move || {
+            selection
+                .render(&snapshot)
+                .expect("all map keys are strings")
+        };
+        let text = if size > INLINE_ENDPOINTS {
+            smol::unblock(render).await
+        } else {
+            render()
+        };
+        Ok(whole(StatusCode::OK, "application/json", text.into()))
+    }
+
+    pub(super) async fn drain_app(
+        &self,
+        app: String,
+        is_draining: bool,
+    ) -> Result<Response<ResponseBody>> {
+        self.handle.drain_app(app, is_draining).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    pub(super) async fn drain_member(&self, is_draining: bool) -> Result<Response<ResponseBody>> {
+        self.handle.drain_member(is_draining).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    fn selection(&self, form: Form, query: &[(String, String)]) -> Result<Selection> {
+        let mut selection = Selection::default();
+        for (key, value) in query {
+            match (key.as_str(), &form) {
+                ("tag", _) => selection.tags.push(value.clone()),
+                ("all", _) => selection.is_all = switch(key, value)?,
+                ("service", Form::Prometheus) => selection.names.push(value.clone()),
+                (_, Form::Prometheus) => {
+                    return Err(unknown_parameter(key, "service, tag and all"));
+                }
+                ("key", _) => selection.key = Some(value.clone()),
+                ("near", _) => {
+                    let zone = self
+                        .handle
+                        .read(|node| node.identity().tags.value("zone").map(str::to_owned));
+                    selection.zone = if switch(key, value)? { zone } else { None };
+                }
+                ("wait", _) => selection.wait = Some(duration(key, value)?),
+                ("since", _) => {
+                    let invalid = |_| {
+                        Problem::invalid(format!(
+                            "`since` must be a `cursor` of this route, not {value:?}"
+                        ))
+                    };
+                    selection.since = Some(value.parse().map_err(invalid)?);
+                }
+                _ => {
+                    return Err(unknown_parameter(
+                        key,
+                        "tag, all, key, near, since and wait",
+                    ));
+                }
+            }
+        }
+        if let Form::One(name) = &form {
+            selection.names.push(name.clone());
+        }
+        Ok(Selection { form, ..selection })
+    }
+}
+
+impl Selection {
+    fn index(&self, snapshot: &Snapshot) -> u64 {
+        match &self.form {
+            Form::One(name) => snapshot.index_of(name),
+            Form::All | Form::Prometheus => snapshot.index,
+        }
+    }
+
+    fn refusal(&self, snapshot: &Snapshot) -> Option<&'static str> {
+        let mut endpoints = self
+            .entries(snapshot)
+            .flat_map(|entry| &entry.listing.endpoints);
+        snapshot.refusal(!endpoints.any(|endpoint| self.selects(endpoint)))
+    }
+
+    fn entries<'a>(&'a self, snapshot: &'a Snapshot) -> impl Iterator<Item = &'a ServiceEntry> {
+        let is_named = |entry: &&ServiceEntry| {
+            self.names
+                .iter()
+                .any(|name| name.eq_ignore_ascii_case(&entry.name))
+        };
+        snapshot
+            .services()
+            .filter(move |entry| self.names.is_empty() || is_named(entry))
+    }
+
+    fn selects(&self, endpoint: &Endpoint) -> bool {
+        (self.is_all || endpoint.is_listed) && has_tags(endpoint, &self.tags)
+    }
+
+    fn render(&self, snapshot: &Snapshot) -> serde_json::Result<Vec<u8>> {
+        let entries = self.entries(snapshot);
+        match &self.form {
+            Form::One(name) => serde_json::to_vec(&self.service(name, entries, snapshot)),
+            Form::All => {
+                let mut all = Services::default();
+                all.services
+                    .extend(entries.map(|entry| self.service(&entry.name, [entry], snapshot)));
+                all.cursor = snapshot.index.to_string();
+                serde_json::to_vec(&all)
+            }
+            Form::Prometheus => {
+                let endpoints = entries.flat_map(|entry| &entry.listing.endpoints);
+                let groups = endpoints
+                    .filter(|endpoint| self.selects(endpoint))
+                    .map(target_group);
+                serde_json::to_vec(&groups.collect::<Vec<_>>())
+            }
+        }
+    }
+
+    fn service<'a>(
+        &self,
+        name: &str,
+        entries: impl IntoIterator<Item = &'a ServiceEntry>,
+        snapshot: &Snapshot,
+    ) -> Service {
+        let (mut service, mut endpoints) = (Service::default(), Vec::new());
+        for ServiceEntry { listing, .. } in entries {
+            service.stale |= listing.is_stale;
+            endpoints.extend(
+                listing
+                    .endpoints
+                    .iter()
+                    .filter(|endpoint| self.selects(endpoint)),
+            );
+        }
+        endpoints.sort_by_cached_key(|endpoint| {
+            let is_far =
+                self.zone.is_some() && endpoint.member_tags.value("zone") != self.zone.as_deref();
+            (
+                is_far,
+                Reverse(self.key.as_ref().map(|key| endpoint_hash(endpoint, key))),
+            )
+        });
+        service.endpoints = endpoints.into_iter().map(shapes::endpoint).collect();
+        (service.name, service.cursor) = (name.to_owned(), snapshot.index_of(name).to_string());
+        service
+    }
+}
+
+fn target_group(endpoint: &Endpoint) -> TargetGroup {
+    let service = &endpoint.service;
+    // The commas at both ends let a regular expression match any tag as `.*,TAG,.*`.
+    let tags = format!(",{},", service.tags.join(","));
+    let fixed = [
+        ("service", service.name.as_str()),
+        ("member", endpoint.member.as_str()),
+        ("app", &endpoint.app),
+        (
+            "zone",
+            endpoint.member_tags.value("zone").unwrap_or_default(),
+        ),
+        ("health", shapes::endpoint_health(endpoint).0.as_str()),
+        ("tags", &tags),
+    ];
+    let fixed = fixed
+        .into_iter()
+        .map(|(key, value)| (key.to_owned(), value));
+    let meta = service
+        .meta
+        .iter()
+        .map(|(key, value)| (format!("meta_{key}"), value.as_str()));
+    let label = |key: &str| {
+        format!(
+            "__meta_muster_{}",
+            key.replace(|c: char| !c.is_ascii_alphanumeric(), "_")
+        )
+    };
+    TargetGroup {
+        targets: [endpoint.address().to_string()],
+        labels: fixed
+            .chain(meta)
+            .map(|(key, value)| (label(&key), value.to_owned()))
+            .collect(),
+    }
+}

@@ -1,0 +1,42 @@
+//! `muster drain`.
+
+use clap::Args;
+use clap::builder::NonEmptyStringValueParser;
+use muster_client::AsyncClient;
+
+use super::Failure;
+use super::output::print_line;
+use super::table::printable;
+
+const EXAMPLES: &str = "\
+The processes keep running, and the member stays in the cluster. A drained member stays drained
+when its agent restarts, and endpoints that register on it are drained too.
+
+Examples:
+  muster drain                 before maintenance
+  muster drain --off           afterwards
+  muster drain --app web       only one endpoint, until --off or until it is registered again";
+
+#[derive(Debug, Args)]
+#[command(after_help = EXAMPLES)]
+pub(super) struct DrainArgs {
+    /// List the endpoints again
+    #[arg(long)]
+    off: bool,
+
+    /// Drain only this app
+    #[arg(long, value_name = "APP", value_parser = NonEmptyStringValueParser::new())]
+    app: Option<String>,
+}
+
+pub(super) async fn run(client: &AsyncClient, args: &DrainArgs) -> Result<(), Failure> {
+    client.drain(args.app.as_deref(), !args.off).await?;
+    let name = match &args.app {
+        Some(app) => printable(app),
+        None => printable(&client.status().await?.name),
+    };
+    print_line(match args.off {
+        true => format!("{name} is no longer drained."),
+        false => format!("{name} is drained; undo this with --off."),
+    })
+}

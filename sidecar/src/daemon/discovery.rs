@@ -1,0 +1,71 @@
+//! Starts the listeners for service discovery: DNS and Consul's read API.
+
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use crate::agent::{AgentError, Handle, Listeners, system};
+use crate::api::{self, Consul, HttpError, HttpListener};
+use crate::dns::{self, Zone};
+use crate::settings::Settings;
+use crate::worker::Worker;
+
+/// The sockets of the listeners that are enabled.
+pub(super) struct Sockets {
+    dns: Option<dns::Listener>,
+    consul: Option<HttpListener>,
+}
+
+impl Sockets {
+    pub(super) fn bind(settings: &Settings) -> Result<Sockets, AgentError> {
+        let failed = |what, flag: &str, addr: SocketAddr, error: io::Error| {
+            let text = format!("{addr}: {error}; choose another address with {flag}");
+            system(what)(io::Error::new(error.kind(), text))
+        };
+        let dns = |addr| {
+            dns::Listener::bind(addr).map_err(|error| failed("serve DNS", "--dns", addr, error))
+        };
+        let consul = |addr| {
+            let bound = api::bind_http(addr, &[]).map_err(HttpError::into_cause);
+            bound.map_err(|error| failed("serve Consul's API", "--consul-http", addr, error))
+        };
+        Ok(Sockets {
+            dns: settings.dns.map(dns).transpose()?,
+            consul: settings.consul_http.map(consul).transpose()?,
+        })
+    }
+
+    /// They serve until the result is dropped.
+    pub(super) fn start(
+        self,
+        settings: &Settings,
+        handle: &Handle,
+    ) -> Result<Vec<Worker>, AgentError> {
+        handle.set_listeners(Listeners {
+            dns: self.dns.as_ref().map(|listener| listener.addr),
+            consul_http: self.consul.as_ref().map(HttpListener::addr),
+        });
+        let dns = self.dns.map(|listener| {
+            tracing::info!(addr = %listener.addr, domain = settings.dns_domain, "dns-started");
+            let zone = Zone {
+                domain: settings.dns_domain.clone(),
+                cluster: settings.cluster.to_string(),
+                ttl: u32::try_from(settings.dns_ttl.as_secs()).unwrap_or(u32::MAX),
+            };
+            listener.start(zone, Arc::clone(handle.directory()))
+        });
+        let consul = self.consul.map(|listener| {
+            tracing::info!(addr = %listener.addr(), "consul-http-started");
+            let consul = Consul {
+                identity: handle.read(|node| node.identity()),
+                hosts: settings.http_hosts.clone(),
+                directory: Arc::clone(handle.directory()),
+            };
+            consul.start(listener)
+        });
+        dns.into_iter()
+            .chain(consul)
+            .collect::<io::Result<_>>()
+            .map_err(system("start a thread"))
+    }
+}

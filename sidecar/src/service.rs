@@ -1,0 +1,387 @@
+//! The definition of a service on this member, and its parser. Requests to the API and
+//! configuration files have the same fields.
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use hyper::Uri;
+use muster_client::shapes;
+use muster_swim::{App, Registration, Service, ServiceError, Thresholds};
+use serde_json::{Map, Value};
+
+/// The fields that make an app a service.
+pub(crate) const FIELDS: [&str; 7] = [
+    "port", "service", "address", "tags", "meta", "check", "pid_file",
+];
+
+const CHECK_FIELDS: [&str; 8] = [
+    "http",
+    "tcp",
+    "exec",
+    "port",
+    "interval",
+    "timeout",
+    "failures",
+    "successes",
+];
+
+/// The longest path or URL of an HTTP check.
+const URL_BYTES: usize = 2048;
+
+/// Where a definition comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// A client, which must not make the agent run commands or connect to other hosts.
+    Api,
+    File,
+}
+
+/// A validated service.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct ServiceSpec {
+    pub(crate) app: String,
+    pub(crate) service: Service,
+    pub(crate) check: Check,
+    pub(crate) pid_file: Option<PathBuf>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Check {
+    /// `None` if the endpoint is not checked.
+    pub(crate) probe: Option<Probe>,
+    /// The address to check, if it is not the endpoint's.
+    pub(crate) address: Option<IpAddr>,
+    pub(crate) port: u16,
+    pub(crate) interval: Duration,
+    pub(crate) timeout: Duration,
+    pub(crate) thresholds: Thresholds,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Probe {
+    Tcp,
+    /// The path and query to request.
+    Http(String),
+    /// A program and its arguments.
+    Exec(Vec<String>),
+}
+
+/// An invalid field.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{text}")]
+pub(crate) struct FieldError {
+    /// Such as `port` or `check.interval`.
+    pub(crate) field: String,
+    pub(crate) text: String,
+}
+
+/// The fields of a service or of its check.
+struct Fields<'a> {
+    map: &'a Map<String, Value>,
+    prefix: &'static str,
+}
+
+impl Fields<'_> {
+    fn get(&self, field: &str) -> Option<&Value> {
+        self.map.get(field).filter(|value| !value.is_null())
+    }
+
+    fn error(&self, field: &str, text: impl std::fmt::Display) -> FieldError {
+        let field = format!("{}{field}", self.prefix);
+        FieldError {
+            text: format!("{field} {text}"),
+            field,
+        }
+    }
+
+    /// Parses a field if it is present. `expected` describes the valid values.
+    fn read<T>(
+        &self,
+        field: &str,
+        expected: &str,
+        parse: impl FnOnce(&Value) -> Option<T>,
+    ) -> Result<Option<T>, FieldError> {
+        let parsed = self.get(field).map(|value| {
+            parse(value).ok_or_else(|| {
+                let given: String = value.to_string().chars().take(60).collect();
+                self.error(field, format_args!("is {given}, but must be {expected}"))
+            })
+        });
+        parsed.transpose()
+    }
+
+    fn count(&self, field: &str, range: RangeInclusive<u16>) -> Result<Option<u16>, FieldError> {
+        let expected = format!("a number from {} to {}", range.start(), range.end());
+        self.read(field, &expected, |value| {
+            let number = scalar(value)?;
+            let number = number
+                .strip_suffix(".0")
+                .unwrap_or(&number)
+                .trim()
+                .parse()
+                .ok();
+            number.filter(|number| range.contains(number))
+        })
+    }
+
+    fn duration(
+        &self,
+        field: &str,
+        [least, most]: [&str; 2],
+    ) -> Result<Option<Duration>, FieldError> {
+        let parse = |text: &str| humantime::parse_duration(text).ok();
+        self.read(
+            field,
+            &format!("a duration from \"{least}\" to \"{most}\""),
+            |value| {
+                parse(value.as_str()?)
+                    .filter(|given| (parse(least)..=parse(most)).contains(&Some(*given)))
+            },
+        )
+    }
+}
+
+impl ServiceSpec {
+    /// Reads the [`FIELDS`], and ignores any others. `None` if there are none.
+    pub(crate) fn parse(
+        app: &str,
+        map: &Map<String, Value>,
+        origin: Origin,
+    ) -> Result<Option<ServiceSpec>, FieldError> {
+        let fields = Fields { map, prefix: "" };
+        let Some(port) = fields.count("port", 1..=u16::MAX)? else {
+            return match FIELDS.into_iter().find(|field| fields.get(field).is_some()) {
+                Some(field) => {
+                    Err(fields.error(field, "is set, but port is missing; a service needs one"))
+                }
+                None => Ok(None),
+            };
+        };
+        App::check_name(app)
+            .map_err(|error| fields.error("name", format_args!("is invalid: {error}")))?;
+        let name = fields.read("service", "a string", scalar)?;
+        let mut service = Service::new(name.unwrap_or_else(|| app.to_owned()), port);
+        service.address = fields.read("address", "an IP address without a port", |value| {
+            ip(value.as_str()?)
+        })?;
+        let tags = fields.read(
+            "tags",
+            "a list of strings, such as [\"a\", \"b\"]",
+            |value| match value {
+                // A comma may be a separator or part of the tag.
+                Value::String(tag) if !tag.contains(',') => Some(vec![tag.clone()]),
+                other => other.as_array()?.iter().map(scalar).collect(),
+            },
+        )?;
+        service.tags = tags.unwrap_or_default();
+        let meta = fields.read(
+            "meta",
+            "a table of strings; quote keys that contain dots",
+            |value| {
+                let entries = value.as_object()?.iter();
+                entries
+                    .map(|(key, value)| Some((key.clone(), scalar(value)?)))
+                    .collect()
+            },
+        )?;
+        service.meta = meta.unwrap_or_default();
+        service.check().map_err(|error| FieldError {
+            field: field_of(&error).to_owned(),
+            text: error.to_string(),
+        })?;
+        let path = |value: &Value| {
+            Some(PathBuf::from(
+                value.as_str().filter(|path| !path.is_empty())?,
+            ))
+        };
+        let pid_file = fields.read("pid_file", "a path", path)?;
+        if pid_file.is_some() && origin == Origin::Api {
+            return Err(fields.error(
+                "pid_file",
+                "is allowed only in configuration files; use pid",
+            ));
+        }
+        let expected =
+            "a table such as { http = \"/healthz\" }, or \"http:/PATH\", \"tcp\" or \"none\"";
+        let check = fields.read("check", expected, |value| match value.as_str() {
+            Some(short) => serde_json::to_value(short.parse::<shapes::Check>().ok()?)
+                .ok()?
+                .as_object()
+                .cloned(),
+            None => value.as_object().cloned(),
+        })?;
+        Ok(Some(ServiceSpec {
+            app: app.to_owned(),
+            check: Check::parse(&check.unwrap_or_default(), port, origin)?,
+            service,
+            pid_file,
+        }))
+    }
+
+    pub(crate) fn registration(&self) -> Registration {
+        let mut registration = Registration::new(self.service.clone());
+        let is_checked = self.check.probe.is_some() || self.pid_file.is_some();
+        registration.check = is_checked.then_some(self.check.thresholds);
+        registration
+    }
+
+    pub(crate) fn dns_warning(&self) -> Option<String> {
+        dns_warning(&self.service.name)
+    }
+}
+
+impl Check {
+    fn parse(map: &Map<String, Value>, port: u16, origin: Origin) -> Result<Check, FieldError> {
+        let fields = Fields {
+            map,
+            prefix: "check.",
+        };
+        if let Some(unknown) = map.keys().find(|key| !CHECK_FIELDS.contains(&key.as_str())) {
+            let text = format_args!("is unknown; a check has {}", CHECK_FIELDS.join(", "));
+            return Err(fields.error(&unknown.escape_debug().to_string(), text));
+        }
+        if fields.get("exec").is_some() && origin == Origin::Api {
+            return Err(fields.error(
+                "exec",
+                "is allowed only in configuration files; use http or tcp",
+            ));
+        }
+        let expected =
+            "a path such as \"/healthz\", or an http:// URL with an IP address or localhost";
+        let http = fields.read("http", expected, |value| url(value.as_str()?))?;
+        let tcp = fields.read("tcp", "true, false or \"IP:PORT\"", |value| {
+            match scalar(value)?.as_str() {
+                "true" => Some((true, None)),
+                "false" => Some((false, None)),
+                target => Some((
+                    true,
+                    Some(
+                        url(&format!("http://{target}"))?
+                            .1
+                            .filter(|_| target.contains(':'))?,
+                    ),
+                )),
+            }
+        })?;
+        let exec = fields.read(
+            "exec",
+            "a shell command, or a list of a program and its arguments",
+            command,
+        )?;
+        let (probe, target) = match (http, tcp, exec) {
+            (Some((path, target)), None | Some((false, _)), None) => {
+                (Some(Probe::Http(path)), target)
+            }
+            (None, None | Some((false, _)), Some(command)) => (Some(Probe::Exec(command)), None),
+            (None, Some((is_checked, target)), None) => (is_checked.then_some(Probe::Tcp), target),
+            (None, None, None) => (Some(Probe::Tcp), None),
+            _ => {
+                let text = "must have only one of http, tcp and exec";
+                return Err(Fields { map, prefix: "" }.error("check", text));
+            }
+        };
+        let threshold = |field| {
+            fields
+                .count(field, 1..=1000)
+                .map(|count| count.unwrap_or(1).into())
+        };
+        Ok(Check {
+            probe,
+            address: target.map(|target| target.ip()),
+            port: fields
+                .count("port", 1..=u16::MAX)?
+                .or(target.map(|target| target.port()))
+                .unwrap_or(port),
+            interval: fields
+                .duration("interval", ["100ms", "1h"])?
+                .unwrap_or(Duration::from_secs(1)),
+            timeout: fields
+                .duration("timeout", ["10ms", "5m"])?
+                .unwrap_or(Duration::from_secs(2)),
+            thresholds: Thresholds {
+                failures: threshold("failures")?,
+                successes: threshold("successes")?,
+            },
+        })
+    }
+}
+
+/// Set if DNS clients cannot ask for a service with this name.
+pub(crate) fn dns_warning(name: &str) -> Option<String> {
+    (!is_dns_label(name)).then(|| {
+        format!(
+            "the service name {name:?} cannot be used in DNS, which allows up to 63 letters, \
+             digits, hyphens and underscores"
+        )
+    })
+}
+
+/// Whether ordinary resolvers accept `text` as one label of a name.
+pub(crate) fn is_dns_label(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+    (1..=63).contains(&text.len()) && text.bytes().all(is_allowed)
+}
+
+/// A string, or a number or boolean that was written without quotes.
+fn scalar(value: &Value) -> Option<String> {
+    match value {
+        Value::String(text) => Some(text.clone()),
+        Value::Number(_) | Value::Bool(_) => Some(value.to_string()),
+        Value::Null | Value::Array(_) | Value::Object(_) => None,
+    }
+}
+
+fn ip(text: &str) -> Option<IpAddr> {
+    let bare = text
+        .strip_prefix('[')
+        .and_then(|rest| rest.strip_suffix(']'));
+    let ip: IpAddr = bare.unwrap_or(text).parse().ok()?;
+    Some(ip.to_canonical())
+}
+
+/// The path of an HTTP check, and its address if it is a whole URL.
+fn url(text: &str) -> Option<(String, Option<SocketAddr>)> {
+    let is_plain = text.len() <= URL_BYTES && text.bytes().all(|byte| byte.is_ascii_graphic());
+    let uri: Uri = is_plain.then(|| text.parse().ok())??;
+    let path = uri.query().map_or_else(
+        || uri.path().to_owned(),
+        |query| format!("{}?{query}", uri.path()),
+    );
+    let Some(authority) = uri.authority() else {
+        return path.starts_with('/').then_some((path, None));
+    };
+    let address = match authority.host() {
+        "localhost" => Ipv4Addr::LOCALHOST.into(),
+        host => ip(host)?,
+    };
+    let port = match authority.as_str().strip_prefix(authority.host())? {
+        "" => 80,
+        _ => authority.port_u16().filter(|port| *port != 0)?,
+    };
+    (uri.scheme_str() == Some("http")).then_some((path, Some(SocketAddr::new(address, port))))
+}
+
+fn command(value: &Value) -> Option<Vec<String>> {
+    let words: Vec<String> = match value.as_str() {
+        Some(line) if line.trim().is_empty() => return None,
+        Some(line) => ["/bin/sh", "-c", line].map(str::to_owned).into(),
+        None => value
+            .as_array()?
+            .iter()
+            .map(scalar)
+            .collect::<Option<_>>()?,
+    };
+    (!words.is_empty()).then_some(words)
+}
+
+fn field_of(error: &ServiceError) -> &'static str {
+    if *error == ServiceError::Name {
+        "service"
+    } else if matches!(error, ServiceError::Address(_)) {
+        "address"
+    } else {
+        "tags"
+    }
+}

@@ -1,0 +1,228 @@
+//! Reads services from `[[service]]` tables, and from the files in `service_dir`.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
+
+use muster_swim::limits;
+use serde_json::{Map, Value};
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
+
+use super::document::{Document, read_text};
+use super::problem::{Place, Problem};
+use super::{table, values};
+use crate::service::{FIELDS, Origin, ServiceSpec};
+
+/// The extensions of formats that are easily mistaken for a supported one. Other files, such as
+/// backups, are ignored.
+const OTHER_FORMATS: [&str; 5] = ["json", "hcl", "yaml", "yml", "conf"];
+
+/// A service, and where it is defined.
+pub(super) type Defined = (ServiceSpec, Place);
+
+/// Reads the value of the key `service`: one table, or an array of them.
+pub(super) fn from_value(
+    document: &Document<'_>,
+    value: &Spanned<DeValue<'_>>,
+    default_name: Option<&str>,
+    problems: &mut Vec<Problem>,
+) -> Vec<Defined> {
+    let items = value
+        .get_ref()
+        .as_array()
+        .map_or(std::slice::from_ref(value), |items| items);
+    let read = |item: &Spanned<DeValue<'_>>| {
+        let place = document.place(item.span().start);
+        let Some(table) = item.get_ref().as_table() else {
+            let text = "a service must be a table: write [[service]], and below it name and port";
+            problems.push(other(place, text));
+            return None;
+        };
+        from_table(document, (table, place), default_name, problems)
+    };
+    items.iter().filter_map(read).collect()
+}
+
+/// Reads the `.toml` files of a directory, in the order of their names.
+pub(super) fn from_directory(directory: &Path, problems: &mut Vec<Problem>) -> Vec<Defined> {
+    let unreadable = |path: &Path, error: &dyn std::fmt::Display| Problem::NoFile {
+        path: path.display().to_string(),
+        error: error.to_string(),
+    };
+    let paths = fs::read_dir(directory).and_then(|entries| {
+        entries
+            .map(|entry| Ok(entry?.path()))
+            .collect::<io::Result<Vec<_>>>()
+    });
+    let mut paths = paths.unwrap_or_else(|error| {
+        problems.push(unreadable(
+            directory,
+            &format_args!("{error}; check service_dir"),
+        ));
+        Vec::new()
+    });
+    paths.sort();
+    let mut services = Vec::new();
+    for path in paths {
+        let part = |part: Option<&std::ffi::OsStr>| {
+            part.unwrap_or_default().to_string_lossy().into_owned()
+        };
+        let (stem, extension) = (
+            part(path.file_stem()),
+            part(path.extension()).to_ascii_lowercase(),
+        );
+        match extension.as_str() {
+            _ if stem.starts_with('.') => {}
+            // Opening a FIFO would block.
+            "toml" if !path.is_file() => {
+                problems.push(unreadable(&path, &"it is not a regular file"))
+            }
+            "toml" => match read_text(&path) {
+                Ok(text) => services.extend(from_file(&path, &text, &stem, problems)),
+                Err(error) => problems.push(unreadable(&path, &error)),
+            },
+            other if OTHER_FORMATS.contains(&other) => {
+                problems.push(unreadable(
+                    &path,
+                    &"a service file must be TOML, with a name that ends in .toml",
+                ));
+            }
+            _ => {}
+        }
+    }
+    services
+}
+
+/// Checks the services of all files together.
+pub(super) fn check(services: &[Defined], problems: &mut Vec<Problem>) {
+    let (mut places, mut bytes) = (BTreeMap::new(), 0);
+    for (count, (spec, place)) in (1..).zip(services) {
+        bytes += spec.service.size();
+        let text = if let Some(first) = places.insert(&spec.app, place) {
+            format!(
+                "the name {:?} is already used at {first}; for a second endpoint of one service, \
+                 choose another name and set service = {:?}",
+                spec.app, spec.service.name
+            )
+        } else if count > limits::MEMBER_APPS {
+            muster_swim::AppError::TooMany.to_string()
+        } else if bytes > limits::SERVICES_BYTES {
+            muster_swim::ServiceError::MemberTooLarge(bytes).to_string()
+        } else {
+            continue;
+        };
+        return problems.push(other(place.clone(), text));
+    }
+}
+
+/// A file has the keys of one service, or `[[service]]` tables.
+fn from_file(path: &Path, text: &str, stem: &str, problems: &mut Vec<Problem>) -> Vec<Defined> {
+    let before = problems.len();
+    let (document, table) = Document::parse(path, text, problems);
+    let table = table.get_ref();
+    match table.get("service") {
+        // A file that is commented out, or that is just being created, defines nothing.
+        _ if problems.len() > before || table.is_empty() => Vec::new(),
+        Some(tables) if table.len() == 1 && tables.get_ref().as_str().is_none() => {
+            from_value(&document, tables, Some(stem), problems)
+        }
+        Some(_) | None => Vec::from_iter(from_table(
+            &document,
+            (table, document.place(0)),
+            Some(stem),
+            problems,
+        )),
+    }
+}
+
+fn from_table(
+    document: &Document<'_>,
+    (table, place): (&DeTable<'_>, Place),
+    default_name: Option<&str>,
+    problems: &mut Vec<Problem>,
+) -> Option<Defined> {
+    let before = problems.len();
+    let known = || FIELDS.into_iter().chain(["name"]);
+    for (key, _) in table
+        .iter()
+        .filter(|(key, _)| !known().any(|known| known == key.get_ref()))
+    {
+        let (place, key) = (document.place(key.span().start), key.get_ref().to_string());
+        problems.push(match table::find(&key) {
+            Some(_) => other(
+                place,
+                format!(
+                    "the setting {key} is inside a service; move it above the first [[service]]"
+                ),
+            ),
+            None => Problem::Unknown {
+                place,
+                what: "key",
+                nearest: values::nearest(&key, known(), '_').map(str::to_owned),
+                key,
+            },
+        });
+    }
+    if problems.len() > before {
+        return None;
+    }
+    let fields = object(table);
+    let name = fields.get("name").map_or(default_name, Value::as_str);
+    let (place, text) = match name.map(|name| ServiceSpec::parse(name, &fields, Origin::File)) {
+        Some(Ok(Some(spec))) => return Some((spec, place)),
+        Some(Ok(None)) => (
+            place,
+            "this service needs a port, such as port = 8080".to_owned(),
+        ),
+        Some(Err(error)) => (
+            offset_of(table, &error.field).map_or(place, |at| document.place(at)),
+            error.text,
+        ),
+        None => (
+            place,
+            "this service needs a name, such as name = \"web\"".to_owned(),
+        ),
+    };
+    problems.push(other(place, text));
+    None
+}
+
+/// Where a field such as `check.interval` is, or else the table that should have it.
+fn offset_of(table: &DeTable<'_>, field: &str) -> Option<usize> {
+    let (key, rest) = field.split_once('.').unwrap_or((field, ""));
+    let value = table.get(key)?;
+    let inner = value
+        .get_ref()
+        .as_table()
+        .and_then(|table| offset_of(table, rest));
+    Some(inner.unwrap_or(value.span().start))
+}
+
+fn object(table: &DeTable<'_>) -> Map<String, Value> {
+    table
+        .iter()
+        .map(|(key, value)| (key.get_ref().to_string(), json(value.get_ref())))
+        .collect()
+}
+
+fn json(value: &DeValue<'_>) -> Value {
+    match value {
+        DeValue::String(text) => text.as_ref().into(),
+        DeValue::Integer(number) => i64::from_str_radix(number.as_str(), number.radix())
+            .map_or_else(|_| number.as_str().into(), Value::from),
+        // As written, so that version 1.10 does not become 1.1.
+        DeValue::Float(number) => number.as_str().into(),
+        DeValue::Boolean(value) => (*value).into(),
+        DeValue::Datetime(time) => time.to_string().into(),
+        DeValue::Array(items) => items.iter().map(|item| json(item.get_ref())).collect(),
+        DeValue::Table(table) => object(table).into(),
+    }
+}
+
+fn other(place: Place, text: impl Into<String>) -> Problem {
+    Problem::Other {
+        place,
+        text: text.into(),
+    }
+}
