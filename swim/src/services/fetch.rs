@@ -11,7 +11,7 @@ use super::catalog::Catalog;
 use super::message::{BATCH, RESPONSE_BYTES, Request, Response, TIMEOUT};
 use crate::agreement::Ticket;
 use crate::feature::{Context, encode};
-use crate::members::{Manifest, Name};
+use crate::members::{Manifest, Name, Status};
 use crate::time::Time;
 
 /// The most requests in flight.
@@ -40,6 +40,7 @@ struct Wanted {
     /// The member from which the record came.
     sender: Option<Name>,
     attempts: u32,
+    is_owner_unreachable: bool,
     /// `None` while a request is in flight.
     due: Option<Time>,
 }
@@ -52,6 +53,12 @@ struct Batch {
 }
 
 impl Wanted {
+    /// When to ask next. A manifest that nobody else had can only come from its owner.
+    fn next_attempt(&self) -> Option<Time> {
+        let is_hopeless = self.is_owner_unreachable && self.attempts >= PATIENT_ATTEMPTS;
+        self.due.filter(|_| !is_hopeless)
+    }
+
     /// The sender, and then the owner and random members in turn.
     fn source(&self, owner: &Name, cx: &mut Context<'_>) -> Name {
         let source = match self.attempts.checked_sub(SENDER_ATTEMPTS) {
@@ -65,25 +72,32 @@ impl Wanted {
 
 impl Fetches {
     /// Sets which manifest of a member is missing, if any.
-    pub(super) fn want(&mut self, member: &Name, hash: Option<u64>, now: Time) {
+    pub(super) fn want(&mut self, member: &Name, hash: Option<u64>, cx: &Context<'_>) {
         let Some(hash) = hash else {
             self.wanted.remove(member);
             return;
         };
-        if self
+        let held = cx.members.get(member.as_str());
+        let is_owner_unreachable =
+            held.is_some_and(|held| held.statement.status == Status::Unreachable);
+        match self
             .wanted
-            .get(member)
-            .is_none_or(|wanted| wanted.hash != hash)
+            .get_mut(member)
+            .filter(|wanted| wanted.hash == hash)
         {
-            let wanted = Wanted {
-                hash,
-                sender: None,
-                attempts: 0,
-                due: Some(now),
-            };
-            self.wanted.insert(member.clone(), wanted);
-            self.next = Some(now);
+            Some(wanted) => wanted.is_owner_unreachable = is_owner_unreachable,
+            None => {
+                let wanted = Wanted {
+                    hash,
+                    sender: None,
+                    attempts: 0,
+                    is_owner_unreachable,
+                    due: Some(cx.now),
+                };
+                self.wanted.insert(member.clone(), wanted);
+            }
         }
+        self.next = Some(cx.now);
     }
 
     /// A record of `member` has arrived from `sender`.
@@ -108,7 +122,7 @@ impl Fetches {
         while self.next_timer().is_some_and(|at| at <= cx.now) {
             let now = cx.now;
             let due = self.wanted.iter_mut();
-            let due = due.filter(|(_, wanted)| wanted.due.is_some_and(|at| at <= now));
+            let due = due.filter(|(_, wanted)| wanted.next_attempt().is_some_and(|at| at <= now));
             let (mut source, mut manifests) = (None, Vec::new());
             for (member, wanted) in due.take(BATCH) {
                 source.get_or_insert_with(|| wanted.source(member, cx));
@@ -173,7 +187,7 @@ impl Fetches {
     }
 
     fn arm(&mut self) {
-        self.next = self.wanted.values().filter_map(|wanted| wanted.due).min();
+        self.next = self.wanted.values().filter_map(Wanted::next_attempt).min();
     }
 }
 

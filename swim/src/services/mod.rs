@@ -65,7 +65,7 @@ impl Services {
         let manifest = manifest.or_else(|| self.own.clone().filter(|_| *name == cx.me.name));
         let missing = self.catalog.refresh(name, manifest, cx);
         self.fetches
-            .want(name, missing.filter(|_| *name != cx.me.name), cx.now);
+            .want(name, missing.filter(|_| *name != cx.me.name), cx);
     }
 
     fn advance_startup(&mut self, cx: &mut Context<'_>) {
