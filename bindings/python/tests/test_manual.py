@@ -2,7 +2,8 @@
 
 The samples in `install.md`, `python.md` and `quickstart.md` have their own tests, and so has the
 database recipe in `locks.md`. The quickstart covers the commands in `cluster.md`. `containers.md`
-needs third-party Docker images or Kubernetes.
+needs third-party Docker images or Kubernetes. The `dig` and `consul` commands in `services.md` are
+not run here.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Callable, Iterator, List, Tuple
 
 import pytest
 
-from support import Output, Programs, Sidecar, eventually
+from support import Output, Programs, Sidecar, Web, eventually
 
 DOCS = Path(os.environ["MUSTER_ROOT"]) / "docs"
 ELSEWHERE = {"cluster", "containers", "install", "python", "quickstart"}
@@ -215,6 +216,32 @@ def test_operating(hosts: Tuple[Host, Host]) -> None:
     here, _ = hosts
     (update,) = commands(*samples("operating"))
     here.start(update).wait_for("update runs")
+
+
+def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
+    here, there = hosts
+    text = "".join(samples("services")).replace("\\\n", "").replace("8080", str(web.server_port))
+
+    def command(words: str) -> str:
+        return next(line for line in text.splitlines() if words in line)
+
+    def listed() -> List[Tuple[str, ...]]:
+        return [one.tags for one in here.sidecar.client().service("web", wait=20)]
+
+    here.start(command("--check http:/healthz")).wait_for("server runs")
+    there.start(command("/v1/apps/web"))
+    eventually(lambda: listed() == [(), ("v2",)])
+    assert "m3" in here.run(command("muster services web"))
+    assert [one["member"] for one in json.loads(here.run(command("/v1/services/web")))["endpoints"]] == ["m3"]
+    there.run(command("muster drain  "))
+    eventually(lambda: listed() == [()])
+    there.run(command("muster drain --off"))
+    eventually(lambda: len(listed()) == 2)
+    for words, tag_count in ("--drain 2s --", 0), ("traefik.enable", 2):
+        wrapper = here.start(command(words).replace("--name web", f"--name web-{tag_count} --service web"))
+        eventually(lambda: [len(tags) for tags in listed()] == [0, tag_count, 1])
+        wrapper.end()
+        eventually(lambda: len(listed()) == 2)
 
 
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:

@@ -48,11 +48,13 @@ def write_recipe(folder: Path, name: str) -> None:
     (folder / name).write_text(sample.replace("INTERVAL = 60.0", "INTERVAL = 0.05"))
 
 
-def http_status(path: Path) -> int:
+def http_status(path: Path) -> int | None:
+    """None until the server listens, which uvicorn does only after it has created the socket file."""
     connection = http.client.HTTPConnection("localhost")
     with socket.socket(socket.AF_UNIX) as connection.sock:
         connection.sock.settimeout(30)
-        connection.sock.connect(str(path))
+        if connection.sock.connect_ex(str(path)) != 0:
+            return None
         connection.request("GET", "/")
         with connection.getresponse() as response:
             return response.status
@@ -74,8 +76,7 @@ def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs,
     environment = {**os.environ, "MUSTER_SOCKET": sidecar.socket, "HOME": str(tmp_path)}
     process, output = programs.start(*command, cwd=tmp_path, env=environment)
     output.wait_for("cannot acquire the lock")
-    eventually(address.exists)
-    assert http_status(address) == 404
+    assert eventually(lambda: http_status(address)) == 404
     sidecar.start()
 
     def runs() -> list[tuple[int, int]]:
@@ -97,6 +98,22 @@ def test_one_worker_runs_the_periodic_task(sidecar: Sidecar, programs: Programs,
     # Less than the 30 seconds after which gunicorn kills its workers.
     process.wait(20)
     eventually(lambda: client.locks() == [])
+
+
+def test_a_server_is_listed_and_drains_before_it_exits(sidecar: Sidecar, programs: Programs, tmp_path: Path) -> None:
+    for name in "serve.py", "follow.py":
+        write_recipe(tmp_path, name)
+    script = tmp_path / "serve.py"
+    script.write_text(script.read_text().replace('("0.0.0.0", 8080)', '("127.0.0.1", 0)'))
+    options = {"cwd": tmp_path, "env": {**os.environ, "MUSTER_SOCKET": sidecar.socket}}
+    server, _ = programs.start(sys.executable, "serve.py", **options)
+    _, output = programs.start(sys.executable, "-u", "follow.py", **options)
+    output.wait_for("['127.0.0.1:")
+    server.terminate()
+    client = sidecar.client()
+    eventually(lambda: [one.reason for one in client.service("web", all=True, wait=20)] == ["draining"])
+    eventually(lambda: output.lines[-1] == "[]\n")
+    assert server.wait(20) == 0
 
 
 def test_the_fixture_provides_an_agent(tmp_path: Path) -> None:

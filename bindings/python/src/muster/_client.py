@@ -8,12 +8,12 @@ import os
 from types import TracebackType
 from typing import Any, Dict, Iterable, Iterator, List, Mapping, Optional, Type, TypeVar, Union
 
-from . import _lib, _questions, model
+from . import _lib, _questions, _services, model
 from ._calls import MAX_CONCURRENT, Inbox, Outcomes, call_one
 from ._locks import Lease, Lock
 from ._questions import Question
 from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Bell, Closing, Deadline, Waits, ask
-from .errors import Closed, MusterError, VersionMismatch, WrongUse
+from .errors import Broken, Closed, MusterError, VersionMismatch, WrongUse
 
 T = TypeVar("T")
 Path = Union[str, bytes, "os.PathLike[str]"]
@@ -337,10 +337,84 @@ class Client(Closing):
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         self.revoke_lock(name, token, timeout=timeout)
 
-    def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> "App":
+    def attach(
+        self,
+        app: str,
+        *,
+        port: Optional[int] = None,
+        service: Optional[str] = None,
+        address: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        meta: Optional[Mapping[str, str]] = None,
+        check: "Optional[str | model.Check]" = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> "App":
         """Attaches this process as an app, so that all members are notified when it starts and when
-        it ends. Keep a reference to the result: the app ends without one."""
-        return App(self._handle, app, timeout, self._waits)
+        it ends. Keep a reference to the result: the app ends without one.
+
+        With a ``port``, the app is an endpoint of ``service``, which defaults to the app's name.
+        ``address`` is an IP address, and defaults to the member's. The endpoint is listed while its
+        ``check`` passes: ``"tcp"`` (the default), ``"tcp:PORT"``, ``"http:/PATH"``,
+        ``"http://IP:PORT/PATH"``, ``"none"``, or a ``Check``.
+        """
+        body = _services.registration(port, service, address, tags, meta, check)
+        return App(self._handle, app, timeout, self._waits, body)
+
+    def service(
+        self,
+        name: str,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        since: Optional[str] = None,
+        wait: Optional[float] = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> model.Service:
+        """Returns the listed endpoints of a service, from the agent's local copy.
+
+        An endpoint must have ``tag`` and all of ``tags``. ``all`` adds the unlisted endpoints.
+        ``key`` sorts them in rendezvous-hash order, and ``near`` puts this member's zone first.
+
+        With ``since``, the ``cursor`` of an earlier result, this first waits until the service
+        changes, for up to ``wait`` seconds (30 by default, 300 at most). It then returns the list,
+        changed or not. ``timeout`` is in addition to that wait.
+
+        Raises ``Refused`` (``not-synchronized``) instead of returning a list that may be falsely
+        empty, as when the cluster has just started. ``wait`` also waits for that state to end.
+
+        >>> client = Client(SOCKET)
+        >>> with client.attach("web", port=8080, check="none"):
+        ...     [endpoint.addr for endpoint in client.service("web", wait=10)]
+        ['127.0.0.1:8080']
+        """
+        query = _services.Query(tag, tags, all, key, near, since, wait)
+        return self._ask(query.service(name), query.patience(timeout))
+
+    def services(
+        self,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        since: Optional[str] = None,
+        wait: Optional[float] = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> model.Services:
+        """Lists all services with their endpoints. The arguments are those of ``service``."""
+        query = _services.Query(tag, tags, all, key, near, since, wait)
+        return self._ask(query.services(), query.patience(timeout))
+
+    def drain(
+        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = PATIENCE
+    ) -> None:
+        """Unlists all endpoints of the local member, or only that of ``app``. With ``off``, lists
+        them again."""
+        self._ask(_questions.drain(app, off), timeout)
 
     def _ask(self, question: Question[T], timeout: Optional[float]) -> T:
         return ask(self._handle, question, timeout, self._waits.checker())
@@ -466,17 +540,23 @@ class App(Closing):
     If it is closed, the other members see the cause ``detached``. Otherwise they see ``lost``,
     which includes an exception that leaves the ``with`` block.
 
-    If the agent restarts, the app is attached again, with its health and its ledger.
+    If the agent restarts, the app is attached again, with its health, its ledger and its endpoint.
     """
 
     def __init__(
-        self, client: Any, app: str, timeout: Optional[float], waits: Optional[Waits] = None
+        self,
+        client: Any,
+        app: str,
+        timeout: Optional[float],
+        waits: Optional[Waits] = None,
+        body: Optional[str] = None,
     ) -> None:
-        check = (waits or Waits()).checker()
+        self._waits = waits or Waits()
+        check = self._waits.checker()
         name, patience = _lib.c_string(app), _lib.milliseconds(timeout)
-        attach, nothing = _lib.lib.muster_client_attach, _lib.ffi.NULL
+        attach, sent = _lib.lib.muster_client_attach, _lib.c_string(body)
         handle = _lib.interruptibly(
-            lambda: _lib.call_for_handle("muster_attached", attach, client, name, nothing, patience), check
+            lambda: _lib.call_for_handle("muster_attached", attach, client, name, sent, patience), check
         )
         self._owned = _lib.Owned("app", handle)
         self._client, self._name = client, app
@@ -491,6 +571,20 @@ class App(Closing):
         """Raises ``Broken`` if the app has ended, while the agent has been gone for more than three
         seconds, and while the app's ledger is closed because of a takeover."""
         _lib.call_for_status(_lib.lib.muster_attached_check, self._owned.use())
+
+    def drain(self, *, off: bool = False, timeout: Optional[float] = PATIENCE) -> None:
+        """Unlists the app's endpoint, while the app stays attached. With ``off``, lists it again.
+        Raises ``Broken`` while the app is not attached."""
+        ask(self._client, self._drain(off), timeout, self._waits.checker())
+
+    def _drain(self, off: bool) -> Question[None]:
+        # After this app has ended, its name may belong to another process.
+        if self.attachment is None:
+            raise Broken(
+                f"the app {self._name!r} is not attached by this process: retry if the agent is "
+                "restarting, or else attach it again"
+            )
+        return _questions.drain(self._name, off)
 
     def close(self) -> None:
         """Detaches the app, which is then reported as ``detached``."""

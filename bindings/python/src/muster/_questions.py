@@ -202,6 +202,13 @@ def detach(app: str, number: int) -> Question[None]:
     return Question("DELETE", path, _ignore_body, body)
 
 
+def drain(app: Optional[str], off: bool) -> Question[None]:
+    if app == "":
+        raise errors.UsageError("the app name is empty: pass a name, or None for the whole member")
+    path = "/v1/drain" if app is None else f"/v1/apps/{part(app)}/drain"
+    return Question("DELETE" if off else "PUT", path, _ignore_body)
+
+
 def write_ledger(
     name: str, body: Bytes, copies: int, instance: Optional[int], number: Optional[int]
 ) -> Question[model.WrittenLedger]:

@@ -21,7 +21,7 @@ from typing import (
     TypeVar,
 )
 
-from . import _lib, _questions, model
+from . import _lib, _questions, _services, model
 from ._calls import MAX_CONCURRENT, Calling, Lines, Offer, Offers, answer_of, unreported
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
@@ -239,7 +239,18 @@ class Client:
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         await self.revoke_lock(name, token, timeout=timeout)
 
-    async def attach(self, app: str, *, timeout: Optional[float] = PATIENCE) -> App:
+    async def attach(
+        self,
+        app: str,
+        *,
+        port: Optional[int] = None,
+        service: Optional[str] = None,
+        address: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        meta: Optional[Mapping[str, str]] = None,
+        check: "Optional[str | model.Check]" = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> App:
         """Attaches an app. See ``muster.Client.attach``. Uses a thread until the agent has
         responded.
 
@@ -251,7 +262,48 @@ class Client:
         >>> asyncio.run(main())
         ['web']
         """
-        return await in_thread(lambda: App(self._handle, app, timeout, self._waits))
+        body = _services.registration(port, service, address, tags, meta, check)
+        return await in_thread(lambda: App(self._handle, app, timeout, self._waits, body))
+
+    async def service(
+        self,
+        name: str,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        since: Optional[str] = None,
+        wait: Optional[float] = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> model.Service:
+        """Returns the listed endpoints of a service. See ``muster.Client.service``."""
+        query = _services.Query(tag, tags, all, key, near, since, wait)
+        return await self._ask(query.service(name), query.patience(timeout))
+
+    async def services(
+        self,
+        *,
+        tag: Optional[str] = None,
+        tags: Optional[Iterable[str]] = None,
+        all: bool = False,
+        key: Optional[str] = None,
+        near: bool = False,
+        since: Optional[str] = None,
+        wait: Optional[float] = None,
+        timeout: Optional[float] = PATIENCE,
+    ) -> model.Services:
+        """Lists all services with their endpoints. The arguments are those of ``service``."""
+        query = _services.Query(tag, tags, all, key, near, since, wait)
+        return await self._ask(query.services(), query.patience(timeout))
+
+    async def drain(
+        self, app: Optional[str] = None, *, off: bool = False, timeout: Optional[float] = PATIENCE
+    ) -> None:
+        """Unlists all endpoints of the local member, or only that of ``app``. With ``off``, lists
+        them again."""
+        await self._ask(_questions.drain(app, off), timeout)
 
     async def request(
         self,
@@ -346,7 +398,13 @@ class Client:
 
 class App(BlockingApp):
     """Like ``muster.App``. It also supports ``async with``, which detaches without blocking the
-    loop."""
+    loop, and ``drain`` is a coroutine."""
+
+    async def drain(  # type: ignore[override]
+        self, *, off: bool = False, timeout: Optional[float] = PATIENCE
+    ) -> None:
+        """Unlists the app's endpoint. See ``muster.App.drain``."""
+        await ask(self._client, self._drain(off), timeout, self._waits.checker())
 
     async def __aenter__(self) -> "App":
         return self

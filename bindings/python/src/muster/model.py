@@ -1,4 +1,5 @@
-"""Members, events, calls, ledgers and locks as frozen dataclasses that support pattern matching."""
+"""Members, events, calls, ledgers, locks and services as frozen dataclasses that support pattern
+matching."""
 
 from __future__ import annotations
 
@@ -99,6 +100,19 @@ class Outcome(_Word):
 
     @classmethod
     def _missing_(cls, value: object) -> Outcome:
+        return cls.OTHER
+
+
+class Health(_Word):
+    """The health of an endpoint. A failing endpoint is not listed."""
+
+    PASSING = "passing"
+    WARNING = "warning"
+    FAILING = "failing"
+    OTHER = "other"
+
+    @classmethod
+    def _missing_(cls, value: object) -> Health:
         return cls.OTHER
 
 
@@ -425,3 +439,118 @@ def past_lock_of(raw: Json) -> PastLock:
 def locks_of(raw: Json) -> List[LockInfo]:
     """Parses the list of locks."""
     return [lock_of(one) for one in raw["locks"]]
+
+
+@dataclass(frozen=True)
+class Check:
+    """A health check, which the local agent runs. It connects only to addresses of its own host.
+    Without ``http``, it checks that a TCP connection can be opened."""
+
+    #: A path or an ``http://`` URL to request. Status 2xx passes, 429 warns, and any other fails.
+    http: Optional[str] = None
+    #: The port to check, if it is not the service's.
+    port: Optional[int] = None
+    #: The seconds between checks, from 0.1 to 3600. The default is 1.
+    interval: Optional[float] = None
+    #: The seconds that one check may take, from 0.01 to 300. The default is 2.
+    timeout: Optional[float] = None
+    #: How many failures in a row make the endpoint fail. The default is 1.
+    failures: Optional[int] = None
+    #: How many successes in a row make it pass. The default is 1.
+    successes: Optional[int] = None
+
+
+@dataclass(frozen=True)
+class Endpoint:
+    """One app of a service on one member."""
+
+    member: str
+    app: str
+    #: The IP address that clients connect to.
+    address: str
+    port: int
+    tags: Tuple[str, ...]
+    meta: Mapping[str, str] = field(hash=False)
+    #: The member's ``zone`` tag.
+    zone: Optional[str]
+    health: Health
+    #: ``passing``, ``warning``, ``starting``, ``check-failed``, ``reported-failing``, ``draining``,
+    #: ``member-draining`` or ``member-unreachable``. More values may be added.
+    reason: str
+    #: The details from the check or from the app, which may be empty.
+    note: str
+    #: Whether this is the endpoint's last state from before its agent stopped.
+    retained: bool
+    raw: Json = field(repr=False, compare=False)
+
+    @property
+    def addr(self) -> str:
+        """The address and port as in a URL: ``10.0.0.1:80`` or ``[::1]:80``."""
+        return f"[{self.address}]:{self.port}" if ":" in self.address else f"{self.address}:{self.port}"
+
+
+@dataclass(frozen=True)
+class Service:
+    """The endpoints of a service that matched a query, by default sorted by member and app."""
+
+    name: str
+    endpoints: Tuple[Endpoint, ...]
+    #: Whether this is the last known list: there is no quorum, and all of these endpoints are on
+    #: unreachable members.
+    stale: bool
+    #: Pass it to ``service`` as ``since`` to wait for the next change.
+    cursor: str
+
+    def __iter__(self) -> Iterator[Endpoint]:
+        return iter(self.endpoints)
+
+    def __len__(self) -> int:
+        return len(self.endpoints)
+
+
+@dataclass(frozen=True)
+class Services:
+    """All known services, sorted by name. One stays known for an hour after its last endpoint."""
+
+    services: Tuple[Service, ...]
+    #: Pass it to ``services`` as ``since`` to wait for the next change of any service.
+    cursor: str
+
+    def __iter__(self) -> Iterator[Service]:
+        return iter(self.services)
+
+    def __len__(self) -> int:
+        return len(self.services)
+
+    def get(self, name: str) -> Optional[Service]:
+        """Returns the service with exactly this name, or None if it is not in the list."""
+        return next((service for service in self.services if service.name == name), None)
+
+
+def endpoint_of(raw: Json) -> Endpoint:
+    """Parses an endpoint."""
+    return Endpoint(
+        member=raw["member"],
+        app=raw["app"],
+        address=raw["address"],
+        port=raw["port"],
+        tags=tuple(raw["tags"]),
+        meta=raw["meta"],
+        zone=raw.get("zone"),
+        health=Health(raw["health"]),
+        reason=raw["reason"],
+        note=raw["note"],
+        retained=raw["retained"],
+        raw=raw,
+    )
+
+
+def service_of(raw: Json) -> Service:
+    """Parses a service."""
+    endpoints = tuple(map(endpoint_of, raw["endpoints"]))
+    return Service(name=raw["name"], endpoints=endpoints, stale=raw["stale"], cursor=raw["cursor"])
+
+
+def services_of(raw: Json) -> Services:
+    """Parses the list of services."""
+    return Services(services=tuple(map(service_of, raw["services"])), cursor=raw["cursor"])
