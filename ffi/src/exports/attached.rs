@@ -10,10 +10,11 @@ export! {
     /// process exits. `body` is the JSON body of `POST /v1/apps/{app}`, or NULL.
     ///
     /// With a port, the app is an endpoint of a service: `{"port": 8080, "check": "http:/healthz"}`.
-    /// To find endpoints, use `muster_client_request` with `GET /v1/services/{name}`.
+    /// To find endpoints, use `muster_client_request` with `GET /v1/services/{name}`. To unlist
+    /// this one while the app keeps running, use `PUT /v1/apps/{app}/drain`.
     ///
-    /// If the agent restarts, a thread of the library attaches the app again, with its health and
-    /// its ledger. That thread blocks all signals.
+    /// If the agent restarts, a thread of the library attaches the app again, with its health,
+    /// its ledger and its endpoint. That thread blocks all signals.
     ///
     /// The app belongs to the calling process: a child of `fork` does not keep it attached. A
     /// daemon must therefore attach after it has forked. `body` may name a process (`{"pid": 123}`)

@@ -163,6 +163,11 @@ fn calls_and_answers_carry_binary_data() {
 }
 
 #[test]
+fn an_endpoint_is_registered_listed_and_drained() {
+    run_with_agent("services.c", &[]);
+}
+
+#[test]
 fn forked_children_do_not_keep_the_apps_inboxes_and_locks_of_a_killed_worker() {
     run_with_agent("fork.c", &[]);
 }
