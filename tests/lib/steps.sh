@@ -1,7 +1,8 @@
 # The steps of tests/run. Each is a function `step_NAME` that returns nonzero on failure. Tests are counted from its
 # output. Source this after install.sh and built.sh.
 
-readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:haproxy jq:jq socat:socat systemd-analyze:systemd python3:python3)
+readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:haproxy nginx:nginx-light
+    dig:bind9-dnsutils dnsmasq:dnsmasq-base mount:mount systemd-analyze:systemd python3:python3)
 readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
 readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
 readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3)
@@ -25,7 +26,7 @@ readonly STEPS=(
     "bench:computes:run each benchmark once"
     "promises:computes:check backward compatibility with earlier releases"
     "cluster:timed:clusters of up to thirty real agents in network namespaces (needs root)"
-    "deploy:waits:test agents with prometheus, promtool, haproxy, schemathesis, systemd-analyze and kubernetes-validate"
+    "deploy:waits:test agents with prometheus, promtool, haproxy, nginx, dig, dnsmasq, schemathesis, systemd-analyze and kubernetes-validate"
     "peers:timed:short runs of the comparison with other programs and of the failover benchmark (needs root)"
     "ffi:waits:C and C++ programs with an installed libmuster, both compilers, AddressSanitizer, valgrind"
     "python:waits:lint, type-check and test the wheel; run the Python, Rust and shell examples with real agents, Redis and PostgreSQL"

@@ -14,6 +14,7 @@ use crate::TIMEOUT;
 /// A running agent and its folder.
 pub(crate) struct Agent {
     process: Child,
+    launch: Command,
     pub(crate) folder: TempDir,
     pub(crate) http: SocketAddr,
 }
@@ -52,12 +53,20 @@ impl Agent {
     }
 
     fn start_as(name: &str, host: Ipv4Addr, prepare: impl FnOnce(&mut Command)) -> Agent {
+        Agent::start_named(name, |command| {
+            command.args(["--preset", "local"]);
+            command.args(["--bind", &format!("{host}:0"), "--http", "127.0.0.1:0"]);
+            prepare(command);
+        })
+    }
+
+    /// An agent with the default settings. `prepare` must configure an HTTP listener.
+    pub(crate) fn start_named(name: &str, prepare: impl FnOnce(&mut Command)) -> Agent {
         let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let log = File::create(folder.path().join("log")).expect("a log can be written");
         let mut command = Command::new(muster_binary());
         command
-            .args(["agent", "--name", name, "--preset", "local"])
-            .args(["--bind", &format!("{host}:0"), "--http", "127.0.0.1:0"])
+            .args(["agent", "--name", name])
             .arg("--socket")
             .arg(folder.path().join("s.sock"))
             .arg("--data-dir")
@@ -69,27 +78,40 @@ impl Agent {
         let process = command.spawn().expect("the binary can be started");
         let mut agent = Agent {
             process,
+            launch: command,
             folder,
             http: SocketAddr::from(([127, 0, 0, 1], 0)),
         };
-        let ready = wait::until(TIMEOUT, || match agent.logged_addr(" http-started ") {
+        agent.wait_ready();
+        agent
+    }
+
+    /// Stops the agent gracefully, and starts it again with the same arguments.
+    pub(crate) fn restart(&mut self) {
+        self.signal(Signal::TERM);
+        assert!(self.wait().success(), "{}", self.log());
+        self.process = self.launch.spawn().expect("the binary can be started");
+        self.wait_ready();
+    }
+
+    fn wait_ready(&mut self) {
+        let ready = wait::until(TIMEOUT, || match self.logged_addr(" http-started ") {
             Some(http) => {
-                agent.http = http;
-                let ready = agent.command(&["status", "--quiet"]).output();
+                self.http = http;
+                let ready = self.command(&["status", "--quiet"]).output();
                 let ready = ready.map_err(|error| error.to_string())?;
                 let why = String::from_utf8_lossy(&ready.stderr).into_owned();
                 ready.status.success().then_some(()).ok_or(why)
             }
             None => Err("the log names no TCP address".to_owned()),
         });
-        ready.unwrap_or_else(|why| panic!("{why}\n{}", agent.log()));
-        agent
+        ready.unwrap_or_else(|why| panic!("{why}\n{}", self.log()));
     }
 
-    /// The `addr` field of the first log line that contains `line`.
+    /// The `addr` field of the last log line that contains `line`.
     fn logged_addr(&self, line: &str) -> Option<SocketAddr> {
         let log = self.log();
-        let line = log.lines().find(|whole| whole.contains(line))?;
+        let line = log.lines().rfind(|whole| whole.contains(line))?;
         let (_, addr) = line.split_once(" addr=")?;
         addr.split_whitespace().next()?.parse().ok()
     }

@@ -1,5 +1,5 @@
-//! Tests real agents with the tools that operators use: Prometheus, HAProxy, Schemathesis, systemd
-//! and a manifest validator.
+//! Tests real agents with the tools that operators use: Prometheus, HAProxy, nginx, DNS
+//! resolvers, Schemathesis, systemd and a manifest validator.
 //!
 //! `tests/run deploy` installs these, and sets `MUSTER_PYTHON` to the directory of the Python
 //! programs.
@@ -7,12 +7,15 @@
 mod agent;
 mod alerts;
 mod api;
-mod balancer;
+mod balancers;
 mod dashboard;
+mod discovery;
+mod dns;
 mod http;
 mod manifests;
 mod metrics;
 mod prometheus;
+mod site;
 mod supervisor;
 
 use std::fs;

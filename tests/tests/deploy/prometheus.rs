@@ -23,7 +23,6 @@ pub(crate) struct Prometheus {
 impl Prometheus {
     /// Scrapes these agents every second, as `job="muster"`.
     pub(crate) fn start(agents: &[Agent]) -> Prometheus {
-        let folder = tempfile::tempdir().expect("the temporary folder can be written");
         let targets: Vec<String> = agents.iter().map(|agent| agent.http.to_string()).collect();
         let settings = format!(
             "global: {{ scrape_interval: 1s, evaluation_interval: 1s }}\n\
@@ -31,6 +30,12 @@ impl Prometheus {
              scrape_configs:\n  - job_name: muster\n    static_configs: [{{ targets: {targets:?} }}]\n",
             root().join(RULES),
         );
+        Prometheus::start_with(&settings)
+    }
+
+    /// Starts Prometheus with this configuration file.
+    pub(crate) fn start_with(settings: &str) -> Prometheus {
+        let folder = tempfile::tempdir().expect("the temporary folder can be written");
         fs::write(folder.path().join("prometheus.yml"), settings).expect("it can be written");
         let free = TcpListener::bind("127.0.0.1:0").expect("a port is free");
         let addr = free.local_addr().expect("it is bound");

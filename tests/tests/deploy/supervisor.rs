@@ -81,17 +81,15 @@ fn unit(shipped: &str) -> (tempfile::TempDir, std::path::PathBuf) {
 }
 
 #[test]
-fn systemd_finds_nothing_wrong_with_the_units() {
-    for shipped in [UNIT, "haproxy/haproxy-members.service"] {
-        let (_folder, unit) = unit(shipped);
-        let mut verify = Command::new("systemd-analyze");
-        let text = succeed(verify.args(["verify", "--man=no"]).arg(&unit));
-        let own: Vec<&str> = text
-            .lines()
-            .filter(|line| line.contains("muster"))
-            .collect();
-        assert!(own.is_empty(), "{own:?}");
-    }
+fn systemd_finds_nothing_wrong_with_the_unit() {
+    let (_folder, unit) = unit(UNIT);
+    let mut verify = Command::new("systemd-analyze");
+    let text = succeed(verify.args(["verify", "--man=no"]).arg(&unit));
+    let own: Vec<&str> = text
+        .lines()
+        .filter(|line| line.contains("muster"))
+        .collect();
+    assert!(own.is_empty(), "{own:?}");
 }
 
 #[test]
