@@ -1,0 +1,119 @@
+"""Hosts as network namespaces on one bridge. The test itself is attached to the bridge too."""
+
+import contextlib
+import itertools
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from .report import Failure, wait_for
+
+SUBNET = "10.77.0"
+Process = subprocess.Popen[bytes]
+
+# The caller's settings must not redirect an agent or a client.
+FOREIGN = ("MUSTER_", "CONSUL_", "TRAEFIK_", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY")
+ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.upper().startswith(FOREIGN)}
+
+
+def output_of(*command: str | Path) -> str:
+    text = " ".join(map(str, command))
+    try:
+        done = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=30)
+    except subprocess.TimeoutExpired:
+        raise Failure(f"`{text}` timed out") from None
+    if done.returncode != 0:
+        raise Failure(f"`{text}` exited with status {done.returncode}: {done.stderr.strip()}")
+    return done.stdout
+
+
+def terminate(process: Process) -> None:
+    process.terminate()
+    wait_for(f"the exit of {process.args!r}", lambda: process.poll() is not None, interval=0.01)
+
+
+def kill_group(process: Process) -> None:
+    """Kills a process that `Host.start` started, and its children."""
+    if process.poll() is None:
+        os.killpg(process.pid, signal.SIGKILL)
+
+
+class Host:
+    def __init__(self, number: int, folder: Path) -> None:
+        self.name, self.address = f"h{number}", f"{SUBNET}.{number}"
+        self.folder = folder / self.name
+        self.folder.mkdir(parents=True)
+        self.processes: list[Process] = []
+        self.holder = subprocess.Popen(["unshare", "--net", "sleep", "infinity"])
+        namespace, own = f"/proc/{self.holder.pid}/ns/net", os.readlink("/proc/self/ns/net")
+        wait_for("a network namespace", lambda: os.readlink(namespace) != own, interval=0.005)
+        self.enter = ["nsenter", f"--net={namespace}"]
+        # The same MAC address in every cluster keeps the bridge's ARP cache valid.
+        peer = f"peer name eth0 address 02:00:00:00:00:{number:02x} netns {self.holder.pid}"
+        output_of(*f"ip link add name {self.name} type veth {peer}".split())
+        output_of(*f"ip link set dev {self.name} master switch up".split())
+        self.run("sh", "-ec", f"ip link set lo up; ip address add {self.address}/24 dev eth0; ip link set eth0 up")
+
+    def run(self, *command: str | Path) -> str:
+        return output_of(*self.enter, *command)
+
+    def log(self, name: str) -> Path:
+        return self.folder / f"{name}.log"
+
+    def start(self, name: str, *command: str | Path) -> Process:
+        with self.log(name).open("ab") as log:
+            process = subprocess.Popen(
+                [*self.enter, *command],
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                env=ENVIRONMENT,
+                start_new_session=True,
+            )
+        self.processes.append(process)
+        return process
+
+    def write(self, name: str, text: str) -> Path:
+        path = self.folder / name
+        path.write_text(text)
+        path.chmod(0o600)
+        return path
+
+    def switch_off(self) -> None:
+        """Disconnects the host before its processes die, so that no other host sees a connection close."""
+        output_of("ip", "link", "set", "dev", self.name, "nomaster")
+        for process in self.processes:
+            kill_group(process)
+
+    def remove(self) -> None:
+        self.switch_off()
+        output_of("ip", "link", "delete", "dev", self.name)
+        self.holder.kill()
+        for process in [*self.processes, self.holder]:
+            process.wait()
+
+
+class Network:
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+        self.serial = itertools.count(1)
+        output_of(*"ip link set lo up".split())
+        output_of(*"ip link add name switch address 02:00:00:00:00:fe type bridge".split())
+        output_of(*f"ip address add {SUBNET}.254/24 dev switch".split())
+        output_of(*"ip link set dev switch up".split())
+
+    @contextlib.contextmanager
+    def hosts(self, label: str, count: int) -> Iterator[list[Host]]:
+        """Creates the hosts h1, h2 and so on. Their logs are in a directory named after the label."""
+        folder = self.folder / f"{next(self.serial)}-{label}"
+        output_of(*"ip neighbour flush dev switch".split())
+        hosts: list[Host] = []
+        try:
+            for number in range(1, count + 1):
+                hosts.append(Host(number, folder))
+            yield hosts
+        finally:
+            for host in hosts:
+                host.remove()
