@@ -3,6 +3,9 @@
 //! The event loop updates it, and queries are answered from a snapshot. So a query never needs the
 //! node, and a flood of them cannot delay the protocol.
 
+#[cfg(any(test, feature = "fuzz"))]
+pub(crate) mod sample;
+
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};

@@ -5,12 +5,19 @@ use std::fs::{File, Permissions};
 use std::io::Write as _;
 use std::os::fd::AsRawFd as _;
 use std::os::unix::fs::PermissionsExt as _;
+use std::sync::{Arc, LazyLock};
 
+use http_body_util::BodyExt as _;
 use muster_swim::{KeyId, KeyInfo, Keyring};
 use rustix::fs::{MemfdFlags, memfd_create};
+use smol::future::{block_on, poll_once};
 
 use crate::agent::{KeyFileError, read_keys, render_keys};
+use crate::api::Consul;
 use crate::clock::Clock;
+use crate::directory::{Directory, sample};
+use crate::dns::{Responder, Transport, Zone};
+use crate::service::{Origin, Probe, ServiceSpec};
 use crate::settings::{Flags, Problem, Settings, SettingsError};
 use crate::{api, cli};
 
@@ -18,6 +25,73 @@ use crate::{api, cli};
 /// the rest is split into chunks.
 pub fn http(input: &[u8]) {
     api::fuzz::connection(input);
+}
+
+/// Handles a DNS query, a request to Consul's API, or a registration. The first byte selects which.
+pub fn discovery(input: &[u8]) {
+    static DIRECTORY: LazyLock<Arc<Directory>> =
+        LazyLock::new(|| sample::directory(&[("web", 2), ("many", 100), ("down", 0)]));
+    match input {
+        [0, query @ ..] => dns_query(query, Transport::Udp, &DIRECTORY),
+        [1, query @ ..] => dns_query(query, Transport::Tcp, &DIRECTORY),
+        [2, target @ ..] => consul_request(target, &DIRECTORY),
+        [3, body @ ..] => registration(body),
+        _ => {}
+    }
+}
+
+fn dns_query(query: &[u8], transport: Transport, directory: &Arc<Directory>) {
+    let zone = Zone {
+        domain: "muster".to_owned(),
+        cluster: "prod".to_owned(),
+        ttl: 0,
+    };
+    let responder = Responder {
+        zone,
+        directory: Arc::clone(directory),
+    };
+    let Some(response) = responder.respond(query, transport) else {
+        return;
+    };
+    assert_eq!(response[..2], query[..2], "the ID is echoed");
+    assert!(transport == Transport::Tcp || response.len() <= 1232);
+    assert_eq!(responder.respond(&response, transport), None);
+    let message = domain::base::Message::from_octets(response).expect("a header");
+    assert!(message.iter().all(|record| record.is_ok()));
+}
+
+fn consul_request(target: &[u8], directory: &Arc<Directory>) {
+    let Ok(request) = hyper::Request::get(target)
+        .header("host", "localhost")
+        .body(())
+    else {
+        return;
+    };
+    let consul = Consul {
+        identity: sample::identity(),
+        hosts: Vec::new(),
+        directory: Arc::clone(directory),
+    };
+    // A blocking query has no response yet.
+    let response = block_on(poll_once(consul.respond(&request.into_parts().0)));
+    if let Some(response) = response.filter(|response| response.status().is_success()) {
+        let Ok(body) = block_on(response.into_body().collect());
+        serde_json::from_slice::<serde_json::Value>(&body.to_bytes()).expect("valid JSON");
+    }
+}
+
+fn registration(body: &[u8]) {
+    let fields = serde_json::from_slice(body).unwrap_or_default();
+    match ServiceSpec::parse("web", &fields, Origin::Api) {
+        Ok(Some(spec)) => {
+            assert!(spec.pid_file.is_none() && !matches!(spec.check.probe, Some(Probe::Exec(_))));
+            if let Some(Probe::Http(path)) = &spec.check.probe {
+                assert!(path.bytes().all(|byte| byte.is_ascii_graphic()), "{path:?}");
+            }
+        }
+        Ok(None) => {}
+        Err(error) => assert!(!error.text.is_empty()),
+    }
 }
 
 /// Parses and validates a scenario file, without running it.

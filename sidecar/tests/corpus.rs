@@ -59,6 +59,7 @@ targets! {
     scenario: muster_sidecar::fuzz::scenario,
     settings: muster_sidecar::fuzz::settings,
     key_file: muster_sidecar::fuzz::key_file,
+    discovery: muster_sidecar::fuzz::discovery,
 }
 
 #[test]

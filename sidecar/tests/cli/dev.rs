@@ -129,13 +129,49 @@ fn each_agent_answers_at_the_socket_in_the_table() {
 }
 
 #[test]
+fn the_demo_service_loses_a_killed_endpoint_and_gets_it_back() {
+    let mut dev = Dev::start(2);
+    let socket = dev.socket("n1");
+    let wait_until_listed = |expected: usize| {
+        let listed = || {
+            output(&mut muster(&[
+                "services", "web", "--listed", "--socket", &socket,
+            ]))
+        };
+        let count = || {
+            String::from_utf8_lossy(&listed().stdout)
+                .matches("passing")
+                .count()
+        };
+        wait_for(
+            "the endpoints",
+            || format!("{:?}", listed()),
+            || (count() == expected).then_some(()),
+        );
+    };
+    wait_until_listed(2);
+    dev.running.stdout.line("a query to copy", |line| {
+        line.contains("+short web.service.muster")
+    });
+    dev.running.type_line("kill web2");
+    wait_until_listed(1);
+    dev.running.type_line("restart web2");
+    wait_until_listed(2);
+}
+
+#[test]
 fn killing_dev_removes_everything_including_a_paused_agent() {
     let mut dev = Dev::start(3);
     dev.running.type_line("pause n2");
     dev.wait_for_row("n2", "a paused agent", "paused");
     assert!(!dev.dir.files().is_empty());
-    // Three agents and the janitor.
-    assert_eq!(dev.dir.processes().len(), 4);
+    // Three agents, their endpoints and the janitor.
+    let processes = || dev.dir.processes();
+    wait_for(
+        "all processes",
+        || processes().join("\n"),
+        || (processes().len() == 7).then_some(()),
+    );
     signal(dev.running.pid(), Signal::KILL);
     dev.running.wait();
     dev.dir.wait_until_empty();

@@ -18,6 +18,7 @@ mod old_kernel;
 mod release_0_1;
 mod reload;
 mod screen;
+mod services;
 mod settings;
 mod simulate;
 mod supervisor;

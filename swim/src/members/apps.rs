@@ -125,8 +125,8 @@ pub struct App {
 /// A member's apps by name, both running and recently ended.
 ///
 /// At most [`limits::MEMBER_APPS`] are running. The member's record has room for [`limits::APPS`]
-/// of them in [`limits::APPS_BYTES`], and only those are serialized. Like [`Tags`](super::Tags), the
-/// value is immutable and cheap to clone.
+/// of them in [`limits::APPS_BYTES`], and only those are serialized. Like [`Tags`](super::Tags),
+/// the value is immutable and cheap to clone.
 ///
 /// ```
 /// # use muster_swim::doctest::*;
@@ -141,7 +141,9 @@ pub struct App {
 /// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Apps(Option<Arc<BTreeMap<Arc<str>, (App, Place)>>>);
+pub struct Apps(Option<Arc<Placed>>);
+
+type Placed = BTreeMap<Arc<str>, (App, Place)>;
 
 /// Where an app is published.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -557,8 +557,8 @@ impl Node {
         self.membership.registration(app)
     }
 
-    /// The health and note that one of this member's services has reported itself, and whether it is
-    /// being drained. Its app is shown with the combination of these and its check.
+    /// The health and note that one of this member's services has reported itself, and whether it
+    /// is being drained. Its app is shown with the combination of these and its check.
     pub fn own_report(&self, app: &str) -> Option<(AppHealth, &str, bool)> {
         self.membership.own_report(app)
     }

@@ -1,7 +1,7 @@
 //! Fetches the manifests that records refer to.
 //!
 //! A member first asks the one from which it got the record. Requests thus follow the paths of
-//! gossip backwards, and the owner of a manifest serves only a few members in a cluster of any size.
+//! gossip backwards, and the owner of a manifest serves only a few members in any cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

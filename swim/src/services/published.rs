@@ -140,6 +140,7 @@ impl Published {
             });
         let is_replaced = held.is_some_and(|held| held.record.instance > *instance)
             || cx.agreed.newer_instance(name.as_str(), *instance).is_some();
+        let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
         let files = cx.agreed.case_files(name.as_str());
         let is_host_up = match files
             .iter()
@@ -147,10 +148,11 @@ impl Published {
         {
             _ if has_left => true,
             Some(file) => shows_that_host_is_up(&file.evidence),
-            // Without a quorum, its endpoints were left out already, and the host may have rebooted.
-            None => {
-                is_replaced && (!was_unreachable || cx.agreed.quorum(&cx.around()) == Quorum::Held)
-            }
+            // Without a quorum, its endpoints were left out already. The host may have rebooted.
+            None if is_replaced => !was_unreachable || has_quorum(),
+            // It ended before its admission, so nobody collects evidence. An agent that crashes
+            // as it starts is much likelier than a host that fails in that moment.
+            None => agreed.is_none() && has_quorum(),
         };
         let manifest = self.manifest.as_ref().filter(|_| is_host_up);
         let grace_ms = manifest.map_or(0, |manifest| manifest.contents.grace_ms);

@@ -229,6 +229,30 @@ fn endpoints_outlive_their_agent_for_the_grace_period_only() {
 }
 
 #[test]
+fn endpoints_outlive_an_agent_that_crashes_before_its_admission() {
+    for seed in seeds(0..4) {
+        let (mut cluster, pids) = serving(seed, 5);
+        cluster.crash(pids[1]);
+        stays(&mut cluster, secs(2), "n1 n2");
+        let again = restart(&mut cluster, pids[1]);
+        serve(&mut cluster, again, "web", &checked("web", 80));
+        must(
+            &mut cluster,
+            secs(1),
+            "n0 has the new endpoint",
+            |cluster| all_at(cluster, pids[0]).iter().all(|one| !one.is_retained),
+        );
+        let seen = cluster.node(pids[0]).member("n1").expect("it is known");
+        assert_eq!(seen.verdict, None);
+        cluster.crash(again);
+        stays(&mut cluster, secs(7), "n1 n2");
+        must(&mut cluster, secs(30), "it expires", |cluster| {
+            all_list(cluster, "n2")
+        });
+    }
+}
+
+#[test]
 fn restarting_every_agent_in_turn_never_changes_a_list() {
     for seed in seeds(0..12) {
         let (mut cluster, mut pids) = serving(seed, 5);
@@ -484,9 +508,10 @@ fn ten_services_per_member_cost_no_quiet_packets() {
             endpoints(&cluster, newcomer).len(),
             size * usize::from(services)
         );
-        println!(
-            "{size} members with {services} services: {packets:.3} packets/s each, joined in {joined:?}"
-        );
+        let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+        let memory = status.lines().find(|line| line.starts_with("VmRSS"));
+        println!("{size} members with {services} services: {packets:.3} packets/s each");
+        println!("joined in {joined:?}; all members together: {memory:?}");
         packets
     };
     let (without, with) = (measure(0), measure(10));

@@ -1,8 +1,9 @@
-"""Runs Traefik and Consul's command line against Muster's listener for Consul's API."""
+"""Runs Traefik, Prometheus and Consul's command line against Muster's listener for Consul's API."""
 
 import contextlib
 import itertools
 import json
+import os
 import shlex
 from collections.abc import Callable
 
@@ -55,6 +56,12 @@ class Clients:
                 return {f"{entry['Node']['Node']}/{entry['Service']['ID']}" for entry in json.loads(line)}
         return None
 
+    def scraped(self) -> set[str]:
+        """The members of Prometheus' targets, which include those that are drained."""
+        response = request(self.host.address, 9090, "/api/v1/targets")
+        targets = response.json()["data"]["activeTargets"] if response.status == 200 else []
+        return {target["labels"]["member"] for target in targets}
+
     def expect_backends(self, what: str, endpoints: list[Endpoint], timeout: float = PROMPTLY) -> None:
         names = {endpoint.name for endpoint in endpoints}
         self.expect(f"Traefik: {what}", self.routed, names or {404}, timeout)
@@ -82,10 +89,16 @@ class Clients:
         self.host.start("traefik", "traefik", f"--configfile={configuration}")
         self.host.start("watch", *"consul watch -type=service -service=web -passingonly=true cat".split())
         self.expect_backends("the same service on two members", [one, two], 30)
+        jobs = self.host.write("prometheus.yml", code_block("consul_sd_configs:"))
+        storage = f"--storage.tsdb.path={jobs.with_name('prometheus')}"
+        self.host.start("prometheus", os.environ["PROMETHEUS_WITH_CONSUL"], f"--config.file={jobs}", storage)
+        self.expect("Prometheus: both targets", self.scraped, {second.name, third.name}, 30)
         self.expect("Traefik: no route for another host name", lambda: self.routed("db.example.com"), {404})
 
         cluster.kill_backend(two)
         self.expect_backends("a killed backend leaves", [one])
+        # Prometheus applies changes every 5 s.
+        self.expect("Prometheus: a killed backend leaves", self.scraped, {second.name}, 15)
         added = Endpoint(second, "web-2", port=8081, tags=self.tags)
         cluster.start_backend(added)
         self.expect_backends("a new backend is added", [one, added])

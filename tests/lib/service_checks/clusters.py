@@ -6,7 +6,6 @@ import os
 import secrets
 import signal
 import sys
-import time
 from abc import ABC, abstractmethod
 from dataclasses import dataclass, field
 from pathlib import Path
@@ -15,6 +14,7 @@ from typing import Any
 from .network import Host, Process, terminate
 from .queries import CONSUL_PORT, DNS_PORT, MUSTER_PORT, request, resolve
 from .report import Failure, wait_for
+from .schedule import pause
 
 MUSTER = os.environ.get("MUSTER_BIN", "muster")
 DATACENTER = "dc1"
@@ -219,7 +219,7 @@ class Consul(Cluster):
 
     def drain_and_restart(self, endpoint: Endpoint) -> None:
         self.put(endpoint.host, f"maintenance/{endpoint.app}?enable=true")
-        time.sleep(DRAIN_SECONDS)
+        pause(DRAIN_SECONDS)
         terminate(self.backends[endpoint.name])
         self.start_backend(endpoint)
         wait_for("the restarted backend", lambda: request(endpoint.host.address, endpoint.port, "/").status == 200)

@@ -15,6 +15,7 @@ from .clusters import Muster
 from .network import Host, Network
 from .queries import DNS_PORT, MUSTER_PORT, request
 from .report import check, duration, log, table, wait_for
+from .schedule import pause
 
 # An agent needs a few seconds after its start to establish its monitoring connections.
 SETTLE = 3
@@ -78,7 +79,7 @@ def measure(hosts: list[Host], is_flooded: bool, samples: Samples) -> None:
     started = time.time()
     if is_flooded:
         start_flood(source, members)
-    time.sleep(SETTLE)
+    pause(SETTLE)
 
     # Events have a resolution of one millisecond.
     killed_at = math.floor(time.time() * 1000) / 1000
@@ -86,7 +87,7 @@ def measure(hosts: list[Host], is_flooded: bool, samples: Samples) -> None:
     samples.killed.append(time_to_verdict(survivors[0], crashed, killed_at))
     cluster.restart_agent(crashed)
     outages = {crashed.name: (killed_at, time.time())}
-    time.sleep(SETTLE + random.random())
+    pause(SETTLE + random.random())
 
     outages[unplugged.name] = (time.time(), math.inf)
     unplugged.switch_off()

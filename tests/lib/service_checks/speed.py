@@ -14,6 +14,7 @@ from .clusters import SYSTEMS, Cluster, Endpoint, Muster
 from .network import Host, Network, Process, output_of
 from .queries import DNS_PORT
 from .report import Failure, check, duration, log, table, wait_for
+from .schedule import pause
 
 # Services on each of the five hosts. With one backend on each, the cluster has 100 endpoints.
 FILLERS = 19
@@ -92,7 +93,7 @@ def measure(cluster: Cluster, samples: Samples) -> None:
     for _ in range(KILLS):
         pid = cluster.backend_pid(victim)
         # A failure happens at a random point of the check interval.
-        time.sleep(random.random())
+        pause(random.random())
         os.kill(pid, signal.SIGKILL)
         samples.killed.append(time_to_unlist(cluster, victim, observer))
         cluster.start_backend(victim)
@@ -103,7 +104,7 @@ def measure(cluster: Cluster, samples: Samples) -> None:
     for host in (client, observer):
         samples.queries.setdefault(host.name, []).append(queries_per_second(cluster, host))
 
-    time.sleep(random.random())
+    pause(random.random())
     victim.host.switch_off()
     samples.switched_off.append(time_to_unlist(cluster, victim, observer))
 

@@ -10,6 +10,7 @@ from .manual import code_block
 from .network import Network
 from .queries import request
 from .report import check, duration, log, table, wait_for
+from .schedule import pause
 
 # How long the load runs before and after each disruption.
 MARGIN = 1
@@ -54,13 +55,13 @@ class Story:
         for host in self.cluster.hosts:
             self.cluster.restart_agent(host)
             self.cluster.await_listed(self.endpoints, self.proxy)
-            time.sleep(MARGIN)
+            pause(MARGIN)
 
     def kill_backend(self) -> None:
         endpoint = self.endpoints[1]
         self.cluster.kill_backend(endpoint)
         self.await_unlisted(endpoint)
-        time.sleep(MARGIN)
+        pause(MARGIN)
         self.cluster.start_backend(endpoint)
         self.await_routed()
 
@@ -71,9 +72,9 @@ class Story:
 
     def under_load(self, phase: Callable[["Story"], None]) -> tuple[Tally, Tally]:
         with Load(self.proxy.address) as tally, Load(self.strict_proxy.address) as strict:
-            time.sleep(MARGIN)
+            pause(MARGIN)
             phase(self)
-            time.sleep(MARGIN)
+            pause(MARGIN)
         return tally, strict
 
 

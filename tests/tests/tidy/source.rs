@@ -152,6 +152,8 @@ fn tests_wait_for_conditions_not_for_time() {
     for file in files::all()
         .iter()
         .filter(|file| file.is(".rs") || file.is(".py"))
+        // The timeline of a benchmark that is run by hand.
+        .filter(|file| file.path != "tests/lib/service_checks/schedule.py")
     {
         let text = match file.is_rust_test() || file.path.starts_with("tests/") {
             true => &file.text,

@@ -40,8 +40,8 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Apps, shapes::CallSummary, shapes::Called, shapes::Coordinator, shapes::Event,
             shapes::Evidence, shapes::Keys, shapes::LeftLedgers, shapes::Locks, shapes::Members,
             shapes::Offered, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
-            shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>, shapes::WrittenLedger,
-            ResumableAppLine, ResumableLockLine,
+            shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
+            shapes::WrittenLedger, ResumableAppLine, ResumableLockLine,
         ]
     );
     requests.into_iter().chain(responses).collect()

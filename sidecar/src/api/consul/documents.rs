@@ -131,7 +131,7 @@ impl Instance<'_> {
         })
     }
 
-    /// The output has the address, because Traefik notices a move only by a change of this document.
+    /// The output has the address, because Traefik notices a move only if this document changes.
     pub(super) fn check(&self) -> Value {
         let Endpoint {
             member,

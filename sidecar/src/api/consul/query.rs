@@ -33,7 +33,7 @@ impl Refusal {
 }
 
 impl Query {
-    /// Like Consul, it ignores unknown parameters. It refuses those that would select other results.
+    /// Like Consul, it ignores unknown parameters. It refuses those that select other results.
     pub(super) fn parse(text: &str, cluster: &str) -> Result<Query, Refusal> {
         let mut query = Query {
             wait: WAIT,

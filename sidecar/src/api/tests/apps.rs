@@ -364,7 +364,7 @@ fn invalid_attach_and_delete_requests_are_rejected() {
         let text = "Content-Type: text/plain\r\n";
         let reply = ask(&world.path, "DELETE", "/v1/apps/web", text, b"{}").await;
         assert_eq!(reply.status, 415);
-        let long = vec![b' '; 2000];
+        let long = vec![b' '; 32 * 1024 + 1];
         let reply = ask(&world.path, "POST", "/v1/apps/db", JSON, &long).await;
         assert_eq!(reply.status, 413);
     });
@@ -375,7 +375,7 @@ fn the_number_of_apps_is_limited() {
     let world = World::new(100);
     world.run(async |_| {
         let mut held = Vec::new();
-        for n in 0..muster_swim::limits::APPS {
+        for n in 0..muster_swim::limits::MEMBER_APPS {
             held.push(Held::attach(&world, &format!("app{n}"), "").await);
         }
         let reply = ask(&world.path, "POST", "/v1/apps/more", "", b"").await;

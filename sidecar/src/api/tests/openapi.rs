@@ -10,7 +10,7 @@ use serde_json::Value;
 use crate::agent::Outcome;
 use crate::agent::ReloadError;
 use crate::api::routes::ROUTES;
-use crate::api::testing::client::{Connection, Stream, ask, get};
+use crate::api::testing::client::{Connection, Stream, ask, get, within};
 use crate::api::testing::openapi::{DESCRIPTION, check_response, check_schema, paths, seen};
 use crate::api::testing::{World, addr, key};
 use crate::shapes::{ENDINGS, EVENT_TYPES, HEALTHS, KEY_STATES, PLAINTEXTS, STATES};
@@ -108,10 +108,41 @@ fn try_locks() {
     });
 }
 
+/// Exercises the routes of services on a member that is its own coordinator.
+fn try_services() {
+    let world = World::deciding(10);
+    let path = &world.path;
+    world.run(async |_| {
+        let (mut held, json) = (
+            Connection::open(path).await,
+            "Content-Type: application/json\r\n",
+        );
+        let body = br#"{"port":80,"tags":["v1"],"meta":{"a":"b"},"check":{"tcp":false}}"#;
+        held.ask("POST", "/v1/apps/web", json, body).await;
+        check_response("POST", "/v1/apps/web", &held.read_head().await);
+        world.call(0, |node, now| {
+            node.open_catalog(std::time::Duration::ZERO, now)
+        });
+        within("the catalog", async {
+            while get(path, "/v1/services/web").await.status != 200 {
+                world.call(0, |node, now| node.handle_timeout(now));
+            }
+        })
+        .await;
+        get(path, "/v1/services").await;
+        get(path, "/v1/sd/prometheus").await;
+        for target in ["/v1/drain", "/v1/apps/web/drain"] {
+            ask(path, "PUT", target, "", b"").await;
+            ask(path, "DELETE", target, "", b"").await;
+        }
+    });
+}
+
 /// Each response is validated as it arrives. The end checks that no operation was skipped.
 #[test]
 fn every_operation_answers_as_described() {
     try_locks();
+    try_services();
     const JSON: &str = "Content-Type: application/json\r\n";
     let world = World::new(100);
     world.add_peer(&[("zone", "east")]);

@@ -196,8 +196,8 @@ async fn supervise(
     }
 }
 
-/// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long again
-/// to come back.
+/// Unlists the endpoint, and gives its clients time to notice. A restarting agent gets as long
+/// again to come back.
 async fn drain(client: &AsyncClient, app: &str, time: Duration) {
     let (client, since) = (client.clone().with_patience(REPORT_TIMEOUT), Instant::now());
     while let Err(error) = client.drain(Some(app), true).await {

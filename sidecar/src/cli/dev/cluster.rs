@@ -496,6 +496,10 @@ impl Cluster {
         let pid = last.pid().unwrap_or_default();
         vec![
             hint("list", format!("{program} members --socket {socket}")),
+            hint(
+                "",
+                format!("curl --unix-socket {socket} http://muster/v1/members"),
+            ),
             hint("dns", self.dig_hint()),
             hint(
                 "why",

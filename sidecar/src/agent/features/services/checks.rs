@@ -18,7 +18,7 @@ use crate::agent::handle::Handle;
 use crate::agent::process_watch::ProcessWatch;
 use crate::service::{Check, Probe, ServiceSpec};
 
-/// Until an endpoint first passes, the pause between checks is a tenth of its age, but at least this.
+/// Until an endpoint first passes, the pause between checks is a tenth of its age, at least this.
 const FIRST_PAUSE: Duration = Duration::from_millis(25);
 
 /// The most that is read of an HTTP response.

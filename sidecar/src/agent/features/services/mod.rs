@@ -9,6 +9,7 @@ mod drain;
 mod exec;
 
 use std::io;
+use std::net::SocketAddr;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -53,6 +54,7 @@ pub(crate) struct Serving {
 struct Services {
     /// What the directory has.
     state: CatalogState,
+    coordinator: Option<SocketAddr>,
     /// Set if the directory must have the members: how long their names resolve after they end.
     member_grace: Option<Duration>,
     /// The members that had an event since the directory was updated.
@@ -141,27 +143,30 @@ impl Handle {
         }
     }
 
-    /// Updates the noted members in the directory.
+    /// Updates the noted members and the coordinator in the directory.
     pub(in crate::agent) fn publish_members(&self) {
         let mut services = self.feature::<Services>();
-        if let Some(grace) = services
-            .member_grace
-            .filter(|_| !services.changed_members.is_empty())
-        {
-            let coordinator = self.read(|node| node.agreement(self.clock().now()).coordinator_addr);
-            self.directory().update(|snapshot| {
-                snapshot.coordinator = coordinator;
-                for name in services.changed_members.drain(..) {
-                    let member = self.read(|node| node.member(name.as_str()));
-                    if let Some(member) = member.filter(|member| snapshot.differs_from(member)) {
-                        snapshot.set_member(&member, grace);
-                    }
-                }
-            });
+        let Some(grace) = services.member_grace else {
+            return;
+        };
+        // The coordinator's address can become known without an event.
+        let coordinator = self.read(|node| node.agreement(self.clock().now()).coordinator_addr);
+        if services.changed_members.is_empty() && coordinator == services.coordinator {
+            return;
         }
+        services.coordinator = coordinator;
+        self.directory().update(|snapshot| {
+            snapshot.coordinator = coordinator;
+            for name in services.changed_members.drain(..) {
+                let member = self.read(|node| node.member(name.as_str()));
+                if let Some(member) = member.filter(|member| snapshot.differs_from(member)) {
+                    snapshot.set_member(&member, grace);
+                }
+            }
+        });
     }
 
-    /// Attaches a service, and starts its checks. `snapshot` is its state before the agent restarted.
+    /// Attaches a service, and starts its checks. `snapshot` is its state before a restart.
     pub(crate) async fn attach_service(
         &self,
         spec: &ServiceSpec,
