@@ -233,7 +233,8 @@ impl World {
         let listener = super::bind(&self.path, &self.access).expect("a free path");
         let shared = Shared::new(self.handle.clone(), self.access.clone());
         let http = self.http.borrow_mut().take();
-        let executor = LocalExecutor::new();
+        let (executor, agent_tasks) = (LocalExecutor::new(), Rc::new(LocalExecutor::new()));
+        self.handle.set_executor(&agent_tasks);
         let server = async {
             let stopped = async {
                 let _sent_or_closed = stop.recv().await;
@@ -243,7 +244,7 @@ impl World {
         };
         let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };
         let client = async { client(&executor).await };
-        smol::block_on(executor.run(or(or(client, server), commands)))
+        smol::block_on(agent_tasks.run(executor.run(or(or(client, server), commands))))
     }
 
     /// Executes commands as the agent's loop does.
@@ -363,7 +364,7 @@ impl World {
     }
 
     /// Calls `f` on member `number`, and then drains its outputs.
-    fn call<T>(&self, number: usize, f: impl FnOnce(&mut Node, Time) -> T) -> T {
+    pub(crate) fn call<T>(&self, number: usize, f: impl FnOnce(&mut Node, Time) -> T) -> T {
         let now = self.handle.clock().now();
         let result = match number.checked_sub(1) {
             None => self.handle.change(|node| f(node, now)),

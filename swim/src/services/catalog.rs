@@ -20,7 +20,13 @@ enum Timer {
     Retained(Name),
     /// A service without endpoints is forgotten.
     Unused(String),
+    /// An unreachable member is examined again. Its instance can end without a change of its own
+    /// entry: when its predecessor is removed, or when a whole roster is adopted.
+    Unreachable(Name),
 }
+
+/// The interval of [`Timer::Unreachable`].
+const RECHECK: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Catalog {
@@ -92,12 +98,12 @@ impl Entry {
                 self.published = Some(known);
             } else {
                 self.retained.retain(|app, _| !known.supersedes(app));
-                let grace = known.grace(was_unreachable, cx);
-                if grace.is_zero() {
-                    self.retained.clear();
-                }
-                for endpoint in known.endpoints(None).filter(|_| !grace.is_zero()) {
-                    self.retain(endpoint, cx.now + grace);
+                match known.grace(was_unreachable, cx) {
+                    Some(Duration::ZERO) => self.retained.clear(),
+                    Some(grace) => known
+                        .endpoints(None)
+                        .for_each(|endpoint| self.retain(endpoint, cx.now + grace)),
+                    None => {}
                 }
                 offered = offered.or(known.manifest);
             }
@@ -143,17 +149,6 @@ impl Catalog {
             .manifest
             .as_deref()
             .filter(|manifest| manifest.hash == hash)
-    }
-
-    pub(super) fn unreachable_members(&self) -> Vec<Name> {
-        let published = self
-            .members
-            .values()
-            .filter_map(|entry| entry.published.as_ref());
-        let unreachable = published.filter(|published| published.is_unreachable);
-        unreachable
-            .map(|published| published.record.name.clone())
-            .collect()
     }
 
     /// The retained endpoints with their expiry, in the order of members and apps.
@@ -216,7 +211,9 @@ impl Catalog {
         self.timers.first().map(|(at, _)| at)
     }
 
-    pub(super) fn expire(&mut self, now: Time) {
+    /// Returns the members that must be refreshed.
+    pub(super) fn expire(&mut self, now: Time) -> Vec<Name> {
+        let mut unreachable = Vec::new();
         while let Some(timer) = self.timers.take_due(now) {
             match timer {
                 Timer::Retained(name) => self.change(&name, now, |entry| {
@@ -226,8 +223,10 @@ impl Catalog {
                     self.counts.remove(&service);
                     self.mark_changed(&service);
                 }
+                Timer::Unreachable(name) => unreachable.push(name),
             }
         }
+        unreachable
     }
 
     /// Changes one member's endpoints, and updates everything that depends on them.
@@ -239,6 +238,14 @@ impl Catalog {
         match entry.retained.values().map(|(_, until)| *until).min() {
             Some(until) => self.timers.set(Timer::Retained(name.clone()), until),
             None => self.timers.cancel(&Timer::Retained(name.clone())),
+        }
+        if entry
+            .published
+            .as_ref()
+            .is_some_and(|published| published.is_unreachable)
+        {
+            self.timers
+                .set(Timer::Unreachable(name.clone()), now + RECHECK);
         }
         if entry.published.is_some() || !entry.retained.is_empty() {
             self.members.insert(name.clone(), entry);

@@ -120,13 +120,7 @@ impl Feature for Services {
                 self.own = Some(Arc::clone(manifest));
                 self.refresh(&me.name, None, cx);
             }
-            Change::Coordinator | Change::Quorum => {
-                // A roster that was adopted whole may have other verdicts.
-                for name in self.catalog.unreachable_members() {
-                    self.refresh(&name, None, cx);
-                }
-                self.advance_startup(cx);
-            }
+            Change::Coordinator | Change::Quorum => self.advance_startup(cx),
             Change::MemberUp
             | Change::MemberGone(..)
             | Change::Resigned(_)
@@ -151,7 +145,9 @@ impl Feature for Services {
     }
 
     fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        self.catalog.expire(cx.now);
+        for name in self.catalog.expire(cx.now) {
+            self.refresh(&name, None, cx);
+        }
         self.fetches.send_due(cx);
         if self.startup.next_timer().is_some_and(|at| at <= cx.now) {
             self.advance_startup(cx);

@@ -122,9 +122,9 @@ impl Published {
         })
     }
 
-    /// How long the endpoints stay after this instance has ended: zero unless its host is still up.
-    /// `was_unreachable` is the hint from before that.
-    pub(super) fn grace(&self, was_unreachable: bool, cx: &Context<'_>) -> Duration {
+    /// How long the endpoints stay after this instance has ended: zero unless its host is still up,
+    /// and `None` if its manifest never arrived. `was_unreachable` is the hint from before its end.
+    pub(super) fn grace(&self, was_unreachable: bool, cx: &Context<'_>) -> Option<Duration> {
         let Record { name, instance, .. } = &*self.record;
         let held = cx
             .members
@@ -152,11 +152,13 @@ impl Published {
             None if is_replaced => !was_unreachable || has_quorum(),
             // It ended before its admission, so nobody collects evidence. An agent that crashes
             // as it starts is much likelier than a host that fails in that moment.
-            None => agreed.is_none() && has_quorum(),
+            None => agreed.is_none() && !was_unreachable && has_quorum(),
         };
-        let manifest = self.manifest.as_ref().filter(|_| is_host_up);
-        let grace_ms = manifest.map_or(0, |manifest| manifest.contents.grace_ms);
-        Duration::from_millis(grace_ms.into()).min(limits::RESTART_GRACE)
+        let grace_ms = match is_host_up {
+            true => self.manifest.as_ref()?.contents.grace_ms,
+            false => 0,
+        };
+        Some(Duration::from_millis(grace_ms.into()).min(limits::RESTART_GRACE))
     }
 }
 

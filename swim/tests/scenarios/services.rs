@@ -114,22 +114,19 @@ fn restart(cluster: &mut Cluster, pid: Pid) -> Pid {
 
 /// Runs for a while, in which no member that answers ever lists anything else.
 fn stays(cluster: &mut Cluster, time: Duration, expected: &str) {
-    let differs = |cluster: &Cluster| {
-        let answers = |at: &Pid| cluster.node(*at).catalog_state() != CatalogState::Synchronizing;
-        cluster
-            .up()
-            .into_iter()
-            .filter(answers)
-            .any(|at| listed(cluster, at) != expected)
-    };
     let until = cluster.now() + time;
     while cluster.now() < until {
         cluster.run_for(ms(1));
-        assert!(
-            !differs(cluster),
-            "all keep listing {expected:?} at {:?}",
-            cluster.now()
-        );
+        for at in cluster.up() {
+            if cluster.node(at).catalog_state() != CatalogState::Synchronizing {
+                let left = until.since(cluster.now());
+                assert_eq!(
+                    listed(cluster, at),
+                    expected,
+                    "at {at:?}, with {left:?} to go"
+                );
+            }
+        }
     }
 }
 

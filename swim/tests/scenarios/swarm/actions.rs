@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use muster_swim::sim::{ClockJump, Condition, Dice, Keeping, Launch, Pid};
-use muster_swim::{AppHealth, Ending};
+use muster_swim::{AppHealth, Ending, limits};
 
 use super::{ANCHORS, Swarm, draws, outsiders, reordering, services};
 use crate::support::*;
@@ -272,7 +272,12 @@ fn tag(swarm: &mut Swarm, dice: &mut Dice) {
         return;
     }
     let set = swarm.cluster.set_tag(pid, "tag", &value);
-    set.expect("within the limits");
+    // The summary of services and of apps beyond the record takes some of the room.
+    let has_apps = swarm.cluster.node(pid).apps().iter().next().is_some();
+    assert!(
+        set.is_ok() || has_apps && value.len() > limits::TAGS_BYTES - 120,
+        "{set:?}"
+    );
 }
 
 /// Starts a second process with the name of a running member.

@@ -1,6 +1,6 @@
 //! Services under random faults.
 
-use muster_swim::sim::Dice;
+use muster_swim::sim::{Cluster, Dice};
 use muster_swim::{AppHealth, CatalogState, CheckResult, Ending};
 
 use super::Swarm;
@@ -85,11 +85,20 @@ pub(super) fn check(swarm: &mut Swarm) {
         "{expected:?}"
     );
     for pid in &current {
-        assert_eq!(
-            endpoints(cluster, *pid),
-            expected,
-            "the endpoints at {pid:?}"
-        );
+        let actual = endpoints(cluster, *pid);
+        let mut wrong = actual.iter().chain(&expected);
+        if let Some(line) = wrong.find(|line| actual.contains(line) != expected.contains(line)) {
+            let member = line
+                .split(' ')
+                .nth(1)
+                .and_then(|name| cluster.node(*pid).member(name));
+            let has_quorum = cluster.has_quorum();
+            println!(
+                "{line}: expected {}, quorum {has_quorum}, {member:?}",
+                expected.contains(line)
+            );
+        }
+        assert_eq!(actual, expected, "the endpoints at {pid:?}");
         for other in &current {
             let apps = |at| {
                 let member = cluster
@@ -108,16 +117,13 @@ pub(super) fn check(swarm: &mut Swarm) {
         current
             .iter()
             .for_each(|pid| cluster.open_catalog(*pid, GRACE));
-        must(
-            cluster,
-            GRACE + secs(10),
-            "all catalogs are complete",
-            |cluster| {
-                let state = |pid: &_| cluster.node(*pid).catalog_state();
-                current
-                    .iter()
-                    .all(|pid| state(pid) == CatalogState::Complete)
-            },
-        );
+        let incomplete = |cluster: &Cluster| {
+            let states = current
+                .iter()
+                .map(|pid| (*pid, cluster.node(*pid).catalog_state()));
+            Vec::from_iter(states.filter(|(_, state)| *state != CatalogState::Complete))
+        };
+        cluster.run_until(GRACE + secs(10), |cluster| incomplete(cluster).is_empty());
+        assert_eq!(incomplete(cluster), [], "all catalogs are complete");
     }
 }
