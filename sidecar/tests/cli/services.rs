@@ -11,7 +11,7 @@ use std::thread;
 use std::time::Duration;
 
 use muster_client::shapes::{Endpoint, Registration};
-use muster_client::{Attached, Client};
+use muster_client::{Attached, Client, Request};
 use rustix::process::Signal;
 use serde_json::Value;
 
@@ -211,6 +211,16 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
         });
     };
     for stop in [Signal::TERM, Signal::KILL] {
+        // Without a link, a killed agent looks like a host that is cut off.
+        let metrics = || {
+            first
+                .service_client()
+                .request(&Request::new("GET", "/metrics"))
+                .expect("metrics")
+        };
+        let is_linked =
+            || String::from_utf8_lossy(&metrics().body).contains(r#"muster_links{state="up"} 1"#);
+        wait_for("a link", String::new, || is_linked().then_some(()));
         signal(second.running.pid(), stop);
         second.running.wait();
         wait_until_retained_is(true);
@@ -354,8 +364,8 @@ fn a_client_cannot_register_commands_files_remote_checks_or_too_much() {
         (&large, "2048"),
     ];
     for (body, hint) in bodies {
-        let request = muster_client::Request::new("POST", "/v1/apps/web")
-            .with_body("application/json", body.as_bytes());
+        let request =
+            Request::new("POST", "/v1/apps/web").with_body("application/json", body.as_bytes());
         let refusal = agent
             .service_client()
             .hold(&request)

@@ -140,7 +140,6 @@ impl Published {
             });
         let is_replaced = held.is_some_and(|held| held.record.instance > *instance)
             || cx.agreed.newer_instance(name.as_str(), *instance).is_some();
-        let has_quorum = || cx.agreed.quorum(&cx.around()) == Quorum::Held;
         let files = cx.agreed.case_files(name.as_str());
         let is_host_up = match files
             .iter()
@@ -149,10 +148,9 @@ impl Published {
             _ if has_left => true,
             Some(file) => shows_that_host_is_up(&file.evidence),
             // Without a quorum, its endpoints were left out already. The host may have rebooted.
-            None if is_replaced => !was_unreachable || has_quorum(),
-            // It ended before its admission, so nobody collects evidence. An agent that crashes
-            // as it starts is much likelier than a host that fails in that moment.
-            None => agreed.is_none() && !was_unreachable && has_quorum(),
+            None => {
+                is_replaced && (!was_unreachable || cx.agreed.quorum(&cx.around()) == Quorum::Held)
+            }
         };
         let grace_ms = match is_host_up {
             true => self.manifest.as_ref()?.contents.grace_ms,
@@ -178,7 +176,8 @@ pub(super) fn is_over(held: &Statement, cx: &Context<'_>) -> bool {
     }
 }
 
-/// Whether most observers got an answer from the member's kernel.
+/// Whether the member's kernel closed a link, which only its buddies can see, or answered most
+/// observers.
 fn shows_that_host_is_up(evidence: &Evidence) -> bool {
     let silences = || {
         evidence
@@ -192,5 +191,6 @@ fn shows_that_host_is_up(evidence: &Evidence) -> bool {
     let cut_off = silences()
         .filter(|silence| *silence == Silence::CutOff)
         .count();
-    evidence.reason == Reason::Unreached && 2 * cut_off < silences().count()
+    let has_exited = silences().any(|silence| silence == Silence::Refused);
+    evidence.reason == Reason::Unreached && (has_exited || 2 * cut_off < silences().count())
 }

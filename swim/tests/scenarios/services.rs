@@ -226,26 +226,11 @@ fn endpoints_outlive_their_agent_for_the_grace_period_only() {
 }
 
 #[test]
-fn endpoints_outlive_an_agent_that_crashes_before_its_admission() {
+fn endpoints_outlive_a_killed_agent_in_a_cluster_where_most_members_are_not_its_buddies() {
     for seed in seeds(0..4) {
-        let (mut cluster, pids) = serving(seed, 5);
+        let (mut cluster, pids) = serving(seed, 40);
         cluster.crash(pids[1]);
-        stays(&mut cluster, secs(2), "n1 n2");
-        let again = restart(&mut cluster, pids[1]);
-        serve(&mut cluster, again, "web", &checked("web", 80));
-        must(
-            &mut cluster,
-            secs(1),
-            "n0 has the new endpoint",
-            |cluster| all_at(cluster, pids[0]).iter().all(|one| !one.is_retained),
-        );
-        let seen = cluster.node(pids[0]).member("n1").expect("it is known");
-        assert_eq!(seen.verdict, None);
-        cluster.crash(again);
-        stays(&mut cluster, secs(7), "n1 n2");
-        must(&mut cluster, secs(30), "it expires", |cluster| {
-            all_list(cluster, "n2")
-        });
+        stays(&mut cluster, secs(3), "n1 n2");
     }
 }
 

@@ -120,6 +120,10 @@ fn try_services() {
         let body = br#"{"port":80,"tags":["v1"],"meta":{"a":"b"},"check":{"tcp":false}}"#;
         held.ask("POST", "/v1/apps/web", json, body).await;
         check_response("POST", "/v1/apps/web", &held.read_head().await);
+        for target in ["/v1/drain", "/v1/apps/web/drain"] {
+            ask(path, "PUT", target, "", b"").await;
+            ask(path, "DELETE", target, "", b"").await;
+        }
         world.call(0, |node, now| {
             node.open_catalog(std::time::Duration::ZERO, now)
         });
@@ -131,10 +135,6 @@ fn try_services() {
         .await;
         get(path, "/v1/services").await;
         get(path, "/v1/sd/prometheus").await;
-        for target in ["/v1/drain", "/v1/apps/web/drain"] {
-            ask(path, "PUT", target, "", b"").await;
-            ask(path, "DELETE", target, "", b"").await;
-        }
     });
 }
 

@@ -1,6 +1,6 @@
 //! Services under random faults.
 
-use muster_swim::sim::{Cluster, Dice};
+use muster_swim::sim::Dice;
 use muster_swim::{AppHealth, CatalogState, CheckResult, Ending};
 
 use super::Swarm;
@@ -114,16 +114,16 @@ pub(super) fn check(swarm: &mut Swarm) {
         }
     }
     if !expected.is_empty() && cluster.has_quorum() {
+        // With a very short lease, a non-voter loses sight of the quorum now and then, and settles
+        // again. So each must be complete once, not all at the same time.
         current
             .iter()
-            .for_each(|pid| cluster.open_catalog(*pid, GRACE));
-        let incomplete = |cluster: &Cluster| {
-            let states = current
-                .iter()
-                .map(|pid| (*pid, cluster.node(*pid).catalog_state()));
-            Vec::from_iter(states.filter(|(_, state)| *state != CatalogState::Complete))
-        };
-        cluster.run_until(GRACE + secs(10), |cluster| incomplete(cluster).is_empty());
-        assert_eq!(incomplete(cluster), [], "all catalogs are complete");
+            .for_each(|pid| cluster.open_catalog(*pid, ms(100)));
+        let deadline = cluster.now() + GRACE + secs(10);
+        while !current.is_empty() && cluster.now() < deadline {
+            cluster.run_for(ms(50));
+            current.retain(|pid| cluster.node(*pid).catalog_state() != CatalogState::Complete);
+        }
+        assert_eq!(current, [], "all catalogs are complete");
     }
 }
