@@ -169,10 +169,10 @@ impl ServiceSpec {
         let tags = fields.read(
             "tags",
             "a list of strings, such as [\"a\", \"b\"]",
-            |value| match value {
+            |value| match value.as_str() {
                 // A comma may be a separator or part of the tag.
-                Value::String(tag) if !tag.contains(',') => Some(vec![tag.clone()]),
-                other => other.as_array()?.iter().map(scalar).collect(),
+                Some(tag) if !tag.contains(',') => Some(vec![tag.to_owned()]),
+                Some(_) | None => value.as_array()?.iter().map(scalar).collect(),
             },
         )?;
         service.tags = tags.unwrap_or_default();

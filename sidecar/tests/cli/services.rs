@@ -219,7 +219,7 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
                 .expect("metrics")
         };
         let is_linked =
-            || String::from_utf8_lossy(&metrics().body).contains(r#"muster_links{state="up"} 1"#);
+            || String::from_utf8_lossy(metrics().body()).contains(r#"muster_links{state="up"} 1"#);
         wait_for("a link", String::new, || is_linked().then_some(()));
         signal(second.running.pid(), stop);
         second.running.wait();

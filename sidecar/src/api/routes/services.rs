@@ -69,7 +69,11 @@ impl Context {
                     && selection.refusal(snapshot).is_none()
             });
             let over = async { _ = or(changed, async { _ = Timer::after(wait).await }).await };
-            or(async { Ok(over.await) }, self.until(|_| None)).await?;
+            let over = async {
+                over.await;
+                Ok(())
+            };
+            or(over, self.until(|_| None)).await?;
         }
         let snapshot = directory.snapshot();
         if let Some(why) = selection.refusal(&snapshot) {

@@ -231,7 +231,10 @@ impl Handle {
                 None => None,
             };
             handle
-                .change_service(move |node, now| Ok(node.set_draining(is_draining, now)))
+                .change_service(move |node, now| {
+                    node.set_draining(is_draining, now);
+                    Ok(())
+                })
                 .await
         });
         let mut task = Detached(task);
@@ -287,7 +290,9 @@ struct Detached<T>(Option<Task<T>>);
 
 impl<T> Drop for Detached<T> {
     fn drop(&mut self) {
-        self.0.take().map(Task::detach);
+        if let Some(task) = self.0.take() {
+            task.detach();
+        }
     }
 }
 
