@@ -220,7 +220,7 @@ impl Snapshot {
             ),
             CatalogState::Settling if is_empty => Some(
                 "no endpoint is known yet, but the cluster has only just formed or regained its \
-                 quorum, and endpoints may still register; retry within `restart_grace`",
+                 quorum, and endpoints may still register; retry after `restart_grace`, 10 s by default",
             ),
             CatalogState::Settling | CatalogState::Complete => None,
         }

@@ -149,6 +149,7 @@ impl Handle {
             && reloads.send(answer).await.is_ok()
             && let Ok(outcome) = answered.recv().await
         {
+            self.services_applied().await;
             return outcome;
         }
         let why = self.waits_for().map(CommandError::WaitsForApp);

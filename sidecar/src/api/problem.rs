@@ -421,7 +421,7 @@ fn from_app_error(error: &AppError) -> Problem {
             Problem::new(Kind::NoSuchApp, detail)
         }
         AppError::TooMany | AppError::TooLarge => {
-            let detail = format!("{text}; end one first with DELETE /v1/apps/APP");
+            let detail = format!("{text}; stop or detach another app first");
             Problem::new(Kind::AppsFull, detail)
         }
         AppError::Leaving => Problem::new(Kind::Stopping, text),

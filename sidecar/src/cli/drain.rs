@@ -31,11 +31,12 @@ pub(super) struct DrainArgs {
 
 pub(super) async fn run(client: &AsyncClient, args: &DrainArgs) -> Result<(), Failure> {
     client.drain(args.app.as_deref(), !args.off).await?;
-    let name = match &args.app {
-        Some(app) => printable(app),
-        None => printable(&client.status().await?.name),
-    };
+    let report = client.status_report().await?;
+    let name = printable(args.app.as_ref().unwrap_or(&report.status.name));
     print_line(match args.off {
+        true if report.draining => format!(
+            "{name} stays unlisted, because its member is drained; undo that with `muster drain --off`."
+        ),
         true => format!("{name} is no longer drained."),
         false => format!("{name} is drained; undo this with --off."),
     })

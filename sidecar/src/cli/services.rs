@@ -70,7 +70,7 @@ pub(super) async fn run(client: &AsyncClient, args: &ServicesArgs) -> Result<(),
     match args.output.output {
         Format::Json => print_json(&service),
         Format::Table if service.endpoints.is_empty() => print_line(format!(
-            "No endpoint of {} matches; `muster services` lists the services.",
+            "No endpoint of {} was found; `muster services` lists the services.",
             printable(name)
         )),
         Format::Table => print_lines(&endpoints(&service).lines(Style::of_stdout())),

@@ -43,11 +43,20 @@ enum Format {
 pub(super) fn run(args: SettingsArgs) -> Result<(), Failure> {
     let settings = Settings::load(args.flags)?;
     let (effective, warnings) = (settings.effective(), settings.doubts());
+    let services = settings.effective_services();
     match args.output {
         Format::Toml => {
             let warnings = warnings.iter();
             let warnings = warnings.map(|text| format!("# warning: {}", printable(text)));
-            let lines: Vec<String> = warnings.chain(effective.iter().map(toml_line)).collect();
+            let mut lines: Vec<String> = warnings.chain(effective.iter().map(toml_line)).collect();
+            for (table, source) in &services {
+                lines.push(format!(
+                    "\n{:<SOURCE_COLUMN$} # {}",
+                    "[[service]]",
+                    printable(source)
+                ));
+                lines.extend(table.iter().map(|(key, value)| format!("{key} = {value}")));
+            }
             print_lines(&lines)
         }
         Format::Json => {
@@ -59,7 +68,11 @@ pub(super) fn run(args: SettingsArgs) -> Result<(), Failure> {
                 (name, json!({"value": entry.value, "source": entry.source}))
             });
             let entries: serde_json::Map<_, _> = entries.collect();
-            print_json(&json!({"settings": entries, "warnings": warnings}))
+            let services = services
+                .iter()
+                .map(|(table, source)| json!({"value": table, "source": source}));
+            let services: Vec<_> = services.collect();
+            print_json(&json!({"settings": entries, "services": services, "warnings": warnings}))
         }
     }
 }

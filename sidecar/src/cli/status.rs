@@ -65,6 +65,15 @@ fn status_lines(report: &StatusReport, style: Style) -> Vec<String> {
         ));
     };
     fact("phase", format!("{}, {}", status.lifecycle, status.role));
+    if report.draining {
+        fact(
+            "services",
+            style.paint(
+                "drained; undo this with `muster drain --off`",
+                Tone::Warning,
+            ),
+        );
+    }
     if let Some(app) = &status.waits_for {
         let text = format!("for the app {app:?}: the member joins once it is attached");
         fact("waits", style.paint(&text, Tone::Warning));

@@ -1,5 +1,6 @@
 //! The effective value of each setting, and its source.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
@@ -8,6 +9,7 @@ use toml::Value;
 use super::layer::Given;
 use super::table::Form;
 use super::{Place, Setting, Settings, TABLE};
+use crate::service::{Probe, ServiceSpec};
 
 /// One setting, or one tag.
 pub(crate) struct Effective {
@@ -39,6 +41,15 @@ impl Settings {
             }
         }
         all
+    }
+
+    /// The `[[service]]` tables of the settings file, with their positions. `service_dir` stands
+    /// for the others.
+    pub(crate) fn effective_services(&self) -> Vec<(toml::Table, String)> {
+        let defined = self.given.file.services.iter();
+        defined
+            .map(|(spec, place)| (service_table(spec), place.to_string()))
+            .collect()
     }
 
     fn source(&self, setting: &Setting, tag: Option<&str>) -> String {
@@ -87,4 +98,53 @@ impl Settings {
         };
         Some(typed.unwrap_or(Value::String(text)))
     }
+}
+
+/// A definition with all of its defaults filled in.
+fn service_table(spec: &ServiceSpec) -> toml::Table {
+    let ServiceSpec {
+        app,
+        service,
+        check,
+        pid_file,
+    } = spec;
+    let target = check.address.map(|ip| SocketAddr::new(ip, check.port));
+    let probe: (&str, Value) = match (&check.probe, target) {
+        (None, _) => ("tcp", false.into()),
+        (Some(Probe::Tcp), None) => ("tcp", true.into()),
+        (Some(Probe::Tcp), Some(target)) => ("tcp", target.to_string().into()),
+        (Some(Probe::Http(path)), None) => ("http", path.as_str().into()),
+        (Some(Probe::Http(path)), Some(target)) => {
+            ("http", format!("http://{target}{path}").into())
+        }
+        (Some(Probe::Exec(command)), _) => ("exec", command.clone().into()),
+    };
+    let duration = |time| humantime::format_duration(time).to_string().into();
+    let check = [
+        probe,
+        ("port", u32::from(check.port).into()),
+        ("interval", duration(check.interval)),
+        ("timeout", duration(check.timeout)),
+        ("failures", check.thresholds.failures.into()),
+        ("successes", check.thresholds.successes.into()),
+    ];
+    let fields: [(&str, Option<Value>); 8] = [
+        ("name", Some(app.as_str().into())),
+        ("service", Some(service.name.as_str().into())),
+        ("port", Some(u32::from(service.port).into())),
+        ("address", service.address.map(|ip| ip.to_string().into())),
+        ("tags", Some(service.tags.clone().into())),
+        ("meta", Some(service.meta.clone().into())),
+        (
+            "pid_file",
+            pid_file
+                .as_ref()
+                .map(|path| path.display().to_string().into()),
+        ),
+        ("check", Some(BTreeMap::from(check).into())),
+    ];
+    fields
+        .into_iter()
+        .filter_map(|(key, value)| Some((key.to_owned(), value?)))
+        .collect()
 }

@@ -79,6 +79,13 @@ pub(super) fn from_directory(directory: &Path, problems: &mut Vec<Problem>) -> V
                 problems.push(unreadable(&path, &"it is not a regular file"))
             }
             "toml" => match read_text(&path) {
+                // A failed template leaves such a file, which must not remove the service.
+                Ok(text) if text.trim().is_empty() => {
+                    problems.push(unreadable(
+                        &path,
+                        &"it is empty; define a service in it, or delete it",
+                    ));
+                }
                 Ok(text) => services.extend(from_file(&path, &text, &stem, problems)),
                 Err(error) => problems.push(unreadable(&path, &error)),
             },
@@ -122,7 +129,7 @@ fn from_file(path: &Path, text: &str, stem: &str, problems: &mut Vec<Problem>) -
     let (document, table) = Document::parse(path, text, problems);
     let table = table.get_ref();
     match table.get("service") {
-        // A file that is commented out, or that is just being created, defines nothing.
+        // A file that is commented out defines nothing.
         _ if problems.len() > before || table.is_empty() => Vec::new(),
         Some(tables) if table.len() == 1 && tables.get_ref().as_str().is_none() => {
             from_value(&document, tables, Some(stem), problems)

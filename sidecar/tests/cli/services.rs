@@ -234,6 +234,9 @@ fn endpoints_stay_listed_while_their_agent_restarts_and_a_drained_member_stays_d
     let second = Agent::start_with(&dir, "n2", &flags);
     let _new = second.register("new", "web", &[]);
     first.wait_for_endpoints("new member-draining, web member-draining");
+    assert!(
+        stdout(&mut second.ask(&["drain", "--off", "--app", "new"])).contains("stays unlisted")
+    );
     stdout(&mut second.ask(&["drain", "--off"]));
     first.wait_for_endpoints("new passing, web passing");
 }
@@ -259,6 +262,7 @@ fn a_reload_applies_the_service_files_unless_one_is_invalid() {
     fs::remove_file(dir.join("services/old.toml")).expect("it exists");
     write("db.toml", "port = 5433\ncheck = 'none'\n");
     let mistakes = [
+        ("\n", ["new.toml", "empty"]),
         ("prot = 80", ["new.toml:1", "port"]),
         (
             "port = 80\ncheck = { intervall = '1s' }",
@@ -283,6 +287,44 @@ fn a_reload_applies_the_service_files_unless_one_is_invalid() {
         agent.wait_for_endpoints("db passing, new passing, web passing")[0].port,
         5433
     );
+}
+
+#[test]
+fn a_reload_returns_only_when_all_services_are_registered() {
+    let dir = TestDir::new();
+    let config = dir.script("muster.toml", "");
+    let agent = Agent::start_with(&dir, "n1", &["--config", &config]);
+    let table = |n| format!("[[service]]\nname = 's{n}'\nport = 80\ncheck = 'none'\n");
+    dir.script("muster.toml", &(0..64).map(table).collect::<String>());
+    let client = agent.service_client();
+    client.reload().expect("valid settings");
+    assert_eq!(client.apps().expect("a list").apps.len(), 64);
+}
+
+#[test]
+fn muster_settings_prints_services_that_load_again() {
+    let dir = TestDir::new();
+    let text = r#"
+        service = [
+            { name = "a", port = 80, tags = ["x y"], meta = { "k.k" = "'" }, pid_file = "/a.pid" },
+            { name = "b", service = "a", port = 81, address = "::1", check = "http://[::1]:9/x?y" },
+            { name = "c", port = 82, check = { exec = "a\nb", interval = "1.5s", failures = 3 } },
+            { name = "d", port = 83, check = { tcp = "127.0.0.2:7" } },
+            { name = "e", port = 84, check = "none" },
+        ]"#;
+    let print = |text: &str, format: &str| {
+        let config = dir.script("muster.toml", text);
+        stdout(&mut muster(&[
+            "settings", "--config", &config, "--output", format,
+        ]))
+    };
+    let services = |text: &str| -> Vec<Value> {
+        let all: Value = serde_json::from_str(&print(text, "json")).expect("valid JSON");
+        let services = all["services"].as_array().expect("a list").iter();
+        services.map(|service| service["value"].clone()).collect()
+    };
+    assert_eq!(services(text)[1]["check"]["http"], "http://[::1]:9/x?y");
+    assert_eq!(services(&print(text, "toml")), services(text));
 }
 
 #[test]

@@ -42,7 +42,7 @@ pub enum ServiceError {
     #[error("{0} is not an address that clients can connect to")]
     Address(IpAddr),
     /// A tag or a metadata key is empty, or some text contains a control character.
-    #[error("tags and metadata keys must not be empty, and must not contain control characters")]
+    #[error("tags and metadata must not contain control characters, an empty tag or an empty key")]
     Text,
     /// There are more than [`limits::SERVICE_TAGS`] tags or metadata entries.
     #[error("a service can have at most {max} tags and {max} metadata entries", max = limits::SERVICE_TAGS)]

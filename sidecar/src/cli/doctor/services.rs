@@ -48,10 +48,13 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
                 "if it should serve, run `muster drain --off --app {}`",
                 messages::shell_quote(&endpoint.app)
             ),
-            _ => format!(
-                "check that it runs, and that it listens on {} and not only on loopback",
-                endpoint.addr()
-            ),
+            _ if endpoint.note.starts_with("connection refused") => {
+                format!(
+                    "check that it runs, and that it listens on {}",
+                    endpoint.addr()
+                )
+            }
+            _ => "see the app's log, and run its health check by hand".to_owned(),
         };
         findings.push(Finding::warn("services", found, advice));
     }
@@ -72,7 +75,7 @@ pub(super) fn check(report: &StatusReport, all: &Result<Services, Error>) -> Vec
     if findings.is_empty() && !(all.is_empty() && listeners.is_empty()) {
         let (services, total, here) = (all.len(), endpoints().count(), own().count());
         let found =
-            format!("{services} services with {total} endpoints, {here} on this member{listeners}");
+            format!("services: {services}, endpoints: {total}, on this member: {here}{listeners}");
         findings.push(Finding::ok("services", found));
     }
     findings

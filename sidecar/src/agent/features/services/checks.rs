@@ -189,7 +189,7 @@ async fn watch_process(path: &Path) -> Result<ProcessWatch, String> {
     let path = path.display();
     let text = read
         .await
-        .map_err(|error| format!("cannot read the PID file: {path}: {}", error.kind()))?;
+        .map_err(|error| format!("cannot read the PID file: {path}: {error}"))?;
     let number = text
         .split_whitespace()
         .next()

@@ -1,6 +1,7 @@
 //! Keeps the services of the configuration files registered.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::time::Duration;
 
 use muster_swim::{AppError, Ending, Node, ServiceError, limits};
@@ -15,9 +16,14 @@ use crate::service::{Origin, ServiceSpec};
 /// The pause before a service that could not be registered is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The services, and a channel to close when they are registered.
+type List = (Vec<ServiceSpec>, Sender<Infallible>);
+
 /// The task that registers the services. It ends when this is dropped.
 pub(super) struct Configured {
-    sender: Sender<Vec<ServiceSpec>>,
+    sender: Sender<List>,
+    /// Closed once the latest list is applied.
+    pub(super) applied: Receiver<Infallible>,
     apps: BTreeSet<String>,
 }
 
@@ -29,14 +35,17 @@ impl Configured {
         }
         Configured {
             sender,
+            applied: bounded(1).1,
             apps: BTreeSet::new(),
         }
     }
 
     pub(super) fn set(&mut self, services: Vec<ServiceSpec>) {
         self.apps = services.iter().map(|spec| spec.app.clone()).collect();
+        let (applying, applied) = bounded(1);
+        self.applied = applied;
         // This replaces a list that the task has not taken yet.
-        let _ = self.sender.force_send(services);
+        let _ = self.sender.force_send((services, applying));
     }
 
     /// Checks that these services fit beside the apps that clients have attached.
@@ -67,7 +76,7 @@ impl Configured {
     }
 }
 
-async fn run(handle: Handle, lists: Receiver<Vec<ServiceSpec>>) {
+async fn run(handle: Handle, lists: Receiver<List>) {
     let (mut wanted, mut registered) = (Vec::new(), BTreeMap::new());
     let mut errors: BTreeMap<String, String> = BTreeMap::new();
     loop {
@@ -81,6 +90,7 @@ async fn run(handle: Handle, lists: Receiver<Vec<ServiceSpec>>) {
         let Ok(list) = or(async { lists.recv().await.map(Some) }, retry).await else {
             return;
         };
+        let (list, _applying) = list.unzip();
         wanted = list.unwrap_or(wanted);
         remove_others(&handle, &wanted, &mut registered).await;
         let earlier = std::mem::take(&mut errors);

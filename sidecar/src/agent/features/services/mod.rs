@@ -135,6 +135,18 @@ impl Handle {
         }
     }
 
+    /// Waits until the services of the latest settings are registered.
+    pub(in crate::agent) async fn services_applied(&self) {
+        let applied = self
+            .feature::<Services>()
+            .configured
+            .as_ref()
+            .map(|configured| configured.applied.clone());
+        if let Some(applied) = applied {
+            let _closed = applied.recv().await;
+        }
+    }
+
     /// Notes that a member may have changed.
     pub(in crate::agent) fn note_member(&self, name: &Name) {
         let mut services = self.feature::<Services>();
