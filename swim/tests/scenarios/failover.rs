@@ -88,7 +88,13 @@ fn a_graceful_stop_right_after_another_voter_died_keeps_the_quorum() {
         .into_iter()
         .flat_map(|seed| [(seed, false), (seed, true)])
     {
-        let (mut cluster, pids) = agreed(seed, 8);
+        // With more voters, the others would have a majority without these two.
+        let config = Config {
+            voters: 3,
+            ..Config::default()
+        };
+        let (mut cluster, pids) =
+            agreed_with(seed, 8, |at| Launch::numbered(at).config(config.clone()));
         let voters = cluster.node(pids[7]).agreement(cluster.now()).voters;
         let votes = |pid: &&Pid| voters.contains(&cluster.launched(**pid).name);
         let voters: Vec<Pid> = pids.iter().filter(votes).copied().collect();

@@ -426,8 +426,18 @@ fn a_member_that_rotated_its_key_alone_joins_and_spreads_it() {
         cluster.join(alone, &[seed_addr.to_string()]);
         let primary = |cluster: &Cluster, pid| cluster.node(pid).keyring().map(Keyring::primary);
         let has_new = |cluster: &Cluster| {
-            let mut up = cluster.up().into_iter();
-            up.all(|pid| primary(cluster, pid) == Some(key(2).id()))
+            let uses = |pid: &Pid| primary(cluster, *pid) == Some(key(2).id());
+            let has = |pid: &Pid| {
+                let ring = cluster.node(*pid).keyring().expect("it has keys");
+                ring.infos().any(|info| info.id == key(2).id())
+            };
+            let up = cluster.up();
+            let is_used = up.iter().any(|pid| *pid != alone && uses(pid));
+            assert!(
+                !is_used || up.iter().all(has),
+                "it is installed everywhere first"
+            );
+            up.iter().all(uses)
         };
         must(&mut cluster, secs(30), "all have the key", has_new);
         must(&mut cluster, secs(30), "all agree", Cluster::is_unanimous);
