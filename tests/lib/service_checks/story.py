@@ -1,7 +1,6 @@
 """Counts the requests that fail behind HAProxy while backends and agents restart or fail."""
 
 import re
-import time
 from collections.abc import Callable
 
 from .clusters import DRAIN_SECONDS, SYSTEMS, Cluster, Endpoint, Muster
