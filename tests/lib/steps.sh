@@ -40,6 +40,8 @@ step_fmt() {
 
 step_clippy() {
     cargo clippy --workspace --all-targets --all-features --locked -- -D warnings || return
+    # In the workspace, other crates always enable the core's features.
+    cargo clippy --package muster-swim --locked -- -D warnings || return
     # `--all-targets` omits the tests that have `test = false`.
     cargo clippy --workspace --all-features --locked --test cluster --test container --test deploy --test upgrade \
         --test programs -- -D warnings

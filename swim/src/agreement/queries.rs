@@ -8,13 +8,11 @@ use super::surroundings::Surroundings;
 use crate::history::{History, Lineage, OpenCase};
 use crate::lifecycle::Lifecycle;
 use crate::limits;
-use crate::members::{Name, Status};
+use crate::members::{Instance, Name, Status};
 use crate::wire::Outlook;
 
 #[cfg(feature = "sim")]
 use crate::history::{Verdict, View, VoterId, Voters};
-#[cfg(feature = "sim")]
-use crate::members::Instance;
 
 impl Replica {
     /// Whether the last coordinator may continue in the same epoch, for example after a brief gap
