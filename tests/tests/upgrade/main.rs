@@ -2,6 +2,7 @@
 //! `MUSTER_EARLIER`.
 
 mod mixed;
+mod services;
 
 use std::env;
 use std::path::PathBuf;
@@ -32,4 +33,9 @@ fn a_newer_coordinator_has_a_successor_among_two_releases() {
 #[test]
 fn an_older_coordinator_has_a_successor_among_two_releases() {
     mixed::coordinator_dies(&earlier(), &Release::current());
+}
+
+#[test]
+fn upgraded_members_share_services_while_the_others_are_older() {
+    services::among_older_members(&earlier(), &Release::current());
 }

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use muster_tests::{Cluster, Exit, Listener, Mark, Options, Release};
 
-const TIMEOUT: Duration = Duration::from_secs(60);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Five voters of one release.
-fn five(release: &Release) -> Cluster {
+pub(crate) fn five(release: &Release) -> Cluster {
     let mut cluster = Cluster::new(Options::of(5).with(&["--voters", "5"]));
     for number in 1..=5 {
         cluster.host_mut(number).run_release(release);
@@ -18,7 +18,7 @@ fn five(release: &Release) -> Cluster {
 }
 
 /// Stops a member gracefully, and restarts it with this release and the same data directory.
-fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
+pub(crate) fn replace(cluster: &mut Cluster, number: usize, release: &Release) {
     cluster.host(number).terminate();
     let ended = cluster.host_mut(number).wait_exit(TIMEOUT);
     assert_eq!(ended, Ok(Exit::Code(0)), "n{number} leaves");
