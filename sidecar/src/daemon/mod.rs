@@ -268,11 +268,11 @@ async fn unless_stopped<T>(
     Ok(step.map(|step| (step, missed.take())))
 }
 
-/// The file that marks this member as drained. Without a data directory, it is beside the socket.
+/// The file that marks this member as drained: in the data directory, or else next to the socket.
 fn drain_file(data_dir: Option<&Path>, socket: &Path) -> PathBuf {
-    let mut beside = socket.as_os_str().to_owned();
-    beside.push(".draining");
-    data_dir.map_or(beside.into(), |dir| dir.join("draining"))
+    let mut fallback = socket.as_os_str().to_owned();
+    fallback.push(".draining");
+    data_dir.map_or(fallback.into(), |dir| dir.join("draining"))
 }
 
 fn open_http(settings: &Settings) -> Result<Option<HttpListener>, HttpError> {

@@ -194,3 +194,34 @@ fn shows_that_host_is_up(evidence: &Evidence) -> bool {
     let has_exited = silences().any(|silence| silence == Silence::Refused);
     evidence.reason == Reason::Unreached && (has_exited || 2 * cut_off < silences().count())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::history::Testimony;
+    use crate::members::Name;
+
+    fn is_host_up(silences: &[Silence]) -> bool {
+        let testimony = |silence: &Silence| Testimony {
+            by: Name::new("n0").expect("a valid name"),
+            asked: true,
+            finding: Finding::Unreached(*silence),
+            after_ms: 0,
+            weight: 100,
+        };
+        shows_that_host_is_up(&Evidence {
+            reason: Reason::Unreached,
+            testimonies: silences.iter().map(testimony).collect(),
+            took_ms: 0,
+        })
+    }
+
+    #[test]
+    fn one_closed_link_or_a_majority_of_answers_shows_that_the_host_is_up() {
+        use Silence::{CutOff, Refused, Stalled};
+        assert!(is_host_up(&[Refused, CutOff, CutOff]));
+        assert!(is_host_up(&[Stalled, Stalled, CutOff]));
+        assert!(!is_host_up(&[Stalled, CutOff, CutOff]));
+        assert!(!is_host_up(&[CutOff]));
+    }
+}

@@ -1,4 +1,4 @@
-"""Measures Muster beside Consul. Each repetition uses a new cluster, so that earlier failures do not affect it."""
+"""Measures Muster and Consul. Each repetition uses a new cluster, so that earlier failures do not affect it."""
 
 import os
 import random
@@ -21,7 +21,7 @@ FILLERS = 19
 KILLS = 3
 POLL = 0.002
 
-# How long an endpoint is observed after its agent was told to stop: less than `restart_grace`.
+# How long an endpoint is observed after its agent received SIGTERM: less than `restart_grace`.
 OBSERVED = 3
 
 

@@ -48,7 +48,7 @@ impl Configured {
         let _ = self.sender.force_send((services, applying));
     }
 
-    /// Checks that these services fit beside the apps that clients have attached.
+    /// Checks that these services fit together with the apps that clients have attached.
     pub(super) fn check(&self, services: &[ServiceSpec], node: &Node) -> Result<(), String> {
         let running = node.apps().running().map(|(name, _)| &**name);
         let attached: Vec<&str> = running.filter(|name| !self.apps.contains(*name)).collect();
