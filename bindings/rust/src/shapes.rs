@@ -31,6 +31,7 @@ mod locks;
 #[cfg(feature = "schema")]
 mod schema;
 mod services;
+mod shards;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -51,6 +52,10 @@ pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 pub use locks::ResumableLockLine;
 pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
+pub use shards::{
+    PastShard, SHARD_EVENT_TYPES, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine,
+    ShardTable, ShardToken, ShardTokens, ShardWorker,
+};
 
 /// A value from a set that may grow, such as a state, an event type or a cause.
 pub type Word = Cow<'static, str>;
