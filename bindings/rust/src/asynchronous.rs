@@ -15,7 +15,10 @@ use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Response};
 use crate::question::{self, Question};
 use crate::shapes::Registration;
-use crate::shapes::{App, CallSummary, Called, LockLine, Offered};
+use crate::shapes::{App, CallSummary, Called, LockLine, Offered, ShardLine};
+use crate::shards::{
+    self, JoinRequest, ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards,
+};
 use crate::sse::StreamData;
 use crate::stream::Stream;
 use crate::waiting::{Operation, Readiness, finish_async};
@@ -151,6 +154,31 @@ impl AsyncClient {
         let mut locking = LockRequest::new(self.socket(), &request);
         match finish_async(&mut locking, self.patience()).await {
             Ok(lines) => Ok(AsyncLockLines(lines)),
+            Err(error) => Err(self.with_agent_version(error).await),
+        }
+    }
+
+    /// Joins a shard group as a worker. See [`Client::join_shards`].
+    pub async fn join_shards(&self, shards: &WantedShards<'_>) -> Result<AsyncShardLines, Error> {
+        let request = shards.request();
+        let mut joining = JoinRequest::new(self.socket(), &request);
+        match finish_async(&mut joining, self.patience()).await {
+            Ok(lines) => Ok(AsyncShardLines(lines)),
+            Err(error) => Err(self.with_agent_version(error).await),
+        }
+    }
+
+    /// Receives the calls of a topic to a worker's shards. See [`Client::shard_inbox`].
+    pub async fn shard_inbox(
+        &self,
+        topic: &str,
+        session: &str,
+        shard: Option<u32>,
+    ) -> Result<AsyncShardInbox, Error> {
+        let question = question::shard_inbox(topic, session, shard);
+        let mut opening = LinesRequest::new(self.socket(), question.request(), shards::UNSUPPORTED);
+        match finish_async(&mut opening, self.patience()).await {
+            Ok(lines) => Ok(AsyncShardInbox(ShardInbox(lines))),
             Err(error) => Err(self.with_agent_version(error).await),
         }
     }
@@ -355,5 +383,59 @@ impl AsyncLockLines {
 impl AsFd for AsyncLockLines {
     fn as_fd(&self) -> BorrowedFd<'_> {
         self.0.as_fd()
+    }
+}
+
+/// The updates for a worker. The async version of [`ShardLines`].
+///
+/// ```no_run
+/// # async fn example() -> Result<(), muster_client::Error> {
+/// use muster_client::{AsyncClient, WantedShards};
+///
+/// let client = AsyncClient::find(None)?;
+/// let mut lines = client.join_shards(&WantedShards::new("orders", 16)).await?;
+/// while let Some(line) = lines.next().await? {
+///     if line.state == "revoke" {
+///         lines.handle().release(&line.shards); // after the work on them has stopped
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct AsyncShardLines(ShardLines);
+
+impl AsyncShardLines {
+    /// Waits for the next line. Returns `None` after a `lost`, `refused` or `left` line. An error
+    /// means that all shards are lost. Dropping the future loses no line.
+    pub async fn next(&mut self) -> Result<Option<ShardLine>, Error> {
+        finish_async(&mut self.0, Duration::MAX).await
+    }
+
+    /// See [`ShardLines::handle`].
+    pub fn handle(&self) -> ShardHandle {
+        self.0.handle()
+    }
+
+    /// The same request, for the methods of [`ShardLines`] that do not block.
+    pub fn get_mut(&mut self) -> &mut ShardLines {
+        &mut self.0
+    }
+}
+
+impl AsFd for AsyncShardLines {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+/// The calls of a topic to a worker's shards. The async version of [`ShardInbox`].
+#[derive(Debug)]
+pub struct AsyncShardInbox(ShardInbox);
+
+impl AsyncShardInbox {
+    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
+    pub async fn next(&mut self) -> Result<ShardCall, Error> {
+        finish_async(&mut self.0, Duration::MAX).await
     }
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use rustix::time::{ClockId, clock_gettime};
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 
 use crate::error::Error;
 use crate::http::Request;
@@ -38,13 +39,15 @@ pub struct Call<'a> {
     deadline: Duration,
     instance: Option<u64>,
     key: Option<Cow<'a, str>>,
+    shard_key: Option<Cow<'a, str>>,
     redeliver: bool,
     answers: bool,
 }
 
 impl<'a> Call<'a> {
     /// Creates a call with a deadline of 10 seconds. `target` is a member's name, `@coordinator`,
-    /// `@any.KEY=VALUE`, `@all`, `@all.KEY=VALUE` or `@lock.NAME`. `topic` is a name that your
+    /// `@any.KEY=VALUE`, `@all`, `@all.KEY=VALUE`, `@lock.NAME`, `@shard.GROUP.N`, or
+    /// `@shard.GROUP` with a [shard key](Call::with_shard_key). `topic` is a name that your
     /// programs agree on.
     pub fn new(target: impl Into<Cow<'a, str>>, topic: impl Into<Cow<'a, str>>) -> Call<'a> {
         Call {
@@ -54,6 +57,7 @@ impl<'a> Call<'a> {
             deadline: DEADLINE,
             instance: None,
             key: None,
+            shard_key: None,
             redeliver: false,
             answers: true,
         }
@@ -85,6 +89,13 @@ impl<'a> Call<'a> {
     pub fn with_key(self, key: impl Into<Cow<'a, str>>) -> Call<'a> {
         let key = Some(key.into());
         Call { key, ..self }
+    }
+
+    /// Selects the shard of this key, for the target `@shard.GROUP`.
+    #[must_use]
+    pub fn with_shard_key(self, key: impl Into<Cow<'a, str>>) -> Call<'a> {
+        let shard_key = Some(key.into());
+        Call { shard_key, ..self }
     }
 
     /// If a consumer dies after starting the call, delivers it to the next consumer. The call may
@@ -120,6 +131,7 @@ impl<'a> Call<'a> {
         let mut parameters = vec![("deadline", deadline.as_str()), ("asked", &asked)];
         parameters.extend(instance.as_deref().map(|instance| ("instance", instance)));
         parameters.extend(self.key.as_deref().map(|key| ("key", key)));
+        parameters.extend(self.shard_key.as_deref().map(|key| ("shard_key", key)));
         parameters.extend(self.redeliver.then_some(("redeliver", "true")));
         parameters.extend((!self.answers).then_some(("reply", "none")));
         let (to, topic) = (percent_encoded(&self.target), percent_encoded(&self.topic));
@@ -282,15 +294,20 @@ impl Inbox {
     }
 }
 
+/// Returns the next call of an inbox if one is ready. Never blocks.
+pub(crate) fn next_offer<T: DeserializeOwned>(inbox: &mut Lines<T>) -> Result<Option<T>, Error> {
+    match inbox.try_next()? {
+        Some(Line::Is(offered)) => Ok(Some(offered)),
+        Some(Line::End) => Err(Error::disconnected(inbox.socket(), "the inbox was closed")),
+        None => Ok(None),
+    }
+}
+
 impl Operation for Inbox {
     type Output = Offered;
 
     fn advance(&mut self) -> Result<Option<Offered>, Error> {
-        match self.0.try_next()? {
-            Some(Line::Is(offered)) => Ok(Some(offered)),
-            Some(Line::End) => Err(Error::disconnected(self.0.socket(), "the inbox was closed")),
-            None => Ok(None),
-        }
+        next_offer(&mut self.0)
     }
 
     fn awaits(&self) -> Readiness<'_> {

@@ -15,6 +15,7 @@ use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Pending, Response};
 use crate::question::{self, Question};
 use crate::shapes::Registration;
+use crate::shards::{self, JoinRequest, ShardInbox, ShardLines, WantedShards};
 use crate::socket_paths::socket_candidates;
 use crate::waiting::{Operation, Readiness, finish};
 
@@ -146,7 +147,7 @@ impl Client {
 
     /// Opens an event stream without blocking. It starts after the cursor `since`, or with the next
     /// event. Pass the cursor of [a member list](Client::members) to get exactly the changes since
-    /// that list. If `types` is empty, the stream has all types except the lock events.
+    /// that list. If `types` is empty, the stream has all types except lock and shard events.
     ///
     /// ```no_run
     /// # fn main() -> Result<(), muster_client::Error> {
@@ -215,6 +216,28 @@ impl Client {
         let request = lock.request();
         let lines = finish(&mut LockRequest::new(&self.socket, &request), self.patience);
         lines.map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Joins a shard group as a worker. Keep reading the returned lines: they report the worker's
+    /// shards, and its lease is renewed only while they are read.
+    pub fn join_shards(&self, shards: &WantedShards<'_>) -> Result<ShardLines, Error> {
+        let request = shards.request();
+        let lines = finish(&mut JoinRequest::new(&self.socket, &request), self.patience);
+        lines.map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Receives the calls of a topic to the shards of the worker with this
+    /// [session](crate::ShardHandle::session), or to one of its shards.
+    pub fn shard_inbox(
+        &self,
+        topic: &str,
+        session: &str,
+        shard: Option<u32>,
+    ) -> Result<ShardInbox, Error> {
+        let question = question::shard_inbox(topic, session, shard);
+        let mut opening = LinesRequest::new(&self.socket, question.request(), shards::UNSUPPORTED);
+        let inbox = finish(&mut opening, self.patience).map(ShardInbox);
+        inbox.map_err(|error| self.with_agent_version(error))
     }
 
     /// Like [`attach`](Client::attach), with your own `POST /v1/apps/{app}` request.

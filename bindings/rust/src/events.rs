@@ -8,7 +8,6 @@
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use muster_peer::fork::ProcessLocal;
@@ -23,7 +22,7 @@ use crate::error::Error;
 use crate::feed::News;
 use crate::sse::StreamData;
 use crate::stream::Stream;
-use crate::waiting::{Woken, wait};
+use crate::waiting::{Wakeup, Woken, wait};
 
 /// The agent's event stream. Open it with [`Client::watch`](crate::Client::watch).
 ///
@@ -75,7 +74,7 @@ pub struct Events {
 /// # }
 /// ```
 #[derive(Clone, Debug)]
-pub struct EventsWaker(Arc<ProcessLocal<OwnedFd>>);
+pub struct EventsWaker(Wakeup);
 
 /// The result of [`Events::wait`].
 ///
@@ -114,7 +113,6 @@ impl Events {
         let timer = open(|| timerfd_create(TimerfdClockId::Monotonic, flags))?;
         let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
         let ready = open(|| eventfd(0, flags))?;
-        let waker = open(|| eventfd(0, flags))?;
         for descriptor in [&timer, &ready] {
             let number = EventData::new_u64(0);
             epoll::add(&epoll, descriptor, number, EventFlags::IN).map_err(system)?;
@@ -127,7 +125,7 @@ impl Events {
             fires: Instant::now(),
             ready,
             is_ready: false,
-            waker: EventsWaker(Arc::new(waker)),
+            waker: EventsWaker(Wakeup::new().map_err(system)?),
         };
         events.arm()?;
         events.update_registrations()?;
@@ -148,7 +146,7 @@ impl Events {
         let begun = Instant::now();
         loop {
             // Check this first, so that a stream that always has events can be interrupted too.
-            if self.waker.was_used() {
+            if self.waker.0.take() {
                 return Ok(Waited::Woken);
             }
             if let Some(news) = self.try_next()? {
@@ -252,15 +250,7 @@ impl Iterator for Events {
 impl EventsWaker {
     /// Ends the current wait, or the next one if there is none. Does nothing in a forked child.
     pub fn wake(&self) {
-        if self.0.is_inherited() {
-            return;
-        }
-        // This fails only if the counter would overflow, and then it is readable anyway.
-        let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
-    }
-
-    fn was_used(&self) -> bool {
-        !self.0.is_inherited() && rustix::io::read(&self.0, &mut [0_u8; 8][..]).is_ok()
+        self.0.set();
     }
 }
 

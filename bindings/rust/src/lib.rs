@@ -27,6 +27,7 @@
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
 //! | publish and find services | [`Client::attach_service`], [`Client::service`] |
 //! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
+//! | split work among workers | [`Client::join_shards`] with [`WantedShards`] |
 //! | call other members | [`Client::call`] with a [`Call`] |
 //! | receive calls | [`Client::inbox`] |
 //! | record work in progress | [`Client::write_ledger`] |
@@ -63,6 +64,7 @@ mod pending;
 pub mod question;
 mod resume;
 pub mod shapes;
+mod shards;
 mod socket_paths;
 mod sse;
 mod stream;
@@ -72,6 +74,7 @@ mod waiting;
 #[cfg(feature = "async")]
 pub use asynchronous::{
     AsyncAttached, AsyncClient, AsyncEvents, AsyncInbox, AsyncLockLines, AsyncOutcomes,
+    AsyncShardInbox, AsyncShardLines,
 };
 pub use attached::{Attached, AttachmentState};
 pub use calls::{Call, Inbox, Outcomes};
@@ -86,6 +89,7 @@ pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
 pub use pending::{Pending, Response};
 pub use question::Question;
+pub use shards::{ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards, shard_of};
 pub use socket_paths::socket_candidates;
 // Public only for `muster_sidecar::cli::sse`.
 #[doc(hidden)]

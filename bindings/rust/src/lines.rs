@@ -15,6 +15,7 @@ use crate::error::Error;
 use crate::http::Request;
 use crate::pending::{Pending, Progress};
 use crate::resume::{self, Observer, Resumer};
+use crate::shards::ShardHandle;
 use crate::waiting::{Operation, Readiness};
 
 /// The media type of these responses.
@@ -28,7 +29,7 @@ const LINE_BYTES: usize = 512 * 1024;
 /// [`try_next`](PendingLines::try_next) has something to do, and writable while
 /// [`is_sending`](PendingLines::is_sending). Dropping it closes the request.
 ///
-/// A lock that is requested this way is resumed when the agent restarts.
+/// A lock or a shard worker that is requested this way is resumed when the agent restarts.
 #[derive(Debug)]
 pub struct PendingLines {
     reader: LineReader,
@@ -60,13 +61,13 @@ impl PendingLines {
         headers: &str,
         canceller: Canceller,
     ) -> Result<Option<PendingLines>, Error> {
-        let is_lock = Resumer::applies_to(request);
-        let headers = if is_lock { resume::HEADER } else { headers };
+        let is_leased = Resumer::applies_to(request);
+        let headers = if is_leased { resume::HEADER } else { headers };
         let connected = |connection: &Connection| canceller.follow(connection);
         let Some(reader) = LineReader::begin(socket, request, headers, connected)? else {
             return Ok(None);
         };
-        let resumer = is_lock.then(|| Resumer::new(request, &reader));
+        let resumer = is_leased.then(|| Resumer::new(request, &reader));
         Ok(Some(PendingLines {
             resumer: resumer.transpose()?,
             reader,
@@ -85,7 +86,7 @@ impl PendingLines {
         self.is_resuming() || self.reader.is_accepted()
     }
 
-    /// Whether this request holds a lock whose agent is gone, and waits for it to restart.
+    /// Whether this request holds a lock or shards, and waits for its agent to restart.
     pub fn is_resuming(&self) -> bool {
         self.resumer.as_ref().is_some_and(Resumer::is_resuming)
     }
@@ -93,6 +94,12 @@ impl PendingLines {
     /// A handle with which another thread can cancel the request.
     pub fn canceller(&self) -> Canceller {
         self.canceller.clone()
+    }
+
+    /// If the request joins a shard group, the handle that releases its shards. Do not send release
+    /// requests yourself: this library must know which shards to list when it resumes the worker.
+    pub fn shard_handle(&self) -> Option<ShardHandle> {
+        self.resumer.as_ref()?.shard_handle()
     }
 
     /// The next line, a JSON document, if one has arrived. Never blocks.

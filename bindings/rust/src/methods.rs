@@ -10,7 +10,8 @@ use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Reloaded, Removed, Rings, Service, Services, Status, StatusReport, WrittenLedger,
+    Reloaded, Removed, Rings, Service, Services, ShardGroups, ShardTable, Status, StatusReport,
+    WrittenLedger,
 };
 use crate::uri::query;
 
@@ -266,6 +267,22 @@ methods! {
     /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
     [r#"client.take_lock("broker", None)"#]
     fn take_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+
+    /// Lists the shard groups, with their totals.
+    [r#"let all = client.shard_groups()"#, r#"println!("{} groups", all.groups.len());"#]
+    fn shard_groups() -> ShardGroups { question::shard_groups() }
+
+    /// Returns a group's workers, and the owner of each shard.
+    [r#"let table = client.shard_table("orders")"#, r#"println!("{:?}", table.shards[3].worker);"#]
+    fn shard_table(group: &str) -> ShardTable { question::shard_table(group) }
+
+    /// Returns a table with only this shard, including its earlier owners.
+    [r#"let table = client.shard("orders", 3)"#, r#"println!("{:?}", table.shards[0].past);"#]
+    fn shard(group: &str, shard: u32) -> ShardTable { question::shard(group, shard) }
+
+    /// Returns a table with only the shard of this key, including its earlier owners.
+    [r#"let table = client.shard_for_key("orders", "customer-7")"#]
+    fn shard_for_key(group: &str, key: &str) -> ShardTable { question::shard_for_key(group, key) }
 
     /// Lists the IDs of the cluster's keys, and which members have each key.
     [r#"let keys = client.keys()"#, r#"println!("{:?}", keys.keys.first());"#]

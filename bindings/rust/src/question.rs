@@ -39,9 +39,11 @@ use crate::uri::{percent_encoded, query, target};
 
 mod keys;
 mod services;
+mod shards;
 
 pub use keys::{add_key, keys, remove_key, spread_key, use_key};
 pub use services::{attach_service, drain, service, service_since, services};
+pub use shards::{shard, shard_for_key, shard_groups, shard_inbox, shard_table};
 
 /// The longest timeout that an agent accepts.
 pub const LONGEST_WAIT: Duration = Duration::from_secs(300);
@@ -52,7 +54,7 @@ const CLUSTER_WAIT: Duration = Duration::from_secs(60);
 /// How long the agent may wait for other members to store or find a ledger.
 const LEDGER_WAIT: Duration = Duration::from_secs(10);
 
-const JSON: &str = "application/json";
+pub(crate) const JSON: &str = "application/json";
 
 pub(crate) const BYTES: &str = "application/octet-stream";
 

@@ -1,4 +1,4 @@
-//! Keeps a lock while the agent restarts (design: Locks).
+//! Keeps a lock or a worker's shards while the agent restarts (design: Locks).
 //!
 //! The connection is replaced when that happens. So the descriptor that a program waits for is an
 //! epoll instance, which watches the current connection, and a timer while there is none.
@@ -23,19 +23,26 @@ use crate::connection::Connection;
 use crate::error::Error;
 use crate::http::Request;
 use crate::lines::{Line, LineReader};
+use crate::shards::session::{Session, ShardHandle};
 use crate::uri::query;
 
-/// Announces that a lock will be resumed.
+/// Announces that a request will be resumed.
 pub(crate) const HEADER: &str = "muster-resume: new\r\n";
+
+/// The path of the shard groups.
+const SHARDS: &str = "/v1/shards/";
 
 /// The interval between attempts to reconnect.
 const RETRY: Duration = Duration::from_millis(10);
+
+/// The line that ends a worker's stream if the agent is connected but does not renew the lease.
+const NOT_RENEWED: &str = r#"{"state":"lost","reason":"not-renewed","detail":"the lease was not renewed in time, because the agent or this process was paused or a majority of the voters is unreachable"}"#;
 
 /// Receives each new connection before it is used.
 pub(crate) type Observer =
     Box<dyn FnMut(BorrowedFd<'_>) -> io::Result<()> + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
-/// The state that outlasts the connections of one lock request.
+/// The state that outlasts the connections of one lock or shard request.
 pub(crate) struct Resumer {
     target: String,
     epoll: ProcessLocal<OwnedFd>,
@@ -49,6 +56,8 @@ pub(crate) struct Resumer {
     outage: Option<ProcessLocal<OwnedFd>>,
     failure: Option<String>,
     pub(crate) observer: Option<Observer>,
+    /// `None` for a lock.
+    shards: Option<Session>,
 }
 
 /// The fields of a line that matter here.
@@ -62,11 +71,13 @@ struct Renewal {
 }
 
 impl Resumer {
-    /// Whether `request` asks for a lock, and leaves resuming it to this library.
+    /// Whether `request` asks for a lock or shards, and leaves resuming it to this library.
     pub(crate) fn applies_to(request: &Request<'_>) -> bool {
         let target = request.target();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let name = path.strip_prefix("/v1/locks/");
+        let name = path
+            .strip_prefix("/v1/locks/")
+            .or(path.strip_prefix(SHARDS));
         request.method() == "POST"
             && name.is_some_and(|name| !name.contains('/'))
             && !query.split('&').any(|pair| pair.starts_with("resume="))
@@ -74,9 +85,13 @@ impl Resumer {
 
     pub(crate) fn new(request: &Request<'_>, reader: &LineReader) -> Result<Resumer, Error> {
         let epoll = ProcessLocal::open(|| epoll::create(epoll::CreateFlags::CLOEXEC));
+        let epoll = epoll.map_err(system)?;
+        let path = request.target().split('?').next();
+        let group = path.filter(|path| path.starts_with(SHARDS));
+        let shards = group.map(|path| Session::new(path, epoll.as_fd()));
         let mut resumer = Resumer {
             target: request.target().to_owned(),
-            epoll: epoll.map_err(system)?,
+            epoll,
             watched: None,
             secret: None,
             until: 0.0,
@@ -84,6 +99,7 @@ impl Resumer {
             outage: None,
             failure: None,
             observer: None,
+            shards: shards.transpose().map_err(system)?,
         };
         resumer.watch(reader)?;
         Ok(resumer)
@@ -93,8 +109,12 @@ impl Resumer {
         self.outage.is_some()
     }
 
+    pub(crate) fn shard_handle(&self) -> Option<ShardHandle> {
+        self.shards.as_ref().map(Session::handle)
+    }
+
     /// The next line of `reader`, which is replaced when the agent has restarted. After a failure
-    /// it stays open: the lock must not be released while its holder still stops its work.
+    /// it stays open: nothing must be released while the holder still stops its work.
     pub(crate) fn try_next(
         &mut self,
         reader: &mut LineReader,
@@ -106,6 +126,58 @@ impl Resumer {
         if let Some(failure) = &self.failure {
             return Err(Error::broken(reader.socket(), failure));
         }
+        let next = match self.shards {
+            Some(_) => self.next_for_worker(reader, canceller),
+            None => self.read(reader, canceller),
+        };
+        if let (Some(shards), Err(_) | Ok(Some(Line::End))) = (&mut self.shards, &next) {
+            shards.end();
+        }
+        next
+    }
+
+    /// Like [`Resumer::read`], but also tracks the worker's shards and sends its requests.
+    fn next_for_worker(
+        &mut self,
+        reader: &mut LineReader,
+        canceller: &Canceller,
+    ) -> Result<Option<Line<Vec<u8>>>, Error> {
+        while self.shards.as_ref().is_some_and(|shards| !shards.is_over()) {
+            // Taken before the read, so that a pause of this thread cannot hide a renewal.
+            let now = clock::now();
+            let next = self.read(reader, canceller)?;
+            let is_connected = !self.is_resuming();
+            let Some(shards) = &mut self.shards else {
+                break;
+            };
+            match next {
+                Some(Line::Is(line)) => match shards.filter(line) {
+                    Some(line) => return Ok(Some(Line::Is(line))),
+                    None => continue,
+                },
+                Some(Line::End) => break,
+                None => {}
+            }
+            let give_up_at = (is_connected && shards.owns_shards()).then_some(self.give_up_at);
+            if give_up_at.is_some_and(|at| now >= at) {
+                shards.end();
+                return Ok(Some(Line::Is(NOT_RENEWED.into())));
+            }
+            shards.send_requests(reader.socket(), self.epoll.as_fd(), is_connected)?;
+            return shards.set_timer(give_up_at).map(|()| None);
+        }
+        Ok(Some(Line::End))
+    }
+
+    fn read(
+        &mut self,
+        reader: &mut LineReader,
+        canceller: &Canceller,
+    ) -> Result<Option<Line<Vec<u8>>>, Error> {
+        let held = match self.shards {
+            Some(_) => "shard lease",
+            None => "lock",
+        };
         let mut is_due = self.outage.as_ref().is_some_and(has_ticked);
         if self.watched.is_some() {
             match reader.try_next() {
@@ -116,7 +188,7 @@ impl Resumer {
                 Ok(None) => self.watch(reader)?,
                 ended if self.secret.is_none() || canceller.is_cancelled() => return ended,
                 Err(error) if !is_restart(&error) && self.is_resuming() => {
-                    return self.fail(reader, format!("cannot resume the lock: {error}"));
+                    return self.fail(reader, format!("cannot resume the {held}: {error}"));
                 }
                 Err(error) if !is_restart(&error) => return Err(error),
                 Ok(Some(Line::End)) | Err(_) => {
@@ -134,9 +206,10 @@ impl Resumer {
         if clock::now() >= self.give_up_at {
             return self.fail(
                 reader,
-                "the agent did not restart in time to renew the lock; stop the work that depends \
-                 on it"
-                    .into(),
+                format!(
+                    "the agent did not restart in time to renew the {held}; stop the work that \
+                     depends on it"
+                ),
             );
         }
         if is_due && self.watched.is_none() {
@@ -148,11 +221,11 @@ impl Resumer {
     fn note(&mut self, line: &[u8]) {
         let line: Renewal = serde_json::from_slice(line).unwrap_or_default();
         self.outage = None;
-        if line.state == "held" {
+        if ["held", "acquired", "renewed"].contains(&&*line.state) {
             self.until = line.until;
             self.give_up_at = line.until - line.lease_ms / 3000.0;
             self.secret = line.secret.or(self.secret.take());
-        } else {
+        } else if self.shards.is_none() {
             self.secret = None;
         }
     }
@@ -198,7 +271,10 @@ impl Resumer {
         let secret = self.secret.as_deref().unwrap_or_default();
         let resume = query(&[("resume", secret), ("until", &self.until.to_string())]);
         let separator = if self.target.contains('?') { '&' } else { '?' };
-        let request = Request::new("POST", format!("{}{separator}{resume}", self.target));
+        let mut request = Request::new("POST", format!("{}{separator}{resume}", self.target));
+        if let Some(shards) = &mut self.shards {
+            request = shards.resume(request, self.epoll.as_fd());
+        }
         let connected = |connection: &Connection| {
             canceller.follow(connection)?;
             let observer = self.observer.as_mut();
@@ -246,9 +322,9 @@ pub(crate) fn is_restart(error: &Error) -> bool {
     .contains(&kind)
 }
 
-fn system(error: impl Into<io::Error>) -> Error {
+pub(crate) fn system(error: impl Into<io::Error>) -> Error {
     Error::System {
-        what: "watch the connection of a lock",
+        what: "watch the connection of a lock or shard request",
         error: error.into(),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::shapes::{Event, RESET, Reset};
+use crate::shapes::{Event, RESET, Reset, SHARD_EVENT_TYPES, ShardEvent};
 
 /// An unparsed event, including any fields that a newer agent has added.
 ///
@@ -43,6 +43,31 @@ impl Message {
             RESET => serde_json::from_str(&self.data).map(StreamData::Reset),
             _ => serde_json::from_str(&self.data).map(StreamData::Event),
         }
+    }
+
+    /// Parses a `shard-owned` or `shard-free` event with its group, worker and shards, which
+    /// [`read`](Message::read) omits. Returns `None` for other types.
+    ///
+    /// ```no_run
+    /// # fn main() -> Result<(), Box<dyn std::error::Error>> {
+    /// use std::time::Duration;
+    /// use muster_client::{Client, News, Waited, shapes::SHARD_EVENT_TYPES};
+    ///
+    /// let mut events = Client::find(None)?.watch(None, &SHARD_EVENT_TYPES)?;
+    /// loop {
+    ///     if let Waited::News(News::Event(message)) = events.wait(Duration::MAX)? {
+    ///         match message.shard_event()? {
+    ///             Some(change) => println!("{} {:?}", change.event.kind, change.shards),
+    ///             None => println!("missed events: read the table again"),
+    ///         }
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn shard_event(&self) -> Result<Option<ShardEvent>, serde_json::Error> {
+        let is_about_shards = SHARD_EVENT_TYPES.contains(&self.event.as_str());
+        let event = is_about_shards.then(|| serde_json::from_str(&self.data));
+        event.transpose()
     }
 }
 

@@ -1,9 +1,12 @@
 //! Non-blocking operations, and the blocking and async drivers that run them to completion.
 
-use std::os::fd::{AsFd, BorrowedFd};
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use muster_peer::fork::ProcessLocal;
+use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use rustix::io::Errno;
 
 use crate::error::Error;
@@ -107,6 +110,40 @@ pub(crate) fn finish_unless<W: Operation>(
         if wait(&[stop], Duration::ZERO)? == Woken::Ready {
             return Err(Error::cancelled());
         }
+    }
+}
+
+/// A descriptor that another thread can make readable. It does nothing in a forked child.
+#[derive(Clone, Debug)]
+pub(crate) struct Wakeup(Arc<ProcessLocal<OwnedFd>>);
+
+impl Wakeup {
+    pub(crate) fn new() -> io::Result<Wakeup> {
+        let flags = EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK;
+        Ok(Wakeup(Arc::new(ProcessLocal::open(|| eventfd(0, flags))?)))
+    }
+
+    pub(crate) fn is_inherited(&self) -> bool {
+        self.0.is_inherited()
+    }
+
+    /// Makes the descriptor readable.
+    pub(crate) fn set(&self) {
+        if !self.is_inherited() {
+            // This fails only if the counter would overflow, and then it is readable anyway.
+            let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
+        }
+    }
+
+    /// Resets the descriptor, and returns whether it was readable.
+    pub(crate) fn take(&self) -> bool {
+        !self.is_inherited() && rustix::io::read(&self.0, &mut [0_u8; 8][..]).is_ok()
+    }
+}
+
+impl AsFd for Wakeup {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
     }
 }
 

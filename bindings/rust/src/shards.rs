@@ -1,0 +1,247 @@
+//! Shard groups: the request to join one, and the updates that a worker receives.
+
+mod inbox;
+pub(crate) mod session;
+
+use std::borrow::Cow;
+use std::io;
+use std::os::fd::{AsFd, BorrowedFd};
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::path::Path;
+use std::time::Duration;
+
+pub use inbox::{ShardCall, ShardInbox};
+pub use session::ShardHandle;
+
+use crate::error::Error;
+use crate::http::Request;
+use crate::lines::{Line, Lines, LinesRequest};
+use crate::question::written;
+use crate::shapes::ShardLine;
+use crate::uri::{percent_encoded, query, target};
+use crate::waiting::{Operation, Readiness, finish};
+
+/// The reason to report if the response is not a stream of lines.
+pub(crate) const UNSUPPORTED: &str = "it does not support shards";
+
+/// Returns the shard of a key: `crc32(key) % count`, with zlib's CRC-32.
+///
+/// ```
+/// assert_eq!(muster_client::shard_of("123456789", 1000), 0xCBF4_3926 % 1000);
+/// ```
+///
+/// # Panics
+///
+/// Panics if `count` is 0.
+pub fn shard_of(key: impl AsRef<[u8]>, count: u32) -> u32 {
+    assert!(count > 0, "a shard group has at least one shard");
+    crc32fast::hash(key.as_ref()) % count
+}
+
+/// A request to join a shard group as a worker. Send it with
+/// [`Client::join_shards`](crate::Client::join_shards).
+///
+/// ```
+/// use std::time::Duration;
+/// use muster_client::WantedShards;
+///
+/// let orders = WantedShards::new("orders", 256);
+/// let named = orders.as_worker("consumer-1").with_grace(Duration::from_secs(30));
+/// ```
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct WantedShards<'a> {
+    group: Cow<'a, str>,
+    count: u32,
+    worker: Option<Cow<'a, str>>,
+    grace: Option<Duration>,
+    release_timeout: Option<Duration>,
+}
+
+impl<'a> WantedShards<'a> {
+    /// Joins `group`, which has `count` shards (1 to 4,096). All workers must use the same count.
+    pub fn new(group: impl Into<Cow<'a, str>>, count: u32) -> WantedShards<'a> {
+        WantedShards {
+            group: group.into(),
+            count,
+            worker: None,
+            grace: None,
+            release_timeout: None,
+        }
+    }
+
+    /// Sets a name for the worker that is stable across its restarts.
+    #[must_use]
+    pub fn as_worker(self, worker: impl Into<Cow<'a, str>>) -> WantedShards<'a> {
+        let worker = Some(worker.into());
+        WantedShards { worker, ..self }
+    }
+
+    /// Reserves the worker's shards for this long after it has stopped, for the next worker of the
+    /// same name. Requires [`as_worker`](WantedShards::as_worker).
+    #[must_use]
+    pub fn with_grace(self, grace: Duration) -> WantedShards<'a> {
+        let grace = Some(grace);
+        WantedShards { grace, ..self }
+    }
+
+    /// Sets how long the worker may take to release a revoked shard, 30 seconds by default. After
+    /// that, it loses all its shards.
+    #[must_use]
+    pub fn with_release_timeout(self, timeout: Duration) -> WantedShards<'a> {
+        WantedShards {
+            release_timeout: Some(timeout),
+            ..self
+        }
+    }
+
+    pub(crate) fn request(&self) -> Request<'static> {
+        let count = self.count.to_string();
+        let (grace, timeout) = (self.grace.map(written), self.release_timeout.map(written));
+        let mut parameters = vec![("count", count.as_str())];
+        parameters.extend(self.worker.as_deref().map(|worker| ("worker", worker)));
+        parameters.extend(grace.as_deref().map(|grace| ("grace", grace)));
+        parameters.extend(timeout.as_deref().map(|time| ("release_timeout", time)));
+        let path = format!("/v1/shards/{}", percent_encoded(&self.group));
+        Request::new("POST", target(&path, &query(&parameters)))
+    }
+}
+
+/// The updates for a worker, line by line. Its lease is renewed, and the requests of its
+/// [`ShardHandle`] are sent, only while they are read. Dropping this releases all shards, so stop
+/// the work first.
+///
+/// If the agent restarts, the worker is resumed, and the lines continue with another `joined`. If
+/// a third of the lease is left without a renewal, the next item is a `lost` line, or an error if
+/// the agent is gone. A shard appears in one `acquired` line, and in at most one `revoke` line.
+///
+/// ```no_run
+/// # fn main() -> Result<(), muster_client::Error> {
+/// use muster_client::{Client, WantedShards};
+///
+/// let lines = Client::find(None)?.join_shards(&WantedShards::new("orders", 16))?;
+/// let handle = lines.handle();
+/// for line in lines {
+///     let line = line?;
+///     println!("{} {:?}", line.state, line.shards);
+///     if line.state == "revoke" {
+///         handle.release(&line.shards); // after the work on them has stopped
+///     }
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct ShardLines {
+    lines: Lines<ShardLine>,
+    handle: ShardHandle,
+    is_over: bool,
+}
+
+impl ShardLines {
+    /// Returns a handle with which any thread or task can release shards or leave the group.
+    pub fn handle(&self) -> ShardHandle {
+        self.handle.clone()
+    }
+
+    /// Releases all shards immediately, even if other processes share the connection.
+    pub fn close(&self) {
+        self.lines.lines.canceller().cancel();
+    }
+
+    /// The current connection to the agent. A process with a duplicate of it keeps the shards from
+    /// being released early if this process dies.
+    pub fn connection(&self) -> BorrowedFd<'_> {
+        self.lines.lines.connection()
+    }
+
+    /// Passes each later [connection](ShardLines::connection) to `observer` before the worker is
+    /// resumed on it. If `observer` fails, that connection is not used.
+    pub fn on_reconnect<F>(&mut self, observer: F)
+    where
+        F: FnMut(BorrowedFd<'_>) -> io::Result<()>,
+        F: Send + Sync + UnwindSafe + RefUnwindSafe + 'static,
+    {
+        self.lines.lines.on_reconnect(Box::new(observer));
+    }
+}
+
+impl AsFd for ShardLines {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.lines.as_fd()
+    }
+}
+
+impl Operation for ShardLines {
+    type Output = Option<ShardLine>;
+
+    fn advance(&mut self) -> Result<Option<Option<ShardLine>>, Error> {
+        if self.is_over {
+            return Ok(Some(None));
+        }
+        match self.lines.try_next().inspect_err(|_| self.is_over = true)? {
+            Some(Line::Is(mut line)) => {
+                self.is_over = session::is_final(&line);
+                // Only this library needs it, and programs log their lines.
+                line.secret = None;
+                Ok(Some(Some(line)))
+            }
+            Some(Line::End) => {
+                self.is_over = true;
+                let socket = self.lines.socket();
+                Err(Error::disconnected(socket, "the shard request was closed"))
+            }
+            None => Ok(None),
+        }
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.lines.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.lines.timeout_error(waited)
+    }
+}
+
+impl Iterator for ShardLines {
+    type Item = Result<ShardLine, Error>;
+
+    /// Waits for the next line. The iterator ends after a `lost`, `refused` or `left` line, or
+    /// after an error. The work on all shards must stop then.
+    fn next(&mut self) -> Option<Result<ShardLine, Error>> {
+        finish(self, Duration::MAX).transpose()
+    }
+}
+
+/// A request to join a group that the agent has not accepted yet.
+pub(crate) struct JoinRequest<'a>(LinesRequest<'a, ShardLine>);
+
+impl<'a> JoinRequest<'a> {
+    pub(crate) fn new(socket: &'a Path, request: &'a Request<'a>) -> JoinRequest<'a> {
+        JoinRequest(LinesRequest::new(socket, request, UNSUPPORTED))
+    }
+}
+
+impl Operation for JoinRequest<'_> {
+    type Output = ShardLines;
+
+    fn advance(&mut self) -> Result<Option<ShardLines>, Error> {
+        let Some(lines) = self.0.advance()? else {
+            return Ok(None);
+        };
+        let handle = lines.lines.shard_handle();
+        Ok(Some(ShardLines {
+            handle: handle.expect("every request of `WantedShards` is resumable"),
+            lines,
+            is_over: false,
+        }))
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.0.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
+    }
+}

@@ -1,0 +1,69 @@
+//! The inbox for calls to a worker's shards.
+
+use std::os::fd::{AsFd, BorrowedFd};
+use std::time::Duration;
+
+use serde::Deserialize;
+
+use crate::calls::next_offer;
+use crate::error::Error;
+use crate::lines::Lines;
+use crate::shapes::Offered;
+use crate::waiting::{Operation, Readiness, finish};
+
+/// A call to a shard, as its owner receives it. See [`ShardInbox`].
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[non_exhaustive]
+pub struct ShardCall {
+    /// The number of the shard that was called.
+    pub shard: u32,
+    /// The fields that all calls have.
+    #[serde(flatten)]
+    pub call: Offered,
+}
+
+/// The calls of a topic to the shards of one worker. It works like [`Inbox`](crate::Inbox).
+///
+/// ```no_run
+/// # fn serve(client: muster_client::Client, session: &str) -> Result<(), muster_client::Error> {
+/// for offered in client.shard_inbox("refresh", session, None)? {
+///     let offered = offered?;
+///     client.begin_call(offered.call.id)?; // fails if the worker has released the shard
+///     client.answer_call(offered.call.id, 0, offered.shard.to_string().as_bytes())?;
+/// }
+/// # Ok(())
+/// # }
+/// ```
+#[derive(Debug)]
+pub struct ShardInbox(pub(crate) Lines<ShardCall>);
+
+impl AsFd for ShardInbox {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.0.as_fd()
+    }
+}
+
+impl Operation for ShardInbox {
+    type Output = ShardCall;
+
+    fn advance(&mut self) -> Result<Option<ShardCall>, Error> {
+        next_offer(&mut self.0)
+    }
+
+    fn awaits(&self) -> Readiness<'_> {
+        self.0.awaits()
+    }
+
+    fn timeout_error(&mut self, waited: Duration) -> Error {
+        self.0.timeout_error(waited)
+    }
+}
+
+impl Iterator for ShardInbox {
+    type Item = Result<ShardCall, Error>;
+
+    /// Waits for the next call. After an error, such as when the agent restarts, open a new inbox.
+    fn next(&mut self) -> Option<Result<ShardCall, Error>> {
+        Some(finish(self, Duration::MAX))
+    }
+}

@@ -1,0 +1,355 @@
+//! A worker's state across the connections of its request: the shards that it owns, and the release
+//! and leave requests that the agent has not confirmed.
+//!
+//! There is no background thread. A [`ShardHandle`] records a request and wakes the reader of the
+//! stream, which sends it. A resume therefore never lists a shard whose release may have been sent.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::mem::take;
+use std::os::fd::{BorrowedFd, OwnedFd};
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use muster_peer::fork::ProcessLocal;
+use rustix::event::epoll::{self, EventData, EventFlags};
+use rustix::time::{
+    Itimerspec, TimerfdClockId, TimerfdFlags, TimerfdTimerFlags, Timespec, timerfd_create,
+    timerfd_settime,
+};
+
+use crate::clock;
+use crate::error::Error;
+use crate::http::Request;
+use crate::pending::Pending;
+use crate::question::JSON;
+use crate::resume::system;
+use crate::shapes::{ShardLine, ShardToken, ShardTokens};
+use crate::uri::query;
+use crate::waiting::Wakeup;
+
+/// The delay before a failed release or leave request is repeated, in seconds.
+const RETRY_SECONDS: f64 = 0.05;
+
+/// Releases a worker's shards or leaves its group, from any thread or task. No method blocks: the
+/// requests are sent while the worker's lines are read, and repeated if the agent restarts. In a
+/// forked child, it does nothing. See [`ShardLines`](crate::ShardLines) for an example.
+#[derive(Clone, Debug)]
+pub struct ShardHandle {
+    state: Arc<Mutex<State>>,
+    wakeup: Wakeup,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    session: Option<String>,
+    owned: BTreeMap<u32, Owned>,
+    /// Shards that are no longer in `owned`, and whose release is still to be sent.
+    released: Vec<ShardToken>,
+    is_leaving: bool,
+}
+
+#[derive(Debug)]
+struct Owned {
+    token: u64,
+    is_revoked: bool,
+}
+
+impl ShardHandle {
+    /// Reports that the work on these shards has stopped. Shards that the worker does not own with
+    /// that token are ignored. A shard that was not revoked is granted again, with a new token.
+    pub fn release(&self, shards: &[ShardToken]) {
+        self.update(|state| {
+            for shard in shards {
+                if state.find(shard).is_some() {
+                    state.owned.remove(&shard.shard);
+                    state.released.push(*shard);
+                }
+            }
+        });
+    }
+
+    /// Starts to leave the group. All shards are revoked, and a `left` line follows the last
+    /// release.
+    pub fn leave(&self) {
+        self.update(|state| state.is_leaving = true);
+    }
+
+    /// The shards that were acquired and not yet released, as of the last line that was read. It is
+    /// empty after the last line.
+    pub fn owned(&self) -> Vec<ShardToken> {
+        self.read(State::tokens).unwrap_or_default()
+    }
+
+    /// The session for [`Client::shard_inbox`](crate::Client::shard_inbox), once the `joined` line
+    /// was read.
+    pub fn session(&self) -> Option<String> {
+        self.read(|state| state.session.clone())?
+    }
+
+    fn read<T>(&self, get: impl FnOnce(&State) -> T) -> Option<T> {
+        (!self.wakeup.is_inherited()).then(|| get(&self.state()))
+    }
+
+    fn update(&self, change: impl FnOnce(&mut State)) {
+        if !self.wakeup.is_inherited() {
+            change(&mut self.state());
+            self.wakeup.set();
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn find(&mut self, shard: &ShardToken) -> Option<&mut Owned> {
+        let owned = self.owned.get_mut(&shard.shard);
+        owned.filter(|owned| owned.token == shard.token)
+    }
+
+    fn tokens(&self) -> Vec<ShardToken> {
+        let owned = self.owned.iter();
+        owned
+            .map(|(&shard, &Owned { token, .. })| ShardToken { shard, token })
+            .collect()
+    }
+}
+
+/// Whether no line follows this one.
+pub(crate) fn is_final(line: &ShardLine) -> bool {
+    ["lost", "refused", "left"].contains(&&*line.state)
+}
+
+/// The purpose of a request to the agent.
+#[derive(Debug)]
+enum Purpose {
+    Leave,
+    Release(Vec<ShardToken>),
+    /// The release of the shards in `Session::omitted`.
+    RepeatRelease,
+}
+
+/// The reader's side of a [`ShardHandle`].
+#[derive(Debug)]
+pub(crate) struct Session {
+    handle: ShardHandle,
+    /// The path of the group.
+    path: String,
+    timer: ProcessLocal<OwnedFd>,
+    in_flight: Option<(Purpose, Pending)>,
+    retry_at: Option<f64>,
+    /// Unconfirmed releases that a resume has omitted. The agent may reject them as already done,
+    /// and it rejects a request as a whole, so they are not batched with later ones.
+    omitted: Vec<ShardToken>,
+    is_leave_confirmed: bool,
+    is_over: bool,
+}
+
+impl Session {
+    /// Adds its descriptors to `epoll`.
+    pub(crate) fn new(path: &str, epoll: BorrowedFd<'_>) -> io::Result<Session> {
+        let flags = TimerfdFlags::CLOEXEC | TimerfdFlags::NONBLOCK;
+        let timer = ProcessLocal::open(|| timerfd_create(TimerfdClockId::Boottime, flags))?;
+        let wakeup = Wakeup::new()?;
+        epoll::add(epoll, &timer, EventData::new_u64(0), EventFlags::IN)?;
+        epoll::add(epoll, &wakeup, EventData::new_u64(0), EventFlags::IN)?;
+        let state = Arc::default();
+        Ok(Session {
+            handle: ShardHandle { state, wakeup },
+            path: path.to_owned(),
+            timer,
+            in_flight: None,
+            retry_at: None,
+            omitted: Vec::new(),
+            is_leave_confirmed: false,
+            is_over: false,
+        })
+    }
+
+    pub(crate) fn handle(&self) -> ShardHandle {
+        self.handle.clone()
+    }
+
+    pub(crate) fn owns_shards(&self) -> bool {
+        !self.handle.state().owned.is_empty()
+    }
+
+    pub(crate) fn is_over(&self) -> bool {
+        self.is_over
+    }
+
+    /// Records that the worker has lost its shards, or has left.
+    pub(crate) fn end(&mut self) {
+        self.is_over = true;
+        self.handle.state().owned.clear();
+    }
+
+    /// Applies a line, and removes the shards from it that an earlier line has already reported.
+    /// Returns `None` if nothing is left to report.
+    pub(crate) fn filter(&mut self, bytes: Vec<u8>) -> Option<Vec<u8>> {
+        let Ok(mut line) = serde_json::from_slice::<ShardLine>(&bytes) else {
+            return Some(bytes);
+        };
+        let count = line.shards.len();
+        self.apply(&mut line);
+        if line.shards.len() == count {
+            return Some(bytes);
+        }
+        if line.shards.is_empty() {
+            if line.state == "revoke" {
+                return None;
+            }
+            line.state = "renewed".into();
+        }
+        serde_json::to_vec(&line).ok()
+    }
+
+    fn apply(&mut self, line: &mut ShardLine) {
+        if is_final(line) {
+            return self.end();
+        }
+        let mut state = self.handle.state();
+        match &*line.state {
+            "joined" => state.session.clone_from(&line.session),
+            "acquired" => line.shards.retain(|shard| {
+                let is_known = state.find(shard).is_some()
+                    || state.released.contains(shard)
+                    || self.omitted.contains(shard);
+                if !is_known {
+                    let (token, is_revoked) = (shard.token, false);
+                    state.owned.insert(shard.shard, Owned { token, is_revoked });
+                }
+                !is_known
+            }),
+            "revoke" => line.shards.retain(|shard| {
+                let owned = state.find(shard);
+                owned.is_some_and(|owned| !std::mem::replace(&mut owned.is_revoked, true))
+            }),
+            _ => {}
+        }
+    }
+
+    /// Adds the owned shards to a resume request. Unconfirmed requests are repeated after it.
+    pub(crate) fn resume(
+        &mut self,
+        request: Request<'static>,
+        epoll: BorrowedFd<'_>,
+    ) -> Request<'static> {
+        if let Some(purpose) = self.take_in_flight(epoll) {
+            self.retry(purpose);
+        }
+        self.is_leave_confirmed = false;
+        self.retry_at = None;
+        let mut state = self.handle.state();
+        self.omitted.append(&mut state.released);
+        with_shards(request, state.tokens())
+    }
+
+    /// Reads the response to the request in flight, and sends the next one if `may_send`.
+    pub(crate) fn send_requests(
+        &mut self,
+        socket: &Path,
+        epoll: BorrowedFd<'_>,
+        may_send: bool,
+    ) -> Result<(), Error> {
+        self.handle.wakeup.take();
+        loop {
+            if let Some((_, pending)) = &mut self.in_flight {
+                let Some(response) = pending.take().transpose() else {
+                    let mut flags = EventFlags::IN;
+                    flags.set(EventFlags::OUT, pending.is_sending());
+                    let watched = epoll::modify(epoll, &*pending, EventData::new_u64(0), flags);
+                    return watched.map_err(system);
+                };
+                if let Some(purpose) = self.take_in_flight(epoll) {
+                    self.complete(purpose, response.map(drop))?;
+                }
+            }
+            self.retry_at = self.retry_at.filter(|at| clock::now() < *at);
+            if !may_send || self.retry_at.is_some() {
+                return Ok(());
+            }
+            let Some((purpose, request)) = self.next_request() else {
+                return Ok(());
+            };
+            match Pending::begin(socket, &request) {
+                Ok(Some(pending)) => {
+                    let added = epoll::add(epoll, &pending, EventData::new_u64(0), EventFlags::IN);
+                    self.in_flight = Some((purpose, pending));
+                    added.map_err(system)?;
+                }
+                Ok(None) | Err(_) => self.retry(purpose),
+            }
+        }
+    }
+
+    /// Makes the epoll instance readable at the next retry, or at `deadline` if that is earlier.
+    pub(crate) fn set_timer(&self, deadline: Option<f64>) -> Result<(), Error> {
+        let first = deadline.into_iter().chain(self.retry_at).reduce(f64::min);
+        let at = first.and_then(|at| Duration::try_from_secs_f64(at).ok());
+        let at = at.and_then(|at| Timespec::try_from(at).ok());
+        let once = Itimerspec {
+            it_interval: Timespec::default(),
+            it_value: at.unwrap_or_default(),
+        };
+        let set = timerfd_settime(&self.timer, TimerfdTimerFlags::ABSTIME, &once);
+        set.map(drop).map_err(system)
+    }
+
+    /// A leave goes first, so that released shards are not granted to this worker again.
+    fn next_request(&self) -> Option<(Purpose, Request<'static>)> {
+        let mut state = self.handle.state();
+        let session = query(&[("session", state.session.as_deref()?)]);
+        let post = |action| Request::new("POST", format!("{}/{action}?{session}", self.path));
+        if state.is_leaving && !self.is_leave_confirmed {
+            return Some((Purpose::Leave, post("leave")));
+        }
+        if !self.omitted.is_empty() {
+            let request = with_shards(post("release"), self.omitted.clone());
+            return Some((Purpose::RepeatRelease, request));
+        }
+        let shards = Some(take(&mut state.released)).filter(|shards| !shards.is_empty())?;
+        let request = with_shards(post("release"), shards.clone());
+        Some((Purpose::Release(shards), request))
+    }
+
+    fn take_in_flight(&mut self, epoll: BorrowedFd<'_>) -> Option<Purpose> {
+        let (purpose, pending) = self.in_flight.take()?;
+        // Closing does not deregister it while a child that is being spawned has a duplicate.
+        let _ = epoll::delete(epoll, &pending);
+        Some(purpose)
+    }
+
+    fn complete(&mut self, purpose: Purpose, response: Result<(), Error>) -> Result<(), Error> {
+        let is_done = match response {
+            Ok(()) => true,
+            Err(Error::Refused(problem)) if problem.status == 400 => {
+                return Err(Error::Refused(problem));
+            }
+            // With 409, the worker no longer owns the shards.
+            Err(error) => matches!(error, Error::Refused(problem) if problem.status == 409),
+        };
+        match purpose {
+            purpose if !is_done => self.retry(purpose),
+            Purpose::Leave => self.is_leave_confirmed = true,
+            Purpose::RepeatRelease => self.omitted.clear(),
+            Purpose::Release(_) => {}
+        }
+        Ok(())
+    }
+
+    fn retry(&mut self, purpose: Purpose) {
+        self.retry_at = Some(clock::now() + RETRY_SECONDS);
+        if let Purpose::Release(shards) = purpose {
+            self.handle.state().released.extend(shards);
+        }
+    }
+}
+
+fn with_shards(request: Request<'static>, shards: Vec<ShardToken>) -> Request<'static> {
+    let body = serde_json::to_vec(&ShardTokens { shards }).expect("it has no map");
+    request.with_body(JSON, body)
+}
