@@ -116,3 +116,14 @@ impl Unknown {
         }
     }
 }
+
+/// Which calls of its topic a consumer gets. A worker is given by the number of its id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Binding {
+    /// All that are not addressed to a shard.
+    Member,
+    /// Those for the shards of this worker that have no consumer of their own.
+    Worker(u64),
+    /// Those for this shard, while this worker owns it.
+    Shard(u64, u32),
+}

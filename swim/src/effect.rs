@@ -208,13 +208,15 @@ pub(crate) enum ToLinks {
     SendEndpoints,
 }
 
-/// Which voters to ask for their protocol version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Which members to ask for their protocol version.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Recheck {
-    /// Those whose current instance has not answered.
+    /// The voters whose current instance has not answered.
     Unknown,
     /// Also those that are assumed to run the first release.
     Doubtful,
+    /// A member that may become a voter.
+    Member(Name),
 }
 
 #[derive(Debug)]

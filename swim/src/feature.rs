@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::Deadline;
 use crate::agreement::{Input as ToReplica, Ticket};
-use crate::call_outcome::{CallOutcome, OfferId};
+use crate::call_outcome::{Binding, CallOutcome, OfferId};
 use crate::effect::{Change, Request, ToFeatures, Topic};
 use crate::history::Leader;
 use crate::members::{Instance, Name};
@@ -55,10 +55,10 @@ pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe
     /// once it has finished.
     fn drain_time(&self, now: Time) -> Duration;
 
-    /// Whether a local client holds the lock with this token, for calls that are meant for its
-    /// holder.
-    fn holds(&self, _lock: &Name, _token: Token, _now: Time) -> bool {
-        false
+    /// For a call that is meant for the holder of this lock and token: its consumers, if a local
+    /// client is that holder.
+    fn holder(&self, _lock: &Name, _token: Token, _now: Time) -> Option<Binding> {
+        None
     }
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::action::{Answer, Deadline};
 use crate::agreement::Ticket;
-use crate::call_outcome::{CallOutcome, NotDone};
+use crate::call_outcome::{Binding, CallOutcome, NotDone, OfferId};
 use crate::calls::{self, CallNews, Calls};
 use crate::context::Context;
 use crate::effect::{ToFeatures, Topic};
@@ -15,6 +15,7 @@ use crate::ledgers::Ledgers;
 use crate::locks::Locks;
 use crate::members::{Instance, Name};
 use crate::services::Services;
+use crate::shards::Shards;
 use crate::time::Time;
 use crate::token::Token;
 use crate::versions::Versions;
@@ -41,6 +42,7 @@ impl Features {
                 Box::new(Ledgers::default()),
                 Box::new(Locks::default()),
                 Box::new(Services::default()),
+                Box::new(Shards::default()),
             ]),
             pending: BTreeMap::new(),
             last_run: Time::ZERO,
@@ -81,6 +83,11 @@ impl Features {
             &mut self.calls,
             &mut calls::Context::new(cx.reborrow(), &self.list),
         )
+    }
+
+    /// The shard to which an incoming call is addressed.
+    pub(crate) fn called_shard(&self, offer: OfferId) -> Option<u32> {
+        self.calls.called_shard(offer)
     }
 
     pub(crate) fn poll_call(&mut self, cx: &mut Context<'_>) -> Option<CallNews> {
@@ -205,7 +212,7 @@ impl calls::Host for List {
             .find(|known| known.0 == topic.as_str())
     }
 
-    fn holds(&self, lock: &Name, token: Token, now: Time) -> bool {
-        self.0.iter().any(|feature| feature.holds(lock, token, now))
+    fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
+        self.0.iter().find_map(|of| of.holder(lock, token, now))
     }
 }

@@ -70,6 +70,7 @@ mod ids;
 mod inbound;
 mod key_change;
 mod keys;
+mod leases;
 mod ledgers;
 #[cfg(any(feature = "sim", feature = "fuzz"))]
 #[cfg_attr(
@@ -92,6 +93,7 @@ mod replication;
 mod ring;
 mod rng;
 mod services;
+mod shards;
 #[cfg(feature = "sim")]
 pub mod sim;
 mod state;
@@ -140,6 +142,11 @@ pub use node::{
 };
 pub use rng::Seed;
 pub use services::{CatalogState, Endpoint, Listing};
+pub use shards::{
+    GroupTable, GroupTotals, NewWorker, PastOwner, ShardAnswer, ShardCause, ShardChange,
+    ShardError, ShardInfo, ShardLimit, ShardOwner, ShardQuery, ShardState, ShardStats, ShardTicket,
+    WaitReason, WorkerId, WorkerInfo, WorkerSecret, WorkerUpdate,
+};
 pub use stats::{Dropped, Stats};
 pub use time::Time;
 pub use wire::encryption::{HeldKeys, Key, KeyError, KeyId, KeyInfo, Keyring, Plaintext};

@@ -336,8 +336,9 @@ pub const OPEN_CALLS: usize = 65_536;
 /// Maximum number of open streams for outgoing calls.
 pub const CALL_STREAMS: usize = 128;
 
-/// Maximum number of open streams for incoming calls.
-pub const CALLERS: usize = 512;
+/// Maximum number of open streams for incoming calls. On the coordinator, that leaves room for
+/// other callers if [`WORKER_MEMBERS`] have workers.
+pub const CALLERS: usize = 768;
 
 /// How long a call stream stays open without a call.
 pub const CALL_IDLE: Duration = Duration::from_secs(10);
@@ -399,3 +400,28 @@ pub const LOCK_VALUE_BYTES: usize = 256;
 
 /// Maximum number of lock requests, held or waiting, on one member.
 pub const LOCKS_WANTED: usize = 4096;
+
+/// Maximum number of shard groups in a cluster.
+pub const GROUPS: usize = 64;
+
+/// Maximum length of a group's name, in bytes of UTF-8. A call adds the shard's number to it.
+pub const GROUP_NAME_BYTES: usize = 100;
+
+/// Maximum number of shards in one group.
+pub const GROUP_SHARDS: u32 = 4096;
+
+/// Maximum number of shards in all groups together.
+pub const SHARDS: usize = 16_384;
+
+/// Maximum number of members that have workers.
+pub const WORKER_MEMBERS: usize = 500;
+
+/// Maximum number of workers on one member, in all groups together.
+pub const MEMBER_WORKERS: usize = 256;
+
+/// Maximum time for which shards wait for the next worker of the same name.
+pub const SHARD_GRACE: Duration = Duration::from_secs(3600);
+
+/// The shortest and the longest time that a worker may allow itself to release a revoked shard.
+pub const RELEASE_TIMEOUT: (Duration, Duration) =
+    (Duration::from_millis(100), Duration::from_secs(3600));

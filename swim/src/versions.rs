@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 
 use crate::action::{Answer, Speaker};
-use crate::agreement::{AskError, Replica, Surroundings, Ticket};
+use crate::agreement::{AskError, Input as ToReplica, Replica, Surroundings, Ticket};
 use crate::config::Config;
 use crate::context::Context;
 use crate::effect::{Recheck, ToLinks};
@@ -39,6 +39,18 @@ struct Query {
     /// Whether this instance has closed such a stream before.
     has_closed: bool,
     is_sent: bool,
+}
+
+impl Query {
+    fn new(record: &Record, has_closed: bool) -> Query {
+        Query {
+            name: record.name.clone(),
+            instance: record.instance,
+            addr: record.addr,
+            has_closed,
+            is_sent: false,
+        }
+    }
 }
 
 /// The newest version that this node speaks.
@@ -106,8 +118,15 @@ impl Versions {
         ticket
     }
 
-    /// Asks the voters, unless that is in progress.
+    /// Asks one member, or the voters unless that is in progress.
     pub(crate) fn handle(&mut self, whom: Recheck, cx: &mut Context<'_>) {
+        if let Recheck::Member(name) = &whom {
+            if let Some(record) = cx.record(name) {
+                self.known.remove(name);
+                self.query(Query::new(record, false), cx);
+            }
+            return;
+        }
         if !self.queries.is_empty() {
             return;
         }
@@ -115,24 +134,13 @@ impl Versions {
         self.known
             .retain(|name, _| agreed.voter_names().any(|voter| voter == name));
         for name in agreed.voter_names() {
-            let Some(&Record { instance, addr, .. }) =
-                cx.record(name).filter(|_| *name != cx.me.name)
-            else {
+            let Some(record) = cx.record(name).filter(|_| *name != cx.me.name) else {
                 continue;
             };
-            let version = self.version_of(name, instance);
+            let version = self.version_of(name, record.instance);
             let has_closed = version == Some(FIRST);
             if version.is_none() || has_closed && whom == Recheck::Doubtful {
-                self.query(
-                    Query {
-                        name: name.clone(),
-                        instance,
-                        addr,
-                        has_closed,
-                        is_sent: false,
-                    },
-                    cx,
-                );
+                self.query(Query::new(record, has_closed), cx);
             }
         }
     }
@@ -155,6 +163,8 @@ impl Versions {
             StreamEvent::Frame(Frame::Speaks { protocol, .. }) => {
                 self.known
                     .insert(query.name.clone(), (query.instance, Some(protocol)));
+                let (name, instance) = (query.name.clone(), query.instance);
+                cx.emit(ToReplica::Protocol(name, instance, Some(protocol)));
                 cx.streams().close(stream);
             }
             StreamEvent::Frame(_) => cx.streams().reject(stream),
@@ -203,8 +213,9 @@ impl Versions {
             {
                 return;
             }
-            self.known
-                .insert(name, (instance, is_closed.then_some(FIRST)));
+            let version = is_closed.then_some(FIRST);
+            self.known.insert(name.clone(), (instance, version));
+            cx.emit(ToReplica::Protocol(name, instance, version));
         }
         self.answer_waiting(cx);
         if self.queries.is_empty() {

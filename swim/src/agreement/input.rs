@@ -8,6 +8,7 @@ use crate::history::{Finding, Lineage, Roster, Signature, Signed, View, VoterId}
 use crate::members::{Instance, Name, NameHash};
 use crate::state::Silence;
 use crate::stream::StreamId;
+use crate::time::Time;
 use crate::wire::{Outlook, Question};
 
 /// An input for [`Replica::handle`].
@@ -62,6 +63,10 @@ pub(crate) enum Input {
     Ask(Ticket, Question),
     /// As the coordinator, commit a new epoch.
     NewEpoch,
+    /// Until this time, only members that support this protocol version may become voters.
+    RequireProtocol(u8, Time),
+    /// The answer to [`Output::AskProtocol`](super::Output::AskProtocol), if there was one.
+    Protocol(Name, Instance, Option<u8>),
     /// The caller has stored the writes of [`Output::Save`](super::Output::Save), or failed to.
     Saved(SaveTicket, bool),
     /// The node has halted: decide nothing more, and fail all questions.
@@ -101,6 +106,10 @@ impl Replica {
             Input::Sent(stream) => self.on_stream_message_closed(stream, cx),
             Input::Ask(ticket, question) => self.ask(ticket, question, cx),
             Input::NewEpoch => self.begin_epoch(),
+            Input::RequireProtocol(version, until) => self.require_protocol(version, until, cx),
+            Input::Protocol(name, instance, version) => {
+                self.observe_protocol(name, instance, version, cx)
+            }
             Input::Saved(ticket, is_stored) => self.handle_saved(ticket, is_stored, cx),
             Input::Halt => self.end(),
         }

@@ -27,6 +27,7 @@ mod next_cut;
 mod outbox;
 mod output;
 mod prospects;
+mod protocol_floor;
 mod queries;
 mod recovery;
 mod replica;

@@ -44,6 +44,8 @@ pub(crate) enum Output {
     },
     /// Start an ordinary probe of a member.
     Probe { name: Name },
+    /// Ask a member for its protocol version.
+    AskProtocol { name: Name },
     /// Resolve the seeds again.
     ResolveSeeds,
     /// A cut was applied.

@@ -14,6 +14,7 @@ use super::formation::Founding;
 use super::handover::Handover;
 use super::outbox::Outbox;
 use super::output::Output;
+use super::protocol_floor::ProtocolFloor;
 use super::requests::Requests;
 use super::storage::Saves;
 use super::surroundings::{Context, Surroundings};
@@ -73,6 +74,7 @@ pub(crate) struct Replica {
     pub(super) first_epoch: Option<Epoch>,
     /// Whether this coordinator should commit a new epoch for itself.
     pub(super) wants_epoch: bool,
+    pub(super) floor: ProtocolFloor,
     /// A conflicting history under the same cluster name, if one was seen.
     pub(super) conflict: Option<Lineage>,
     /// Members that an operator abandoned in a recovery. They are removed when this node's term
@@ -113,6 +115,7 @@ impl Replica {
             announced_epoch: None,
             first_epoch: None,
             wants_epoch: false,
+            floor: ProtocolFloor::default(),
             conflict: None,
             abandoned: Vec::new(),
             left: None,

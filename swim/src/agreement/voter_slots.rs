@@ -152,7 +152,10 @@ impl Replica {
             if let Some(term) = &mut self.term {
                 term.voters_checked = VotersChecked {
                     with: Some(choice),
-                    until: term.reconsider_at(cx.now),
+                    until: [term.reconsider_at(cx.now), self.floor.next_change(cx.now)]
+                        .into_iter()
+                        .flatten()
+                        .min(),
                 };
             }
             return None;
@@ -183,7 +186,7 @@ impl Replica {
         })
     }
 
-    /// Whether a new voter has yet to show that it belongs to this history. Probes any such voter.
+    /// Whether a new voter has yet to show its history, or its protocol version. Asks it for that.
     fn awaits_prospects(
         &mut self,
         next: &[Voter],
@@ -195,14 +198,15 @@ impl Replica {
         let Some(term) = self.term.as_mut().filter(|_| !choice.leaving) else {
             return false;
         };
-        let is_pending = |voter: &&Voter| {
-            !present.contains(voter)
-                && voter.name != cx.me.name
-                && term.prospects.check(&voter.name, ours, cx.now) == Check::Pending
-        };
-        let pending = next.iter().filter(is_pending);
-        let mut pending: Vec<Name> = pending.map(|voter| voter.name.clone()).collect();
-        if pending.is_empty() {
+        let is_new = |voter: &&Voter| !present.contains(voter) && voter.name != cx.me.name;
+        let new = next.iter().filter(is_new).map(|voter| &voter.name);
+        let is_pending = |name: &&Name| term.prospects.check(name, ours, cx.now) == Check::Pending;
+        let mut pending: Vec<Name> = new.clone().filter(is_pending).cloned().collect();
+        let records =
+            new.filter_map(|name| Some(&*cx.members.get(name.as_str())?.statement.record));
+        let is_unknown = |of: &&Record| self.floor.allows(&of.name, of.instance, cx.now).is_none();
+        let unknown: Vec<&Record> = records.filter(is_unknown).collect();
+        if pending.is_empty() && unknown.is_empty() {
             return false;
         }
         term.voters_checked = VotersChecked {
@@ -212,6 +216,11 @@ impl Replica {
         pending.retain(|name| term.prospects.consider(name, cx.now));
         for name in pending {
             self.emit(Output::Probe { name });
+        }
+        for Record { name, instance, .. } in unknown {
+            if self.floor.must_ask(name, *instance, cx.now) {
+                self.emit(Output::AskProtocol { name: name.clone() });
+            }
         }
         true
     }
@@ -321,6 +330,15 @@ impl Replica {
         let check = check.map(|term| term.prospects.check(&standing.name, self.tag(), cx.now));
         if matches!(check, Some(Check::Foreign | Check::Unanswered)) {
             return None;
+        }
+        if !votes && standing.name != cx.me.name {
+            let allowed = self
+                .floor
+                .allows(&standing.name, held.record.instance, cx.now);
+            // A handover cannot wait for the answer.
+            if !allowed.unwrap_or(!self.gives_up_the_lead(cx)) {
+                return None;
+            }
         }
         let admitted = term.and_then(|term| term.admitted.get(&standing.name));
         let formed = self.partners.contains(&standing.name);

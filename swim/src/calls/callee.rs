@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::any::{self, LimitedCall};
 use super::{CallNews, CallOutcome, Calls, ConsumerId, NotDone, OfferId, Unknown, internal};
+use crate::call_outcome::Binding;
 use crate::calls::Context;
 use crate::effect::ToFeatures;
 use crate::limits;
@@ -42,7 +43,7 @@ pub(super) struct Callee {
     /// The last id given to an offer or a consumer.
     pub(super) last: u64,
     consumers: BTreeMap<ConsumerId, Consumer>,
-    topics: BTreeMap<Name, Topic>,
+    topics: BTreeMap<TopicKey, Topic>,
     offers: BTreeMap<OfferId, Incoming>,
     /// Offers by caller and call number.
     numbers: BTreeMap<(CallerId, u64), OfferId>,
@@ -50,7 +51,7 @@ pub(super) struct Callee {
     /// again after it has been forgotten.
     highest: BTreeMap<CallerId, (u64, Time)>,
     /// Offers by topic and idempotency key.
-    keys: BTreeMap<(Name, Name), OfferId>,
+    keys: BTreeMap<(TopicKey, Name), OfferId>,
     /// The stream of each caller.
     connections: BTreeMap<CallerId, StreamId>,
     /// This member's own identity as a caller, for calls to itself.
@@ -64,9 +65,16 @@ pub(super) struct Callee {
     timers: Timers<Timer>,
 }
 
+/// Identifies a queue of calls and its consumers.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct TopicKey {
+    name: Name,
+    binding: Binding,
+}
+
 #[derive(Debug)]
 struct Consumer {
-    topic: Name,
+    topic: TopicKey,
     /// How many more concurrent calls it accepts.
     capacity: usize,
 }
@@ -84,7 +92,9 @@ struct Incoming {
     /// The waiting callers, with their call numbers. There are several only if they used the same
     /// idempotency key.
     callers: Vec<(CallerId, u64)>,
-    topic: Name,
+    topic: TopicKey,
+    /// The shard to which it is addressed.
+    shard: Option<u32>,
     key: Option<Name>,
     redeliver: bool,
     /// Whether the callers want an answer, or only a confirmation of delivery.
@@ -156,7 +166,19 @@ impl Callee {
         offer.stage = Stage::Begun(internal::INTERNAL_CONSUMER);
         offer.has_begun = true;
         self.bytes -= offer.body.len();
-        Some((offer.topic.clone(), std::mem::take(&mut offer.body)))
+        Some((offer.topic.name.clone(), std::mem::take(&mut offer.body)))
+    }
+
+    /// The queue for a call, and the shard to which the call is addressed.
+    fn queue_for(&self, name: Name, binding: Binding) -> (TopicKey, Option<u32>) {
+        let mut key = TopicKey { name, binding };
+        let Binding::Shard(worker, shard) = binding else {
+            return (key, None);
+        };
+        if !self.topics.contains_key(&key) {
+            key.binding = Binding::Worker(worker);
+        }
+        (key, Some(shard))
     }
 }
 
@@ -360,7 +382,11 @@ impl Calls {
             // The call has finished, and its outcome has been forgotten.
             return;
         }
-        let key = wanted.key.clone().map(|key| (wanted.topic.clone(), key));
+        let binding = cx.holder(holder.as_ref());
+        let (topic, shard) = self
+            .callee
+            .queue_for(wanted.topic.clone(), binding.unwrap_or(Binding::Member));
+        let key = wanted.key.clone().map(|key| (topic.clone(), key));
         let same = key.as_ref().and_then(|key| self.callee.keys.get(key));
         let same = same.filter(|id| {
             self.callee
@@ -392,11 +418,11 @@ impl Calls {
             return;
         }
         self.make_room(wanted.body.len());
-        let queue = self.callee.topics.get(&wanted.topic);
+        let queue = self.callee.topics.get(&topic);
         let refused = match queue {
             _ if self.callee.is_leaving => Some(NotDone::Leaving),
             _ if cx.feature(&wanted.topic).is_some() => None,
-            _ if !cx.holds(holder.as_ref()) => Some(NotDone::NotHolder),
+            _ if binding.is_none() => Some(NotDone::NotHolder),
             None => Some(NotDone::NoConsumer),
             Some(topic) if topic.consumers.is_empty() => Some(NotDone::NoConsumer),
             Some(_) if self.callee.bytes + wanted.body.len() > limits::CALLS_HELD_BYTES => {
@@ -410,7 +436,6 @@ impl Calls {
         self.note_number(caller_id, number, cx.now);
         self.callee.last += 1;
         let id = OfferId(self.callee.last);
-        let topic = wanted.topic.clone();
         self.callee.bytes += wanted.body.len();
         self.callee.numbers.insert(caller.clone(), id);
         if let Some(key) = key {
@@ -423,6 +448,7 @@ impl Calls {
                 from: caller_id.0.clone(),
                 callers: vec![caller],
                 topic,
+                shard,
                 key: wanted.key,
                 redeliver: wanted.redeliver,
                 answers: wanted.answers,

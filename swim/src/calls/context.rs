@@ -2,6 +2,7 @@
 
 use std::ops::{Deref, DerefMut};
 
+use crate::call_outcome::Binding;
 use crate::effect::Topic;
 use crate::members::Name;
 use crate::stream::StreamId;
@@ -14,8 +15,8 @@ pub(crate) trait Host {
     /// The feature that serves a reserved topic.
     fn feature(&self, topic: &Name) -> Option<Topic>;
 
-    /// Whether a local program holds the lock with this token.
-    fn holds(&self, lock: &Name, token: Token, now: Time) -> bool;
+    /// The consumers of the local program that holds the lock with this token, if there is one.
+    fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding>;
 }
 
 pub(crate) struct Context<'a> {
@@ -32,9 +33,12 @@ impl<'a> Context<'a> {
         self.host.feature(topic)
     }
 
-    /// Whether a local program holds `lock`. True if no lock is required.
-    pub(super) fn holds(&self, lock: Option<&(Name, Token)>) -> bool {
-        lock.is_none_or(|(lock, token)| self.host.holds(lock, *token, self.now))
+    /// The consumers of a call that may require a lock. `None` if no local program holds it.
+    pub(super) fn holder(&self, lock: Option<&(Name, Token)>) -> Option<Binding> {
+        match lock {
+            Some((lock, token)) => self.host.holder(lock, *token, self.now),
+            None => Some(Binding::Member),
+        }
     }
 
     pub(super) fn send_frame(&mut self, stream: StreamId, message: CallMessage) {

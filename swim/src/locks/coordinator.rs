@@ -3,14 +3,19 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::context::LockContext;
 use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
 use super::table::{Holder, Inherited, Table, Waiter};
 use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
 use crate::calls::CallOutcome;
-use crate::effect::Recheck;
+use crate::leases::{Barrier, LeaseContext, millis};
 use crate::limits;
 use crate::members::Name;
+
+/// The first protocol version that has locks.
+const SINCE: u8 = 4;
+
+/// The first one whose coordinators check the secret of a resumed lock.
+const RESUME_SINCE: u8 = 5;
 
 /// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
 /// lock goes to the next waiter.
@@ -21,29 +26,24 @@ const MISSED: Duration = Duration::from_secs(1);
 
 impl Locks {
     /// Returns the lock table, if this member may currently answer as the coordinator.
-    pub(super) fn active_table(&mut self, cx: &LockContext<'_>) -> Result<&mut Table, Refusal> {
+    pub(super) fn active_table(&mut self, cx: &LeaseContext<'_>) -> Result<&mut Table, Refusal> {
         let leading = cx.leading.as_ref().ok_or(Refusal::NotLeading)?;
-        let table = self.table.take();
-        let mut table = match table {
-            Some(table) if table.epoch == leading.epoch => table,
-            // There was no other coordinator in between, so the table is still accurate.
-            Some(mut table) if table.epoch.next() == leading.epoch && !table.is_handed_over => {
-                (table.epoch, table.tokens) = (leading.epoch, 0);
-                table
-            }
-            Some(_) | None => {
+        let is_current = |table: &mut Table| table.tenure.continues(leading);
+        let mut table = match self.table.take_if(is_current) {
+            Some(table) => table,
+            None => {
                 let table = Table::new(leading);
                 self.timers.set(Timer::Known, table.settled_from);
                 table
             }
         };
-        let is_over = table.is_handed_over;
+        let is_over = table.tenure.is_handed_over;
         let of_last = |last: &mut Inherited| {
             let is_ours = |held: &Held| Some(held.by.family) == cx.family;
             last.epoch.next() == leading.epoch && last.held.iter().all(is_ours)
         };
         if let Some(last) = self.inherited.take_if(of_last) {
-            let ends = table.known_from;
+            let ends = table.tenure.known_from;
             for name in table.inherit(last.held, cx.now) {
                 self.timers.set(Timer::Ends(name), ends);
             }
@@ -56,11 +56,8 @@ impl Locks {
     }
 
     /// Drops the lock table if another member has become the coordinator.
-    pub(super) fn drop_stale_table(&mut self, cx: &mut LockContext<'_>) {
-        let newest = cx.leader.as_ref().map(|(.., epoch)| *epoch);
-        let mine = cx.leading.is_some();
-        let is_over = |table: &Table| newest.is_some_and(|newest| newest > table.epoch) && !mine;
-        if let Some(table) = self.table.take_if(|table| is_over(table)) {
+    pub(super) fn drop_stale_table(&mut self, cx: &mut LeaseContext<'_>) {
+        if let Some(table) = self.table.take_if(|table| table.tenure.is_over(cx)) {
             self.timers.cancel(&Timer::Known);
             self.dismiss_watchers(table.watchers, cx);
         }
@@ -68,11 +65,11 @@ impl Locks {
 
     /// Sends the held locks to the next coordinator, and answers no more lock requests. If they do
     /// not fit into one call, nothing is sent, and the successor waits for the leases instead.
-    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LockContext<'_>) {
+    pub(crate) fn resign(&mut self, successor: &Name, cx: &mut LeaseContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
-        let epoch = table.epoch;
+        let epoch = table.tenure.epoch;
         let Some(held) = table.hand_over(cx.now) else {
             return;
         };
@@ -88,7 +85,7 @@ impl Locks {
         }
     }
 
-    pub(super) fn on_request(&mut self, request: Request, cx: &mut LockContext<'_>) -> Response {
+    pub(super) fn on_request(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> Response {
         if let Err(refusal) = self.active_table(cx) {
             return Response::Refused(refusal);
         }
@@ -96,7 +93,7 @@ impl Locks {
         if requester.is_some_and(|requester| Some(requester.family) != cx.family) {
             return Response::Refused(Refusal::NotLeading);
         }
-        let lease_ms = u32::try_from(self.lease(cx).as_millis()).unwrap_or(u32::MAX);
+        let lease_ms = millis(cx.lease());
         match request {
             Request::Want { from, wants } => {
                 if let Some(refusal) = self.refuses_new(&wants, cx) {
@@ -109,7 +106,7 @@ impl Locks {
                 }
             }
             Request::Resume { from, wants } => {
-                let is_allowed = cx.leading.as_ref().is_some_and(|of| of.allows_resume);
+                let is_allowed = cx.voter_before(RESUME_SINCE).is_none();
                 let stand = |want: Want| match want.token.filter(|_| is_allowed) {
                     Some(token) => self.on_claim(&from, token, want, cx),
                     None => Stand::Lost(LostCause::Leaving),
@@ -143,25 +140,15 @@ impl Locks {
         }
     }
 
-    fn lease(&self, cx: &LockContext<'_>) -> Duration {
-        let leading = cx.leading.as_ref();
-        leading.map_or(Duration::ZERO, |of| of.limits.until.since(cx.now))
-    }
-
-    /// Refuses new locks while a voter runs a release without locks. That voter could become the
-    /// coordinator, and all holders would then lose their locks.
-    fn refuses_new(&mut self, wants: &[Want], cx: &mut LockContext<'_>) -> Option<Refusal> {
-        let leading = cx.leading.clone()?;
+    /// Refuses new locks while a voter runs a release without locks.
+    fn refuses_new(&mut self, wants: &[Want], cx: &mut LeaseContext<'_>) -> Option<Refusal> {
         if wants.iter().all(|want| want.token.is_some()) {
             return None;
         }
-        if leading.has_new_voters || leading.old_voter.is_some() {
-            cx.emit(Recheck::Doubtful);
-        }
-        if leading.has_new_voters {
-            return Some(Refusal::NotLeading);
-        }
-        leading.old_voter.map(Refusal::TooOld)
+        Some(match cx.barrier(SINCE)? {
+            Barrier::Unchecked => Refusal::NotLeading,
+            Barrier::TooOld(voter) => Refusal::TooOld(voter),
+        })
     }
 
     fn table(&mut self) -> &mut Table {
@@ -170,7 +157,7 @@ impl Locks {
             .expect("an active coordinator has a table")
     }
 
-    fn on_want(&mut self, from: &Requester, want: Want, cx: &mut LockContext<'_>) -> Stand {
+    fn on_want(&mut self, from: &Requester, want: Want, cx: &mut LeaseContext<'_>) -> Stand {
         let name = want.name.clone();
         if let Some(token) = want.token {
             return self.on_claim(from, token, want, cx);
@@ -218,12 +205,9 @@ impl Locks {
         from: &Requester,
         token: Token,
         want: Want,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Stand {
-        // An earlier coordinator may have granted a longer lease, and the holder's clock may be
-        // slower.
-        let left = Duration::from_millis(want.left_ms.into());
-        let ends = cx.now + self.lease(cx).max(left + left / 50);
+        let ends = cx.claim_expiry(want.left_ms);
         let table = self.table();
         let name = want.name.clone();
         let lock = table.locks.get(&name);
@@ -244,7 +228,7 @@ impl Locks {
         if holder.is_some_and(|holder| is_same && holder.is_taken) {
             return Stand::Lost(LostCause::Taken);
         }
-        if !(is_same || is_later && cx.now < table.known_from) {
+        if !(is_same || is_later && table.tenure.accepts_claims(cx.now)) {
             return Stand::Lost(LostCause::Unknown);
         }
         let before = holder.filter(|_| is_same).map(|holder| holder.expires);
@@ -277,9 +261,9 @@ impl Locks {
         &mut self,
         name: &Name,
         asks: Option<u64>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Option<Token> {
-        let lease = self.lease(cx);
+        let lease = cx.lease();
         let table = self.table();
         let lock = table.locks.get_mut(name)?;
         if lock.holder.is_some() {
@@ -289,7 +273,7 @@ impl Locks {
         if lock.waiting.is_empty() {
             // Keep the entry until all earlier leases have expired: it records that this lock is
             // known to be free.
-            if cx.now >= table.known_from {
+            if cx.now >= table.tenure.known_from {
                 table.locks.remove(name);
             }
             return None;
@@ -299,7 +283,7 @@ impl Locks {
             self.timers.set(Timer::Ends(name.clone()), free_from);
             return None;
         }
-        let Some(token) = table.token() else {
+        let Some(token) = table.tenure.token() else {
             // This epoch's tokens are exhausted, so the voters must commit a new epoch.
             cx.emit(crate::agreement::Input::NewEpoch);
             self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
@@ -348,7 +332,7 @@ impl Locks {
         name: &Name,
         token: Token,
         response: Result<Response, &CallOutcome>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         if matches!(response, Ok(Response::Done)) || self.active_table(cx).is_err() {
             return;
@@ -365,9 +349,9 @@ impl Locks {
         &mut self,
         from: &Requester,
         tokens: Vec<Token>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Vec<(Token, LostCause)> {
-        let expires = cx.now + self.lease(cx);
+        let expires = cx.now + cx.lease();
         let lost = tokens.into_iter().map(|token| (token, LostCause::Unknown));
         let mut lost: BTreeMap<Token, LostCause> = lost.collect();
         let mut begun = Vec::new();
@@ -399,7 +383,7 @@ impl Locks {
         lost.into_iter().collect()
     }
 
-    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LockContext<'_>) {
+    fn on_free(&mut self, from: &Requester, name: &Name, request: u64, cx: &mut LeaseContext<'_>) {
         let table = self.table();
         let Some(lock) = table.locks.get_mut(name) else {
             return;
@@ -421,7 +405,7 @@ impl Locks {
     }
 
     /// A holder's lease has expired, or a lock with an unknown holder can now be granted.
-    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &mut LockContext<'_>) {
+    pub(super) fn on_lease_end(&mut self, name: &Name, cx: &mut LeaseContext<'_>) {
         let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
                 self.timers.set(Timer::Ends(name.clone()), cx.now + RETRY);
@@ -440,14 +424,14 @@ impl Locks {
 
     /// Runs when the waiters have had time to report to a new coordinator, and again when all
     /// leases from earlier coordinators have expired.
-    pub(super) fn on_all_known(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn on_all_known(&mut self, cx: &mut LeaseContext<'_>) {
         let Ok(table) = self.active_table(cx) else {
             if self.table.is_some() {
                 self.timers.set(Timer::Known, cx.now + RETRY);
             }
             return;
         };
-        let known_from = table.known_from;
+        let known_from = table.tenure.known_from;
         let names: Vec<Name> = table.locks.keys().cloned().collect();
         if cx.now < known_from {
             self.timers.set(Timer::Known, known_from);
@@ -467,7 +451,7 @@ impl Locks {
         name: &Name,
         token: Token,
         value: Value,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Response {
         let lock = self.table().locks.get_mut(name);
         let holder = lock.and_then(|lock| lock.holder.as_mut());

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::ops::Bound;
 use std::time::Duration;
 
-use super::context::LockContext;
 use super::message::{Listed, Response, Value};
 use super::table::{Holder, Lock, Past, Table};
 use super::{LockHolder, Locks, PastHolder};
+use crate::leases::LeaseContext;
 use crate::members::Name;
 
 /// Maximum number of locks in one response.
@@ -20,7 +20,7 @@ impl Locks {
         &mut self,
         name: Option<&Name>,
         after: Option<&Name>,
-        cx: &LockContext<'_>,
+        cx: &LeaseContext<'_>,
     ) -> Response {
         let Ok(table) = self.active_table(cx) else {
             unreachable!("`on_request` checked that this member is the coordinator")
@@ -46,7 +46,7 @@ impl Locks {
 }
 
 impl Table {
-    fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LockContext<'_>) -> Listed {
+    fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LeaseContext<'_>) -> Listed {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);
         let ms = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -72,7 +72,7 @@ impl Table {
             value: holder.map_or(Value::default(), |holder| holder.by.value.clone()),
             waiting: u16::try_from(waiting).unwrap_or(u16::MAX),
             past: former.into_iter().flatten().map(past).collect(),
-            known_ms: ms(cx.now.since(self.since)),
+            known_ms: ms(self.tenure.age(cx.now)),
         }
     }
 }

@@ -1,12 +1,8 @@
 //! The lock requests of local programs: waiting, holding and renewing.
-//!
-//! This member counts a lease, on its own clock, from when it sent the renewal request. The
-//! coordinator counts it from when it answered, which is later.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::context::LockContext;
 use super::message::{Refusal, Request, Response, Stand, Value, WANTS, Want};
 use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
@@ -15,8 +11,9 @@ use super::{
     Timer, Token,
 };
 use crate::agreement::{LOCK_RENEWAL, longest_lock_lease};
-use crate::calls::{CallOutcome, NotDone};
+use crate::calls::CallOutcome;
 use crate::history::Epoch;
+use crate::leases::{Lease, LeaseContext, millis};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::time::Time;
@@ -24,12 +21,6 @@ use crate::time::Time;
 /// Waiters repeat their requests at this interval. The coordinator drops a waiter after three
 /// intervals.
 pub(super) const REMIND: Duration = Duration::from_secs(5);
-
-/// A lease is shortened by 1/50 to allow for clock drift, like the coordinator's own lease.
-const DRIFT_DIVISOR: u32 = 50;
-
-/// A holder is notified that it has lost the lock when 1/16 of the lease is left.
-const WARNING_DIVISOR: u32 = 16;
 
 #[derive(Debug, Default)]
 pub(super) struct Local {
@@ -65,7 +56,7 @@ impl Local {
 
 impl Locks {
     /// Whether one more lock may be requested here.
-    pub(super) fn check_room(&self, cx: &LockContext<'_>) -> Result<(), LockError> {
+    pub(super) fn check_room(&self, cx: &LeaseContext<'_>) -> Result<(), LockError> {
         if !cx.local.lifecycle.stays() {
             return Err(LockError::Stopped);
         }
@@ -81,7 +72,7 @@ impl Locks {
         &mut self,
         new: NewLock,
         nonce: Option<u64>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Result<LockId, LockError> {
         if new.value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(new.value.len()));
@@ -117,7 +108,7 @@ impl Locks {
     }
 
     /// Releases a lock or cancels a request, because the program closed it or exited.
-    pub(crate) fn free(&mut self, id: LockId, cx: &mut LockContext<'_>) {
+    pub(crate) fn free(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
         if let Some(wanted) = self.forget(id)
             && wanted.is_sent
         {
@@ -148,7 +139,7 @@ impl Locks {
     }
 
     /// Sends the coordinator all requests and releases that it does not know yet.
-    pub(super) fn send_requests(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn send_requests(&mut self, cx: &mut LeaseContext<'_>) {
         if self.local.is_idle() {
             return;
         }
@@ -203,7 +194,7 @@ impl Locks {
             wanted.expect("the id comes from this map").is_sent = true;
         }
         let wants = ids.iter().map(|id| self.want_of(*id, cx)).collect();
-        let from = self.requester(cx);
+        let from = cx.requester(&mut self.session);
         self.local.is_asking = true;
         let sent = Sent::Wants(ids, cx.now);
         let request = match resumes {
@@ -215,7 +206,7 @@ impl Locks {
 
     /// Drops all held locks because this member has merged into another cluster, where locks with
     /// the same names may have other holders.
-    fn forget_holds(&mut self, cx: &mut LockContext<'_>) {
+    fn forget_holds(&mut self, cx: &mut LeaseContext<'_>) {
         let is_local = |purpose: &Purpose| matches!(purpose, Purpose::Local(_));
         self.pending_calls.retain(|_, purpose| !is_local(purpose));
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
@@ -226,7 +217,7 @@ impl Locks {
         }
     }
 
-    fn want_of(&self, id: LockId, cx: &LockContext<'_>) -> Want {
+    fn want_of(&self, id: LockId, cx: &LeaseContext<'_>) -> Want {
         let wanted = &self.local.wanted[&id];
         let (held, left) = match &wanted.stage {
             Stage::Held(hold) => (cx.now.since(hold.since), hold.until.since(cx.now)),
@@ -240,18 +231,18 @@ impl Locks {
             app: wanted.app.clone(),
             value: Value(wanted.value.clone()),
             held_ms: u64::try_from(held.as_millis()).unwrap_or(u64::MAX),
-            left_ms: u32::try_from(left.as_millis()).unwrap_or(u32::MAX),
+            left_ms: millis(left),
         }
     }
 
-    fn send_release(&mut self, id: LockId, cx: &mut LockContext<'_>) {
+    fn send_release(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
         let freed = self.local.freed.get_mut(&id);
         let Some(freed) = freed.filter(|freed| !freed.is_in_flight) else {
             return;
         };
         freed.is_in_flight = cx.leader.is_some();
         let (name, request) = (freed.name.clone(), freed.request);
-        let from = self.requester(cx);
+        let from = cx.requester(&mut self.session);
         let free = Request::Free {
             from,
             name,
@@ -260,14 +251,14 @@ impl Locks {
         self.send_to_coordinator(Sent::Free(id), &free, cx);
     }
 
-    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LockContext<'_>) {
+    fn send_to_coordinator(&mut self, sent: Sent, request: &Request, cx: &mut LeaseContext<'_>) {
         if let Some((to, ..)) = &cx.leader.clone() {
             self.call(Purpose::Local(sent), to, request, RESPONSE_TIMEOUT, cx);
         }
     }
 
     /// Renews all locks that local programs hold, with one request.
-    pub(super) fn renew(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn renew(&mut self, cx: &mut LeaseContext<'_>) {
         let wanted = self.local.wanted.values();
         let has_any = wanted.clone().any(|held| held.token().is_some());
         if has_any {
@@ -278,7 +269,7 @@ impl Locks {
         if tokens.is_empty() || self.local.told != cx.leader {
             return;
         }
-        let from = self.requester(cx);
+        let from = cx.requester(&mut self.session);
         let renew = Request::Renew {
             from,
             tokens: tokens.iter().copied().collect(),
@@ -287,7 +278,7 @@ impl Locks {
     }
 
     /// Repeats the requests of all waiters, so that the coordinator keeps them.
-    pub(super) fn remind(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn remind(&mut self, cx: &mut LeaseContext<'_>) {
         let wanted = self.local.wanted.values_mut();
         for waits in wanted.filter(|wanted| matches!(wanted.stage, Stage::Waits { .. })) {
             waits.is_known = false;
@@ -301,20 +292,20 @@ impl Locks {
         &mut self,
         sent: Sent,
         response: Result<Response, &CallOutcome>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         match (sent, response) {
             (Sent::Wants(ids, asked), Ok(Response::Stand { lease_ms, stands })) => {
                 self.local.is_asking = false;
-                let lease = Duration::from_millis(lease_ms.into());
+                let lease = Lease::new(asked, lease_ms);
                 for (id, stand) in ids.into_iter().zip(stands) {
-                    self.on_status(id, stand, (asked, lease), cx);
+                    self.on_status(id, stand, lease, cx);
                 }
                 self.send_requests(cx);
             }
             (Sent::Renewal(tokens, asked), Ok(Response::Renewed { lease_ms, lost })) => {
-                let lease = Duration::from_millis(lease_ms.into());
-                self.on_renewed(tokens, &lost, (asked, lease), cx);
+                let lease = Lease::new(asked, lease_ms);
+                self.on_renewed(tokens, &lost, lease, cx);
             }
             (Sent::Free(id), Ok(Response::Done | Response::Refused(Refusal::Free))) => {
                 self.local.freed.remove(&id);
@@ -341,7 +332,7 @@ impl Locks {
         }
     }
 
-    fn try_again(&mut self, cx: &mut LockContext<'_>) {
+    fn try_again(&mut self, cx: &mut LeaseContext<'_>) {
         if !self.local.is_idle() {
             self.timers.set(Timer::Retry, cx.now + RETRY);
         }
@@ -352,14 +343,12 @@ impl Locks {
         &mut self,
         ids: &[LockId],
         response: Result<Response, &CallOutcome>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         let too_old = match response {
             Ok(Response::Refused(Refusal::TooOld(name))) => Some(name),
-            Err(CallOutcome::NotDone(NotDone::NoConsumer | NotDone::Earlier)) => {
-                cx.leader.as_ref().map(|(name, ..)| name.clone())
-            }
-            Ok(_) | Err(_) => None,
+            Ok(_) => None,
+            Err(outcome) => cx.old_coordinator(outcome),
         };
         let Some(too_old) = too_old else {
             return;
@@ -395,13 +384,7 @@ impl Locks {
         self.news.push_back(LockNews::Refused { lock: id, error });
     }
 
-    fn on_status(
-        &mut self,
-        id: LockId,
-        stand: Stand,
-        (asked, lease): (Time, Duration),
-        cx: &mut LockContext<'_>,
-    ) {
+    fn on_status(&mut self, id: LockId, stand: Stand, lease: Lease, cx: &mut LeaseContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -411,7 +394,7 @@ impl Locks {
         wanted.is_known = true;
         let before_that = std::mem::replace(&mut wanted.told, Reported::Stand);
         match stand {
-            Stand::Held(token) => self.on_held(id, token, (asked, lease), cx),
+            Stand::Held(token) => self.on_held(id, token, lease, cx),
             Stand::Waits {
                 place,
                 ahead,
@@ -454,19 +437,12 @@ impl Locks {
         }
     }
 
-    /// The coordinator has granted or renewed a lock. The lease counts from `asked`, when the
-    /// request was sent.
-    fn on_held(
-        &mut self,
-        id: LockId,
-        token: Token,
-        (asked, lease): (Time, Duration),
-        cx: &mut LockContext<'_>,
-    ) {
+    /// The coordinator has granted or renewed a lock.
+    fn on_held(&mut self, id: LockId, token: Token, lease: Lease, cx: &mut LeaseContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
-        let until = asked + (lease - lease / DRIFT_DIVISOR);
+        let until = lease.until();
         let since = match &wanted.stage {
             Stage::Lost => return,
             Stage::Held(hold) if hold.until >= until && hold.resumes_in.is_none() => return,
@@ -481,7 +457,7 @@ impl Locks {
             resumes_in: None,
         });
         self.timers.cancel(&Timer::Timeout(id));
-        let warn_at = asked + (lease - lease / WARNING_DIVISOR);
+        let warn_at = lease.warn_at();
         self.timers.set(Timer::Lost(id), warn_at);
         if !self.timers.is_set(&Timer::Renew) {
             self.timers.set(Timer::Renew, cx.now + LOCK_RENEWAL);
@@ -491,7 +467,7 @@ impl Locks {
                 lock: id,
                 token,
                 until,
-                lease,
+                lease: lease.length,
             });
         }
     }
@@ -500,8 +476,8 @@ impl Locks {
         &mut self,
         tokens: BTreeSet<Token>,
         lost: &[(Token, LostCause)],
-        answer: (Time, Duration),
-        cx: &mut LockContext<'_>,
+        lease: Lease,
+        cx: &mut LeaseContext<'_>,
     ) {
         let held = self.local.wanted.iter();
         let held: Vec<(LockId, Token)> = held
@@ -510,7 +486,7 @@ impl Locks {
             .collect();
         for (id, token) in held {
             match lost.iter().find(|(lost, _)| *lost == token) {
-                None => self.on_held(id, token, answer, cx),
+                None => self.on_held(id, token, lease, cx),
                 Some((_, cause)) => self.lose(id, Some(*cause), cx),
             }
         }
@@ -523,7 +499,7 @@ impl Locks {
         name: &Name,
         request: u64,
         token: Token,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Response {
         let mut wanted = self.local.wanted.values_mut();
         let Some(wanted) = wanted.find(|of| of.request == request && of.name == *name) else {
@@ -538,7 +514,7 @@ impl Locks {
     }
 
     /// Reports a lock as lost. A program that had only been offered the lock keeps waiting.
-    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &mut LockContext<'_>) {
+    pub(super) fn lose(&mut self, id: LockId, cause: Option<LostCause>, cx: &mut LeaseContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -563,7 +539,7 @@ impl Locks {
 
     /// Fails a request whose timeout has passed. If the coordinator has not answered it yet, the
     /// request first gets one short extension.
-    pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LockContext<'_>) {
+    pub(super) fn on_timeout(&mut self, id: LockId, cx: &mut LeaseContext<'_>) {
         let Some(wanted) = self.local.wanted.get_mut(&id) else {
             return;
         };
@@ -590,7 +566,7 @@ impl Locks {
     }
 
     /// This member leaves. If it `may_return`, resumable locks stay held.
-    pub(super) fn stop_local(&mut self, may_return: bool, cx: &mut LockContext<'_>) {
+    pub(super) fn stop_local(&mut self, may_return: bool, cx: &mut LeaseContext<'_>) {
         let ids: Vec<LockId> = self.local.wanted.keys().copied().collect();
         for id in ids {
             let wanted = &self.local.wanted[&id];

@@ -7,8 +7,9 @@ use super::{LockHolder, LostCause, PastHolder, Token};
 use crate::bounded::at_most;
 pub(super) use crate::feature::{decode, encode};
 use crate::history::Epoch;
+pub(super) use crate::leases::Requester;
 use crate::limits;
-use crate::members::{Instance, Name};
+use crate::members::Name;
 
 /// A request from a member to the coordinator, or from the coordinator to a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,16 +91,6 @@ impl Request {
             | Request::Watch { .. } => None,
         }
     }
-}
-
-/// Identifies a member's process, across all its instances, within one cluster.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Requester {
-    pub(super) name: Name,
-    pub(super) session: Instance,
-    /// Identifies the cluster's history. The coordinator of another history has its own locks with
-    /// the same names.
-    pub(super) family: u64,
 }
 
 /// The value that a holder publishes.

@@ -6,7 +6,6 @@
 //! except for locks that their holders or the previous coordinator have reported. Tokens still
 //! increase, because each one includes the epoch, which the voters commit.
 
-mod context;
 mod coordinator;
 mod listing;
 mod local;
@@ -27,10 +26,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::action::Deadline;
 use crate::agreement::Ticket;
+use crate::call_outcome::Binding;
 use crate::calls::{CallOutcome, OfferId};
 use crate::effect::{Change, Topic};
 use crate::feature::{Context, Feature};
 use crate::history::Epoch;
+use crate::leases::{LeaseContext, RELEASE_TIME, RESPONSE_TIMEOUT, RETRY};
 use crate::limits;
 use crate::members::{Instance, Name};
 use crate::stats::Stats;
@@ -44,7 +45,6 @@ use table::{Inherited, Table};
 use watch::Watching;
 
 pub use crate::token::Token;
-pub(crate) use context::LockContext;
 pub use resume::{InvalidLockSecret, LockSecret};
 #[cfg(test)]
 pub(crate) use tests::samples;
@@ -351,15 +351,6 @@ pub(crate) struct Locks {
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
 }
 
-/// How long to wait for the coordinator's response before the request may be repeated.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The delay before a retry.
-const RETRY: Duration = Duration::from_millis(100);
-
-/// How long a leaving member waits for its programs to release their locks.
-const RELEASE_TIME: Duration = Duration::from_secs(2);
-
 impl Feature for Locks {
     fn topic(&self) -> Topic {
         Topic("muster.locks")
@@ -371,7 +362,7 @@ impl Feature for Locks {
         body: &[u8],
         cx: &mut Context<'_>,
     ) -> Option<Vec<u8>> {
-        self.on_message(from, body, &mut LockContext::new(cx))
+        self.on_message(from, body, &mut LeaseContext::new(cx))
     }
 
     fn handle_response(&mut self, ticket: Ticket, outcome: &CallOutcome, cx: &mut Context<'_>) {
@@ -382,7 +373,7 @@ impl Feature for Locks {
             CallOutcome::Answered { body, .. } => message::decode::<Response>(body),
             CallOutcome::Told | CallOutcome::NotDone(_) | CallOutcome::Unknown(_) => None,
         };
-        let (response, cx) = (response.ok_or(outcome), &mut LockContext::new(cx));
+        let (response, cx) = (response.ok_or(outcome), &mut LeaseContext::new(cx));
         match purpose {
             Purpose::Local(sent) => self.on_response(sent, response, cx),
             Purpose::Operation(ticket) => self.on_operation_response(ticket, response, cx),
@@ -398,16 +389,16 @@ impl Feature for Locks {
         }
         match change {
             Change::Coordinator => {
-                let cx = &mut LockContext::new(cx);
+                let cx = &mut LeaseContext::new(cx);
                 self.drop_stale_table(cx);
                 self.send_requests(cx);
                 self.poll_changes(cx);
             }
-            Change::Resigned(successor) => self.resign(successor, &mut LockContext::new(cx)),
+            Change::Resigned(successor) => self.resign(successor, &mut LeaseContext::new(cx)),
             // Locks are not released yet, because a program may not have read that it lost its
             // lock.
             Change::Stopping { may_return } | Change::Leaving { may_return } => {
-                self.stop_local(*may_return, &mut LockContext::new(cx));
+                self.stop_local(*may_return, &mut LeaseContext::new(cx));
             }
             Change::MemberUp
             | Change::MemberGone(..)
@@ -425,7 +416,7 @@ impl Feature for Locks {
 
     fn handle_timeout(&mut self, cx: &mut Context<'_>) {
         if let Some(timer) = self.timers.take_due(cx.now) {
-            self.on_timer(timer, &mut LockContext::new(cx));
+            self.on_timer(timer, &mut LeaseContext::new(cx));
         }
     }
 
@@ -438,8 +429,10 @@ impl Feature for Locks {
         }
     }
 
-    fn holds(&self, lock: &Name, token: Token, now: Time) -> bool {
-        self.local.holds(lock, token, now)
+    fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding> {
+        self.local
+            .holds(lock, token, now)
+            .then_some(Binding::Member)
     }
 }
 
@@ -460,7 +453,7 @@ impl Locks {
         &mut self,
         offer: OfferId,
         body: &[u8],
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
         let response = match message::decode(body) {
             Some(Request::Offer {
@@ -483,7 +476,7 @@ impl Locks {
         Some(message::encode(&response))
     }
 
-    fn on_timer(&mut self, timer: Timer, cx: &mut LockContext<'_>) {
+    fn on_timer(&mut self, timer: Timer, cx: &mut LeaseContext<'_>) {
         match timer {
             Timer::Renew => self.renew(cx),
             Timer::Retry => self.send_requests(cx),
@@ -508,17 +501,9 @@ impl Locks {
         to: &Name,
         request: &Request,
         timeout: Duration,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         let ticket = cx.request((to, None), message::encode(request), timeout);
         self.pending_calls.insert(ticket, purpose);
-    }
-
-    fn requester(&mut self, cx: &LockContext<'_>) -> message::Requester {
-        message::Requester {
-            name: cx.me.name.clone(),
-            session: *self.session.get_or_insert(cx.me.instance),
-            family: cx.family.unwrap_or_default(),
-        }
     }
 }

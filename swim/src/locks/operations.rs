@@ -3,19 +3,16 @@
 
 use std::time::Duration;
 
-use super::context::LockContext;
 use super::message::{Listed, Refusal, Request, Response, Value};
 use super::{
     LockAnswer, LockError, LockInfo, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT, RETRY, Timer,
     Token,
 };
 use crate::calls::{CallOutcome, NotDone};
+use crate::leases::{COORDINATOR_TIMEOUT, LeaseContext};
 use crate::limits;
 use crate::members::Name;
 use crate::time::Time;
-
-/// How long an operation keeps trying to reach a coordinator.
-const COORDINATOR_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Debug)]
 pub(super) struct Operation {
@@ -26,7 +23,7 @@ pub(super) struct Operation {
 
 impl Locks {
     /// Lists all locks, or the one with this name.
-    pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LockContext<'_>) -> LockTicket {
+    pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LeaseContext<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
     }
 
@@ -36,7 +33,7 @@ impl Locks {
         name: Name,
         token: Token,
         value: String,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Result<LockTicket, LockError> {
         if value.len() > limits::LOCK_VALUE_BYTES {
             return Err(LockError::TooLong(value.len()));
@@ -50,12 +47,12 @@ impl Locks {
         &mut self,
         name: Name,
         token: Option<Token>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> LockTicket {
         self.ask(Request::Take { name, token }, cx)
     }
 
-    fn ask(&mut self, request: Request, cx: &mut LockContext<'_>) -> LockTicket {
+    fn ask(&mut self, request: Request, cx: &mut LeaseContext<'_>) -> LockTicket {
         let ticket = LockTicket(self.next());
         let operation = Operation {
             request,
@@ -67,7 +64,7 @@ impl Locks {
         ticket
     }
 
-    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &mut LockContext<'_>) {
+    pub(super) fn send_operation(&mut self, ticket: LockTicket, cx: &mut LeaseContext<'_>) {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
@@ -84,7 +81,7 @@ impl Locks {
         }
     }
 
-    fn retry_operation(&mut self, ticket: LockTicket, cx: &mut LockContext<'_>) {
+    fn retry_operation(&mut self, ticket: LockTicket, cx: &mut LeaseContext<'_>) {
         let operation = self.operations.get(&ticket);
         if operation.is_some_and(|operation| cx.now.since(operation.since) >= COORDINATOR_TIMEOUT) {
             return self.answer(ticket, Err(LockError::NoCoordinator));
@@ -101,7 +98,7 @@ impl Locks {
         &mut self,
         ticket: LockTicket,
         response: Result<Response, &CallOutcome>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         let Some(operation) = self.operations.get_mut(&ticket) else {
             return;

@@ -7,14 +7,12 @@
 use std::fmt;
 use std::str::FromStr;
 
-use base64ct::{Base64UrlUnpadded, Encoding};
 use serde::{Deserialize, Serialize};
 
-use super::context::LockContext;
-use super::message::{self, Value};
+use super::message::Value;
 use super::request::{Hold, LocalRequest, Stage};
 use super::{LockError, LockId, Locks, LostCause, NewLock, Timer, Token};
-use crate::agreement::longest_lock_lease;
+use crate::leases::{LeaseContext, format_secret, parse_secret};
 use crate::members::Name;
 use crate::time::Time;
 
@@ -47,7 +45,7 @@ pub struct InvalidLockSecret;
 
 impl fmt::Display for LockSecret {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&Base64UrlUnpadded::encode_string(&message::encode(self)))
+        formatter.write_str(&format_secret(self))
     }
 }
 
@@ -61,8 +59,7 @@ impl FromStr for LockSecret {
     type Err = InvalidLockSecret;
 
     fn from_str(text: &str) -> Result<LockSecret, InvalidLockSecret> {
-        let bytes = Base64UrlUnpadded::decode_vec(text).map_err(|_| InvalidLockSecret)?;
-        message::decode(&bytes).ok_or(InvalidLockSecret)
+        parse_secret(text).ok_or(InvalidLockSecret)
     }
 }
 
@@ -90,7 +87,7 @@ impl Locks {
         new: NewLock,
         secret: LockSecret,
         until: Time,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Result<LockId, LockError> {
         self.check_room(cx)?;
         let is_in_use = |wanted: &LocalRequest| wanted.request == secret.request;
@@ -102,7 +99,7 @@ impl Locks {
         if !is_valid {
             return Err(LockError::Stale(new.name));
         }
-        let until = until.min(cx.now + longest_lock_lease(cx.config.lease));
+        let until = cx.resumed_until(until);
         let hold = Hold {
             token: secret.token,
             since: cx.now,
@@ -123,7 +120,7 @@ impl Locks {
     }
 
     /// A lock of another cluster cannot be resumed: a lock of the same name may be held here.
-    pub(super) fn refuse_foreign(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn refuse_foreign(&mut self, cx: &mut LeaseContext<'_>) {
         let is_foreign = |family: u64| cx.family.is_some_and(|ours| ours != family);
         let wanted = self.local.wanted.iter();
         let foreign = wanted.filter(|(_, wanted)| wanted.resumes_in().is_some_and(is_foreign));

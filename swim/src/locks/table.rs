@@ -8,18 +8,14 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use super::context::Leading;
 use super::local::REMIND;
-use super::message::{Change, Held, PAST, Requester, Value, Want};
+use super::message::{Change, Held, PAST, Value, Want};
 use super::watch::Watchers;
 use super::{LostCause, Token};
 use crate::history::Epoch;
+use crate::leases::{Leading, Requester, Tenure};
 use crate::members::Name;
 use crate::time::Time;
-
-/// The number of tokens per epoch. A cluster's first epoch is the Unix time in seconds, and there
-/// is at most one epoch per second, so tokens start at the Unix time in microseconds.
-const TOKENS: u64 = 1_000_000;
 
 /// A new coordinator gives the waiters this long to report, so that none loses its turn.
 const SETTLE_TIME: Duration = Duration::from_millis(500);
@@ -32,16 +28,9 @@ const PAST_LOCKS: usize = 1024;
 
 #[derive(Debug)]
 pub(super) struct Table {
-    pub(super) epoch: Epoch,
-    /// When this table's records begin.
-    pub(super) since: Time,
-    /// From this time, no lock can be held that is missing from the table.
-    pub(super) known_from: Time,
+    pub(super) tenure: Tenure,
     /// By this time, the waiters have reported.
     pub(super) settled_from: Time,
-    /// The table was handed over to the next coordinator, and must not change any more.
-    pub(super) is_handed_over: bool,
-    pub(super) tokens: u64,
     places: u64,
     pub(super) locks: BTreeMap<Name, Lock>,
     pub(super) past: BTreeMap<Name, VecDeque<Past>>,
@@ -135,14 +124,11 @@ impl Waiter {
 
 impl Table {
     pub(super) fn new(leading: &Leading) -> Table {
-        let (since, known_from) = (leading.limits.since, leading.limits.former_until);
+        let tenure = Tenure::new(leading);
+        let (since, known_from) = (tenure.since, tenure.known_from);
         Table {
-            epoch: leading.epoch,
-            since,
-            known_from,
+            tenure,
             settled_from: known_from.min(since + SETTLE_TIME),
-            is_handed_over: false,
-            tokens: leading.limits.micros,
             places: 0,
             locks: BTreeMap::new(),
             past: BTreeMap::new(),
@@ -154,17 +140,12 @@ impl Table {
     }
 
     pub(super) fn epoch(&self) -> Epoch {
-        self.epoch
+        self.tenure.epoch
     }
 
     pub(super) fn next_place(&mut self) -> u64 {
         self.places += 1;
-        (self.epoch.0 << 24).saturating_add(self.places)
-    }
-
-    pub(super) fn token(&mut self) -> Option<Token> {
-        self.tokens += 1;
-        (self.tokens < TOKENS).then(|| Token(self.epoch.0 * TOKENS + self.tokens))
+        (self.tenure.epoch.0 << 24).saturating_add(self.places)
     }
 
     pub(super) fn note(&mut self, name: &Name, token: Token, member: &Name, is_held: bool) {
@@ -252,20 +233,20 @@ impl Table {
                 token: held.token,
                 since: now,
                 before: Duration::ZERO,
-                expires: self.known_from,
+                expires: self.tenure.known_from,
                 is_offered: false,
                 is_taken: false,
             });
         }
-        self.known_from = self.settled_from;
+        self.tenure.known_from = self.settled_from;
         names
     }
 
     /// Freezes the table and returns the held locks for the next coordinator, or `None` if some may
     /// still be unknown.
     pub(super) fn hand_over(&mut self, now: Time) -> Option<Vec<Held>> {
-        self.is_handed_over = true;
-        if now < self.known_from {
+        self.tenure.is_handed_over = true;
+        if now < self.tenure.known_from {
             return None;
         }
         let held = self.locks.iter().filter_map(|(name, lock)| {
@@ -284,7 +265,7 @@ impl Table {
     pub(super) fn free_from(&self, lock: &Lock) -> Time {
         match lock.is_known {
             true => self.settled_from,
-            false => self.known_from,
+            false => self.tenure.known_from,
         }
     }
 }

@@ -1,18 +1,14 @@
 //! Watching locks. A member whose programs watch locks long-polls the coordinator for changes.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::context::LockContext;
 use super::message::{self, Change, Refusal, Request, Response};
 use super::{LockChange, LockNews, Locks, Purpose, RETRY, Timer, Token};
 use crate::calls::{CallOutcome, OfferId};
 use crate::history::Epoch;
+use crate::leases::{LeaseContext, POLL_TIMEOUT};
 use crate::limits;
 use crate::members::{Instance, Name};
-
-/// The timeout of a long poll, after which it is repeated.
-const POLL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// On the coordinator: the pending long polls, each with the last change that it has seen.
 #[derive(Debug, Default)]
@@ -36,7 +32,7 @@ impl Watching {
 
 impl Locks {
     /// Starts or stops watching all locks.
-    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LockContext<'_>) {
+    pub(crate) fn watch(&mut self, is_wanted: bool, cx: &mut LeaseContext<'_>) {
         if !is_wanted {
             self.watching = Watching::default();
             return self.timers.cancel(&Timer::Watch);
@@ -47,7 +43,7 @@ impl Locks {
     }
 
     /// Sends a long poll to the coordinator, unless one is pending.
-    pub(super) fn poll_changes(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn poll_changes(&mut self, cx: &mut LeaseContext<'_>) {
         if !self.watching.is_wanted || self.watching.asked == cx.leader {
             return;
         }
@@ -63,7 +59,7 @@ impl Locks {
         &mut self,
         of: Epoch,
         response: Result<Response, &CallOutcome>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) {
         let asked = self.watching.asked.as_ref();
         if asked.is_none_or(|(.., epoch)| *epoch != of) {
@@ -124,7 +120,7 @@ impl Locks {
         &mut self,
         offer: OfferId,
         since: Option<(Epoch, u64)>,
-        cx: &mut LockContext<'_>,
+        cx: &mut LeaseContext<'_>,
     ) -> Option<Vec<u8>> {
         let table = match self.active_table(cx) {
             Ok(table) => table,
@@ -137,7 +133,7 @@ impl Locks {
     }
 
     /// Answers the long polls that have not seen the last change.
-    pub(super) fn notify_watchers(&mut self, cx: &mut LockContext<'_>) {
+    pub(super) fn notify_watchers(&mut self, cx: &mut LeaseContext<'_>) {
         let Some(table) = &mut self.table else {
             return;
         };
@@ -164,7 +160,7 @@ impl Locks {
     }
 
     /// Refuses the pending long polls because this member is no longer the coordinator.
-    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LockContext<'_>) {
+    pub(super) fn dismiss_watchers(&mut self, watchers: Watchers, cx: &mut LeaseContext<'_>) {
         for (offer, _) in watchers.0 {
             let body = message::encode(&Response::Refused(Refusal::NotLeading));
             cx.respond(offer, body);

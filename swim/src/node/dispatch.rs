@@ -6,7 +6,7 @@ use super::Node;
 use crate::action::Action;
 use crate::agreement::{self, Input as ToReplica, Output, Replica};
 use crate::effect::{
-    Change, Effect, ToDetection, ToFeatures, ToGossip, ToMembership, ToParticipation,
+    Change, Effect, Recheck, ToDetection, ToFeatures, ToGossip, ToMembership, ToParticipation,
     ToReplication, WitnessRequest,
 };
 use crate::event::EventKind;
@@ -130,6 +130,7 @@ impl Node {
                 })));
             }
             Output::Probe { name } => self.queue(ToDetection::Probe(name)),
+            Output::AskProtocol { name } => self.queue(Recheck::Member(name)),
             Output::ResolveSeeds => self.queue(ToParticipation::ResolveSeeds),
             Output::Applied(applied) => {
                 if applied.is_handover {

@@ -3,18 +3,23 @@
 use std::time::Duration;
 
 use super::Node;
-use crate::call_outcome::OfferId;
+use crate::call_outcome::{Binding, OfferId};
 use crate::calls::{self, CallError, CallId, CallNews, Calls, ConsumerId, NewCall, OfferError};
 use crate::feature::{self, Feature};
+use crate::leases::LeaseContext;
 use crate::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
 use crate::locks::{
-    LockAnswer, LockContext, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
+    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
 use crate::membership::{CheckResult, Registration};
 use crate::services::{CatalogState, Listing, Services};
+use crate::shards::{
+    NewWorker, ShardAnswer, ShardChange, ShardError, ShardQuery, ShardStats, ShardTicket, Shards,
+    WorkerId, WorkerSecret, WorkerUpdate,
+};
 use crate::time::Time;
 use crate::token::Token;
 
@@ -28,12 +33,12 @@ impl Node {
         step!(self.features.calls(command))
     }
 
-    fn on_locks<T>(
+    fn on_leases<F: Feature, T>(
         &mut self,
         now: Time,
-        command: impl FnOnce(&mut Locks, &mut LockContext<'_>) -> T,
+        command: impl FnOnce(&mut F, &mut LeaseContext<'_>) -> T,
     ) -> T {
-        self.on_feature(now, |locks, cx| command(locks, &mut LockContext::new(cx)))
+        self.on_feature(now, |of, cx| command(of, &mut LeaseContext::new(cx)))
     }
 
     fn on_feature<F: Feature, T>(
@@ -155,7 +160,9 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn attend(&mut self, topic: &Name, room: usize, now: Time) -> ConsumerId {
-        self.on_calls(now, |calls, cx| calls.attend(topic, room, cx))
+        self.on_calls(now, |calls, cx| {
+            calls.attend((topic, Binding::Member), room, cx)
+        })
     }
 
     /// Removes a consumer. The calls that it had begun get an unknown outcome.
@@ -367,7 +374,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn lock(&mut self, lock: NewLock, now: Time) -> Result<LockId, LockError> {
-        self.on_locks(now, |locks, cx| locks.want(lock, None, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| locks.want(lock, None, cx))
     }
 
     /// Like [`Node::lock`], for a program that will [resume](Node::resume_lock) the lock if this
@@ -378,7 +385,9 @@ impl Node {
         nonce: u64,
         now: Time,
     ) -> Result<LockId, LockError> {
-        self.on_locks(now, |locks, cx| locks.want(lock, Some(nonce), cx))
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.want(lock, Some(nonce), cx)
+        })
     }
 
     /// The secret of a [resumable](Node::lock_resumably) lock while it is held. It changes when the
@@ -401,7 +410,9 @@ impl Node {
         until: Time,
         now: Time,
     ) -> Result<LockId, LockError> {
-        self.on_locks(now, |locks, cx| locks.resume(lock, secret, until, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.resume(lock, secret, until, cx)
+        })
     }
 
     /// Records that the program has read the latest notification about its lock. See the example of
@@ -412,7 +423,7 @@ impl Node {
 
     /// Releases a lock, or withdraws the request for it. See the example of [`Node::lock`].
     pub fn unlock(&mut self, lock: LockId, now: Time) {
-        self.on_locks(now, |locks, cx| locks.free(lock, cx));
+        self.on_leases(now, |locks: &mut Locks, cx| locks.free(lock, cx));
     }
 
     /// The next notification for programs that request or watch locks. There are none unless locks
@@ -451,7 +462,7 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn list_locks(&mut self, name: Option<Name>, now: Time) -> LockTicket {
-        self.on_locks(now, |locks, cx| locks.list(name, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| locks.list(name, cx))
     }
 
     /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].
@@ -462,13 +473,15 @@ impl Node {
         value: String,
         now: Time,
     ) -> Result<LockTicket, LockError> {
-        self.on_locks(now, |locks, cx| locks.publish(name, token, value, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| {
+            locks.publish(name, token, value, cx)
+        })
     }
 
     /// Revokes a lock; with `token`, only from that holder. The next waiter acquires the lock once
     /// the holder has closed its request. See the example of [`Node::list_locks`].
     pub fn take_lock(&mut self, name: Name, token: Option<Token>, now: Time) -> LockTicket {
-        self.on_locks(now, |locks, cx| locks.take(name, token, cx))
+        self.on_leases(now, |locks: &mut Locks, cx| locks.take(name, token, cx))
     }
 
     /// The next answer to a list, publish or revoke request. See the example of
@@ -501,7 +514,186 @@ impl Node {
     /// # Ok::<(), Box<dyn std::error::Error>>(())
     /// ```
     pub fn watch_locks(&mut self, is_wanted: bool, now: Time) {
-        self.on_locks(now, |locks, cx| locks.watch(is_wanted, cx));
+        self.on_leases(now, |locks: &mut Locks, cx| locks.watch(is_wanted, cx));
+    }
+}
+
+/// Shards.
+impl Node {
+    /// Adds a local worker to a group. [`Node::poll_worker`] reports its shards. `nonce` becomes its
+    /// id, and must be unpredictable.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// use muster_swim::{NewWorker, WorkerUpdate};
+    ///
+    /// let worker = node.join_group(NewWorker::new(Name::new("orders")?, 16), 0x5eed, now)?;
+    /// drain(&mut node);
+    /// let Some((_, WorkerUpdate::Held { acquired, .. })) = node.poll_worker() else { panic!() };
+    /// assert_eq!(acquired.len(), 16);
+    /// // The lease is renewed only while the program reads its notifications.
+    /// node.note_worker_read(worker, now);
+    /// # drain(&mut node);
+    /// node.leave_group(worker, now)?;
+    /// drain(&mut node);
+    /// let Some((_, WorkerUpdate::Revoked { shards, .. })) = node.poll_worker() else { panic!() };
+    /// # while node.poll_worker().is_some() {}
+    /// node.release_shards(worker, &shards, now)?;
+    /// drain(&mut node);
+    /// assert_eq!(node.poll_worker(), Some((worker, WorkerUpdate::Left)));
+    /// node.close_worker(worker, now);
+    /// # drain(&mut node);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn join_group(
+        &mut self,
+        worker: NewWorker,
+        nonce: u64,
+        now: Time,
+    ) -> Result<WorkerId, ShardError> {
+        self.on_leases(now, |shards: &mut Shards, cx| {
+            shards.join(worker, WorkerId(nonce), cx)
+        })
+    }
+
+    /// Resumes a worker of an earlier node of the same name, with its last secret, the end of its
+    /// lease, and the shards that it has not released.
+    ///
+    /// The program must not have closed its request, or read a last notification.
+    pub fn resume_worker(
+        &mut self,
+        worker: NewWorker,
+        (secret, until): (&WorkerSecret, Time),
+        owned: &[(u32, Token)],
+        now: Time,
+    ) -> Result<WorkerId, ShardError> {
+        self.on_leases(now, |shards: &mut Shards, cx| {
+            shards.resume(worker, (secret, until), owned, cx)
+        })
+    }
+
+    /// The group of a local worker, and its given or generated name.
+    pub fn worker_names(&self, worker: WorkerId) -> Option<(&Name, &Name)> {
+        self.features.get::<Shards>().names(worker)
+    }
+
+    /// Records that a worker has read all its notifications. See the example of
+    /// [`Node::join_group`].
+    pub fn note_worker_read(&mut self, worker: WorkerId, now: Time) {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.note_read(worker, cx));
+    }
+
+    /// Records that a worker has stopped working on these shards. Repeating it is harmless. See the
+    /// example of [`Node::join_group`].
+    pub fn release_shards(
+        &mut self,
+        worker: WorkerId,
+        released: &[(u32, Token)],
+        now: Time,
+    ) -> Result<(), ShardError> {
+        self.on_leases(now, |shards: &mut Shards, cx| {
+            shards.release(worker, released, cx)
+        })
+    }
+
+    /// Revokes all shards of a worker, which gets no more. See the example of [`Node::join_group`].
+    pub fn leave_group(&mut self, worker: WorkerId, now: Time) -> Result<(), ShardError> {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.leave(worker, cx))
+    }
+
+    /// Removes a worker that has stopped all work. Its shards move immediately. See the example of
+    /// [`Node::join_group`].
+    pub fn close_worker(&mut self, worker: WorkerId, now: Time) {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.close(worker, cx));
+    }
+
+    /// The next notification for a local worker. There are none unless shards are used. See the
+    /// example of [`Node::join_group`].
+    #[must_use]
+    pub fn poll_worker(&mut self) -> Option<(WorkerId, WorkerUpdate)> {
+        self.features.get_mut::<Shards>().poll_update()
+    }
+
+    /// Like [`Node::attend`], for the calls to a worker's shards, or to one of them.
+    pub fn attend_shards(
+        &mut self,
+        topic: &Name,
+        (worker, shard): (WorkerId, Option<u32>),
+        room: usize,
+        now: Time,
+    ) -> ConsumerId {
+        let whole = Binding::Worker(worker.0);
+        let binding = shard.map_or(whole, |shard| Binding::Shard(worker.0, shard));
+        self.on_calls(now, |calls, cx| calls.attend((topic, binding), room, cx))
+    }
+
+    /// The shard to which an offered call is addressed.
+    pub fn called_shard(&self, offer: OfferId) -> Option<u32> {
+        self.features.called_shard(offer)
+    }
+
+    /// Asks the coordinator about groups or shards. Answered by [`Node::poll_shard_answer`].
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// use muster_swim::{NewWorker, ShardAnswer, ShardQuery};
+    ///
+    /// let group = Name::new("orders")?;
+    /// node.join_group(NewWorker::new(group.clone(), 16), 0x5eed, now)?;
+    /// drain(&mut node);
+    /// node.query_shards(ShardQuery::Shard(group, 7), now);
+    /// drain(&mut node);
+    /// let (_, answer) = node.poll_shard_answer().ok_or("no answer")?;
+    /// let ShardAnswer::Table(table) = answer? else { panic!() };
+    /// let owner = table.shards[0].state.owner().ok_or("no owner")?;
+    /// assert_eq!((owner.member.as_str(), table.workers[0].shards), ("anna", 16));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn query_shards(&mut self, query: ShardQuery, now: Time) -> ShardTicket {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.query(query, cx))
+    }
+
+    /// The next answer to a query. See the example of [`Node::query_shards`].
+    #[must_use]
+    pub fn poll_shard_answer(&mut self) -> Option<(ShardTicket, Result<ShardAnswer, ShardError>)> {
+        self.features.get_mut::<Shards>().poll_answer()
+    }
+
+    /// Enables or disables notifications about changes of shard owners.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// node.watch_shards(true, now);
+    /// drain(&mut node);
+    /// node.join_group(muster_swim::NewWorker::new(Name::new("orders")?, 3), 0x5eed, now)?;
+    /// drain(&mut node);
+    /// let change = node.poll_shard_change().ok_or("no change")?;
+    /// assert_eq!((change.is_owned, change.shards), (true, vec![0, 1, 2]));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn watch_shards(&mut self, is_wanted: bool, now: Time) {
+        self.on_leases(now, |shards: &mut Shards, cx| shards.watch(is_wanted, cx));
+    }
+
+    /// The next change of shard owners. See the example of [`Node::watch_shards`].
+    #[must_use]
+    pub fn poll_shard_change(&mut self) -> Option<ShardChange> {
+        self.features.get_mut::<Shards>().poll_change()
+    }
+
+    /// This member's figures about shards.
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (node, _) = founder()?;
+    /// assert_eq!(node.shard_stats().owned, 0);
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn shard_stats(&self) -> ShardStats {
+        self.features.get::<Shards>().stats()
     }
 }
 
@@ -586,10 +778,14 @@ impl Node {
         step!(self.membership.drain_app(app, is_draining))
     }
 
-    /// Unlists all present and future endpoints of this member, or lists them again.
+    /// Unlists all present and future endpoints of this member and moves its workers' shards away,
+    /// or undoes that.
     pub fn set_draining(&mut self, is_draining: bool, now: Time) {
         self.enter(now);
         step!(self.membership.set_draining(is_draining));
+        self.run_feature(|shards: &mut Shards, cx| {
+            shards.set_drained(is_draining, &mut LeaseContext::new(cx));
+        });
     }
 
     /// Whether this member is being drained.

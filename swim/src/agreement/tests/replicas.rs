@@ -203,6 +203,7 @@ impl Cluster {
                 | Output::Save { .. }
                 | Output::Answered { .. }
                 | Output::Probe { .. }
+                | Output::AskProtocol { .. }
                 | Output::ResolveSeeds
                 | Output::StoppedVoting
                 | Output::SuccessorInformed

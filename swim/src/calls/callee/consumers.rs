@@ -2,7 +2,8 @@
 
 use std::collections::VecDeque;
 
-use super::{Calls, Consumer, SLACK, Stage, Timer, expiry};
+use super::{Calls, Consumer, SLACK, Stage, Timer, TopicKey, expiry};
+use crate::call_outcome::Binding;
 use crate::calls::{
     CallNews, CallOutcome, ConsumerId, Context, NotDone, Offer, OfferError, OfferId, Unknown,
 };
@@ -14,10 +15,12 @@ impl Calls {
     /// Registers a consumer of `topic` that accepts `room` concurrent calls.
     pub(crate) fn attend(
         &mut self,
-        topic: &Name,
+        (name, binding): (&Name, Binding),
         capacity: usize,
         cx: &mut Context<'_>,
     ) -> ConsumerId {
+        let name = name.clone();
+        let topic = &TopicKey { name, binding };
         self.callee.last += 1;
         let id = ConsumerId(self.callee.last);
         let consumer = Consumer {
@@ -67,7 +70,7 @@ impl Calls {
     }
 
     /// Refuses the queued calls of a topic that has no consumer left.
-    pub(super) fn refuse_queued(&mut self, topic: &Name, cx: &mut Context<'_>) {
+    pub(super) fn refuse_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
         let Some(held) = self.callee.topics.get_mut(topic) else {
             return;
         };
@@ -103,7 +106,7 @@ impl Calls {
     }
 
     /// Offers queued calls to the consumers that have capacity, round-robin.
-    pub(super) fn assign_queued(&mut self, topic: &Name, cx: &mut Context<'_>) {
+    pub(super) fn assign_queued(&mut self, topic: &TopicKey, cx: &mut Context<'_>) {
         while let Some(held) = self.callee.topics.get_mut(topic) {
             let consumers = &self.callee.consumers;
             let has_capacity =
@@ -130,7 +133,7 @@ impl Calls {
                 offer: Offer {
                     id,
                     from: offer.from.clone(),
-                    topic: topic.clone(),
+                    topic: topic.name.clone(),
                     body: offer.body.clone(),
                     left: offer.until.since(cx.now),
                 },
@@ -150,7 +153,7 @@ impl Calls {
             return Err(OfferError::Gone);
         };
         let (holder, topic) = (offer.holder.clone(), offer.topic.clone());
-        if !cx.holds(holder.as_ref()) {
+        if cx.holder(holder.as_ref()).is_none() {
             self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
             self.assign_queued(&topic, cx);
             return Err(OfferError::Gone);
@@ -172,6 +175,13 @@ impl Calls {
         let Some(offer) = self.callee.offers.get_mut(&id) else {
             return;
         };
+        // The lock may have been lost while the caller was being asked.
+        if cx.holder(offer.holder.as_ref()).is_none() {
+            let (topic, may) = (offer.topic.clone(), false);
+            self.news.push_back(CallNews::Begun { offer: id, may });
+            self.close(id, CallOutcome::NotDone(NotDone::NotHolder), cx);
+            return self.assign_queued(&topic, cx);
+        }
         offer.stage = Stage::Begun(consumer);
         offer.has_begun = true;
         self.callee.timers.cancel(&Timer::Expire(id));
@@ -183,6 +193,11 @@ impl Calls {
             offer: id,
             may: true,
         });
+    }
+
+    /// The shard to which a call is addressed.
+    pub(crate) fn called_shard(&self, id: OfferId) -> Option<u32> {
+        self.callee.offers.get(&id)?.shard
     }
 
     /// Finishes a call with its consumer's answer.

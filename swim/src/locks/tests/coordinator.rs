@@ -7,7 +7,7 @@ use crate::agreement::{LockLimits, longest_lock_lease};
 use crate::config::Config;
 use crate::feature::fixture::Fixture;
 use crate::history::Epoch;
-use crate::locks::context::{Leading, LockContext};
+use crate::leases::{Leading, LeaseContext};
 use crate::locks::message::{Refusal, Request, Requester, Response, Stand, Value, Want};
 use crate::locks::{Locks, LostCause, Token};
 use crate::members::Instance;
@@ -34,9 +34,9 @@ impl Coordinator {
         }
     }
 
-    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &mut LockContext<'_>) -> T) -> T {
+    fn does<T>(&mut self, act: impl FnOnce(&mut Locks, &mut LeaseContext<'_>) -> T) -> T {
         self.member.at(self.now, |cx| {
-            let mut cx = LockContext::new(cx);
+            let mut cx = LeaseContext::new(cx);
             cx.leader = Some((cx.me.name.clone(), cx.me.instance, EPOCH));
             cx.family = Some(requester().family);
             cx.leading = Some(Leading {
@@ -47,9 +47,6 @@ impl Coordinator {
                     former_until: Time::ZERO,
                     micros: 0,
                 },
-                old_voter: None,
-                allows_resume: true,
-                has_new_voters: false,
             });
             act(&mut self.locks, &mut cx)
         })

@@ -1,0 +1,118 @@
+//! The context of a feature, with what leases need to know about the coordinator.
+
+use std::ops::{Deref, DerefMut};
+use std::time::Duration;
+
+use super::{DRIFT_DIVISOR, Requester};
+use crate::agreement::{LockLimits, longest_lock_lease};
+use crate::call_outcome::{CallOutcome, NotDone};
+use crate::effect::Recheck;
+use crate::feature::Context;
+use crate::history::Epoch;
+use crate::members::{Instance, Name};
+use crate::time::Time;
+
+pub(crate) struct LeaseContext<'a> {
+    feature: Context<'a>,
+    /// The coordinator that this member knows of, with its instance and epoch.
+    pub(crate) leader: Option<(Name, Instance, Epoch)>,
+    /// Identifies the history that this member belongs to.
+    pub(crate) family: Option<u64>,
+    /// Set while this member is the coordinator and may make decisions.
+    pub(crate) leading: Option<Leading>,
+}
+
+/// This member's state as the coordinator.
+#[derive(Clone, Debug)]
+pub(crate) struct Leading {
+    pub(crate) epoch: Epoch,
+    pub(crate) limits: LockLimits,
+}
+
+/// Why the coordinator must not grant a new lease.
+#[derive(Clone, Debug)]
+pub(crate) enum Barrier {
+    /// The protocol version of some voter is still unknown.
+    Unchecked,
+    /// This voter lacks the feature.
+    TooOld(Name),
+}
+
+impl LeaseContext<'_> {
+    pub(crate) fn new<'a>(cx: &'a mut Context<'_>) -> LeaseContext<'a> {
+        let leader = cx.coordinator();
+        let leading = cx.agreed.lock_limits(&cx.around()).map(|limits| Leading {
+            epoch: cx.agreed.epoch(),
+            limits,
+        });
+        LeaseContext {
+            leader: leader
+                .map(|leader| (leader.coordinator.clone(), leader.instance, leader.epoch)),
+            family: cx.family(),
+            leading,
+            feature: cx.reborrow(),
+        }
+    }
+
+    /// Identifies this member in a request. `session` keeps the instance of its first request.
+    pub(crate) fn requester(&self, session: &mut Option<Instance>) -> Requester {
+        Requester {
+            name: self.me.name.clone(),
+            session: *session.get_or_insert(self.me.instance),
+            family: self.family.unwrap_or_default(),
+        }
+    }
+
+    /// The length of a lease that this coordinator grants now.
+    pub(crate) fn lease(&self) -> Duration {
+        let leading = self.leading.as_ref();
+        leading.map_or(Duration::ZERO, |of| of.limits.until.since(self.now))
+    }
+
+    /// When a lease expires that is renewed now, and of which its holder has `left_ms`. An earlier
+    /// coordinator may have granted a longer lease, and the holder's clock may be slower.
+    pub(crate) fn claim_expiry(&self, left_ms: u32) -> Time {
+        let left = Duration::from_millis(left_ms.into());
+        self.now + self.lease().max(left + left / DRIFT_DIVISOR)
+    }
+
+    /// The end of a resumed lease, which cannot be longer than any that a coordinator grants.
+    pub(crate) fn resumed_until(&self, until: Time) -> Time {
+        until.min(self.now + longest_lock_lease(self.config.lease))
+    }
+
+    /// Checks that all voters support this protocol version. One that does not could become the
+    /// coordinator, and all holders would then lose their leases.
+    pub(crate) fn barrier(&mut self, version: u8) -> Option<Barrier> {
+        let barrier = match self.has_new_voters() {
+            true => Barrier::Unchecked,
+            false => Barrier::TooOld(self.voter_before(version)?.clone()),
+        };
+        self.emit(Recheck::Doubtful);
+        Some(barrier)
+    }
+
+    /// The coordinator, if a request failed because its release lacks the feature.
+    pub(crate) fn old_coordinator(&self, outcome: &CallOutcome) -> Option<Name> {
+        let is_old = matches!(
+            outcome,
+            CallOutcome::NotDone(NotDone::NoConsumer | NotDone::Earlier)
+        );
+        let leader = self.leader.as_ref().filter(|_| is_old);
+        leader.map(|(name, ..)| name.clone())
+    }
+}
+
+impl<'a> Deref for LeaseContext<'a> {
+    type Target = Context<'a>;
+
+    fn deref(&self) -> &Context<'a> {
+        &self.feature
+    }
+}
+
+impl DerefMut for LeaseContext<'_> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.feature
+    }
+}

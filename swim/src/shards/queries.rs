@@ -1,0 +1,98 @@
+//! The queries of local programs, which go to the coordinator page by page.
+
+use super::message::{Request, Response};
+use super::{GroupTable, Purpose, ShardAnswer, ShardError, ShardQuery, ShardTicket, Shards, Timer};
+use crate::calls::CallOutcome;
+use crate::leases::{COORDINATOR_TIMEOUT, LeaseContext, RESPONSE_TIMEOUT, RETRY};
+use crate::time::Time;
+
+#[derive(Debug)]
+pub(super) struct Pending {
+    query: ShardQuery,
+    since: Time,
+    /// The pages so far, and the row at which the next one starts.
+    found: Option<(GroupTable, u32)>,
+}
+
+impl Shards {
+    pub(crate) fn query(&mut self, query: ShardQuery, cx: &mut LeaseContext<'_>) -> ShardTicket {
+        self.last_ticket += 1;
+        let ticket = ShardTicket(self.last_ticket);
+        let pending = Pending {
+            query,
+            since: cx.now,
+            found: None,
+        };
+        self.queries.insert(ticket, pending);
+        self.send_query(ticket, cx);
+        ticket
+    }
+
+    pub(super) fn send_query(&mut self, ticket: ShardTicket, cx: &mut LeaseContext<'_>) {
+        let Some(pending) = self.queries.get(&ticket) else {
+            return;
+        };
+        let request = Request::Query {
+            query: pending.query.clone(),
+            from: pending.found.as_ref().map_or(0, |(_, next)| *next),
+        };
+        match &cx.leader.clone() {
+            Some((to, ..)) => self.call(Purpose::Query(ticket), to, &request, RESPONSE_TIMEOUT, cx),
+            None => self.on_listed(ticket, Ok(Response::NotLeading), cx),
+        }
+    }
+
+    pub(super) fn on_listed(
+        &mut self,
+        ticket: ShardTicket,
+        response: Result<Response, &CallOutcome>,
+        cx: &mut LeaseContext<'_>,
+    ) {
+        let Some(pending) = self.queries.get_mut(&ticket) else {
+            return;
+        };
+        let found = pending.found.take();
+        let old = response
+            .as_ref()
+            .err()
+            .and_then(|of| cx.old_coordinator(of));
+        let result = match (response, &pending.query) {
+            (Ok(Response::Listed { answer, next }), _) => match (merge(found, answer), next) {
+                (ShardAnswer::Table(table), Some(next)) => {
+                    pending.found = Some((table, next));
+                    return self.send_query(ticket, cx);
+                }
+                (answer, _) => Ok(answer),
+            },
+            (
+                Ok(Response::NoSuchGroup),
+                ShardQuery::Table(group) | ShardQuery::Shard(group, _) | ShardQuery::Key(group, _),
+            ) => Err(ShardError::NoSuchGroup(group.clone())),
+            (Ok(Response::NoSuchShard { count }), &ShardQuery::Shard(_, shard)) => {
+                Err(ShardError::NoSuchShard { shard, count })
+            }
+            _ if old.is_none() && cx.now.since(pending.since) < COORDINATOR_TIMEOUT => {
+                return self.timers.set(Timer::Query(ticket), cx.now + RETRY);
+            }
+            _ => Err(old.map_or(ShardError::NoCoordinator, ShardError::TooOld)),
+        };
+        self.queries.remove(&ticket);
+        self.answers.push_back((ticket, result));
+    }
+}
+
+/// Appends a page to the earlier ones.
+fn merge(found: Option<(GroupTable, u32)>, page: ShardAnswer) -> ShardAnswer {
+    let ShardAnswer::Table(mut table) = page else {
+        return page;
+    };
+    if let Some((mut found, _)) = found {
+        found.shards.append(&mut table.shards);
+        found.workers.append(&mut table.workers);
+        table = found;
+    }
+    table
+        .workers
+        .sort_by(|one, other| one.name.cmp(&other.name));
+    ShardAnswer::Table(table)
+}
