@@ -15,7 +15,9 @@ use crate::locks::{LockLines, LockRequest, WantedLock};
 use crate::pending::{Exchange, Pending, Response};
 use crate::question::{self, Question};
 use crate::shapes::Registration;
-use crate::shards::{self, JoinRequest, ShardInbox, ShardLines, WantedShards};
+use crate::shards::{
+    self, JoinRequest, OwnedShard, ShardInbox, ShardLines, ShardRunner, WantedShards,
+};
 use crate::socket_paths::socket_candidates;
 use crate::waiting::{Operation, Readiness, finish};
 
@@ -216,6 +218,36 @@ impl Client {
         let request = lock.request();
         let lines = finish(&mut LockRequest::new(&self.socket, &request), self.patience);
         lines.map_err(|error| self.with_agent_version(error))
+    }
+
+    /// Joins a shard group, and runs `work` in its own thread for each shard that this worker owns.
+    /// The calling thread renews the lease, so slow work does not lose it.
+    ///
+    /// `work` must return soon after [`OwnedShard::should_stop`] is true. The shard is released
+    /// when `work` returns or panics. If it does that without being asked to stop, its next start
+    /// for that shard is delayed, by 100 ms at first and up to 10 s. After the lease is lost, all
+    /// work is stopped, and the group is joined again.
+    ///
+    /// This returns only with a permanent error, such as `shard-count`, after all work has ended.
+    /// To leave the group gracefully, or to answer calls, use [`ShardRunner`].
+    ///
+    /// ```no_run
+    /// # fn process(shard: u32, token: u64) {}
+    /// use muster_client::{Client, WantedShards};
+    ///
+    /// Client::find(None)?.run_shards(&WantedShards::new("orders", 256), |shard| {
+    ///     while !shard.should_stop() {
+    ///         process(shard.number(), shard.token());
+    ///     }
+    /// })?;
+    /// # Ok::<(), muster_client::Error>(())
+    /// ```
+    pub fn run_shards(
+        &self,
+        shards: &WantedShards<'_>,
+        work: impl Fn(&OwnedShard) + Sync,
+    ) -> Result<(), Error> {
+        ShardRunner::new(self, shards.clone())?.run(work)
     }
 
     /// Joins a shard group as a worker. Keep reading the returned lines: they report the worker's

@@ -27,7 +27,7 @@
 //! | report this process's start and exit | [`Client::attach`], which returns [`Attached`] |
 //! | publish and find services | [`Client::attach_service`], [`Client::service`] |
 //! | elect a leader | [`Client::lock`] with a [`WantedLock`] |
-//! | split work among workers | [`Client::join_shards`] with [`WantedShards`] |
+//! | split work among workers | [`Client::run_shards`], [`ShardRunner`], [`Client::join_shards`] |
 //! | call other members | [`Client::call`] with a [`Call`] |
 //! | receive calls | [`Client::inbox`] |
 //! | record work in progress | [`Client::write_ledger`] |
@@ -89,7 +89,10 @@ pub use lines::{Line, PendingLines};
 pub use locks::{LockLines, WantedLock};
 pub use pending::{Pending, Response};
 pub use question::Question;
-pub use shards::{ShardCall, ShardHandle, ShardInbox, ShardLines, WantedShards, shard_of};
+pub use shards::{
+    LeaveHandle, OwnedShard, ShardCall, ShardHandle, ShardInbox, ShardLines, ShardRunner,
+    WantedShards, shard_of,
+};
 pub use socket_paths::socket_candidates;
 // Public only for `muster_sidecar::cli::sse`.
 #[doc(hidden)]

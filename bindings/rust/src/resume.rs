@@ -225,6 +225,9 @@ impl Resumer {
             self.until = line.until;
             self.give_up_at = line.until - line.lease_ms / 3000.0;
             self.secret = line.secret.or(self.secret.take());
+            if let Some(shards) = &self.shards {
+                shards.stop_at(self.give_up_at);
+            }
         } else if self.shards.is_none() {
             self.secret = None;
         }

@@ -1,6 +1,9 @@
 //! Shard groups: the request to join one, and the updates that a worker receives.
 
+mod consumer;
 mod inbox;
+mod owned;
+mod runner;
 pub(crate) mod session;
 
 use std::borrow::Cow;
@@ -11,6 +14,8 @@ use std::path::Path;
 use std::time::Duration;
 
 pub use inbox::{ShardCall, ShardInbox};
+pub use owned::OwnedShard;
+pub use runner::{LeaveHandle, ShardRunner};
 pub use session::ShardHandle;
 
 use crate::error::Error;
@@ -39,6 +44,7 @@ pub fn shard_of(key: impl AsRef<[u8]>, count: u32) -> u32 {
 }
 
 /// A request to join a shard group as a worker. Send it with
+/// [`Client::run_shards`](crate::Client::run_shards) or
 /// [`Client::join_shards`](crate::Client::join_shards).
 ///
 /// ```

@@ -9,6 +9,7 @@ use std::io;
 use std::mem::take;
 use std::os::fd::{BorrowedFd, OwnedFd};
 use std::path::Path;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -38,6 +39,9 @@ const RETRY_SECONDS: f64 = 0.05;
 #[derive(Clone, Debug)]
 pub struct ShardHandle {
     state: Arc<Mutex<State>>,
+    /// The bits of the time at which work must stop unless the lease is renewed. It is outside of
+    /// the mutex, so that work that checks it in a tight loop cannot delay the reader.
+    stop_at: Arc<AtomicU64>,
     wakeup: Wakeup,
 }
 
@@ -79,7 +83,7 @@ impl ShardHandle {
     /// The shards that were acquired and not yet released, as of the last line that was read. It is
     /// empty after the last line.
     pub fn owned(&self) -> Vec<ShardToken> {
-        self.read(State::tokens).unwrap_or_default()
+        self.read(|state| state.tokens()).unwrap_or_default()
     }
 
     /// The session for [`Client::shard_inbox`](crate::Client::shard_inbox), once the `joined` line
@@ -88,8 +92,25 @@ impl ShardHandle {
         self.read(|state| state.session.clone())?
     }
 
-    fn read<T>(&self, get: impl FnOnce(&State) -> T) -> Option<T> {
-        (!self.wakeup.is_inherited()).then(|| get(&self.state()))
+    /// Whether work on this shard may continue: the worker owns it with this token, it is not
+    /// revoked, and more than a third of the lease is left by the clock.
+    pub fn is_active(&self, shard: ShardToken) -> bool {
+        let is_active = |state: &mut State| state.find(&shard).is_some_and(|is| !is.is_revoked);
+        self.read(is_active).unwrap_or_default() && self.has_lease()
+    }
+
+    /// The token with which the worker owns this shard, if it does.
+    pub fn token(&self, shard: u32) -> Option<u64> {
+        self.read(|state| Some(state.owned.get(&shard)?.token))?
+    }
+
+    pub(super) fn has_lease(&self) -> bool {
+        let stop_at = f64::from_bits(self.stop_at.load(Ordering::Acquire));
+        !self.wakeup.is_inherited() && clock::now() < stop_at
+    }
+
+    fn read<T>(&self, get: impl FnOnce(&mut State) -> T) -> Option<T> {
+        (!self.wakeup.is_inherited()).then(|| get(&mut self.state()))
     }
 
     fn update(&self, change: impl FnOnce(&mut State)) {
@@ -156,9 +177,13 @@ impl Session {
         let wakeup = Wakeup::new()?;
         epoll::add(epoll, &timer, EventData::new_u64(0), EventFlags::IN)?;
         epoll::add(epoll, &wakeup, EventData::new_u64(0), EventFlags::IN)?;
-        let state = Arc::default();
+        let (state, stop_at) = Default::default();
         Ok(Session {
-            handle: ShardHandle { state, wakeup },
+            handle: ShardHandle {
+                state,
+                stop_at,
+                wakeup,
+            },
             path: path.to_owned(),
             timer,
             in_flight: None,
@@ -181,9 +206,15 @@ impl Session {
         self.is_over
     }
 
+    /// Records when work must stop unless the lease is renewed.
+    pub(crate) fn stop_at(&self, time: f64) {
+        self.handle.stop_at.store(time.to_bits(), Ordering::Release);
+    }
+
     /// Records that the worker has lost its shards, or has left.
     pub(crate) fn end(&mut self) {
         self.is_over = true;
+        self.stop_at(0.0);
         self.handle.state().owned.clear();
     }
 
