@@ -23,13 +23,14 @@
  * Threads. Handles may move between threads. muster_client, muster_agent and all immutable objects
  * (members, events, responses and errors) are thread-safe. muster_events, muster_lines, muster_call
  * and muster_attached may be used by only one thread at a time: a concurrent call returns
- * MUSTER_STATUS_BUSY and has no effect. The exceptions are muster_events_wake and
- * muster_lines_cancel, which any thread may call. Never free a handle that another thread is using.
+ * MUSTER_STATUS_BUSY and has no effect. The exceptions are muster_events_wake, muster_lines_cancel
+ * and the functions for a worker's shards, which any thread may call. Never free a handle that
+ * another thread is using.
  *
  * Fork. A child may use and free an inherited muster_client. Other inherited handles return
  * MUSTER_STATUS_WRONG_PROCESS, or -1 as their descriptor. The child may free them and create its
- * own, except for agents: see muster_agent_start. A child does not keep its parent's apps, inboxes
- * or locks alive. All descriptors are closed on exec.
+ * own, except for agents: see muster_agent_start. A child does not keep its parent's apps, inboxes,
+ * locks or shards alive. All descriptors are closed on exec.
  *
  * Signals. Your handlers run normally. When one runs, a call that is waiting for an event returns
  * MUSTER_STATUS_INTERRUPTED. Requests are not interrupted.
@@ -535,9 +536,10 @@ muster_status muster_encode(const char *text, muster_response **encoded, muster_
 
 /*
  Sends a request whose response is a stream of JSON lines: `POST /v1/calls/...` calls
- members, `POST /v1/inbox/...` receives calls, and `POST /v1/locks/...` acquires a lock.
- `path` must be percent-encoded. `body` is NULL or points to `length` bytes of binary data.
- Free the handle with `muster_lines_free`, which cancels the request.
+ members, `POST /v1/inbox/...` receives calls, `POST /v1/locks/...` acquires a lock, and
+ `POST /v1/shards/...` joins a shard group. `path` must be percent-encoded. `body` is NULL or
+ points to `length` bytes of binary data. Free the handle with `muster_lines_free`, which
+ cancels the request.
 
  Never blocks. Returns `MUSTER_STATUS_AGAIN` if the agent cannot accept another connection
  now: retry shortly.
@@ -578,15 +580,15 @@ muster_status muster_lines_next(const muster_lines *lines,
 bool muster_lines_is_agreed(const muster_lines *lines);
 
 /*
- Returns whether the request holds a lock and has lost its connection to the agent, as of the
- last `muster_lines_next`. That function resumes the lock when the agent is back, or fails
- when a third of the lease is left.
+ Returns whether the request holds a lock or shards and has lost its connection to the agent,
+ as of the last `muster_lines_next`. That function resumes the request when the agent is
+ back, or fails when a third of the lease is left.
  */
 bool muster_lines_is_resuming(const muster_lines *lines);
 
 /*
- Cancels the request, which releases a lock, and makes the descriptor readable. Any thread
- may call this until the handle is freed.
+ Cancels the request, which releases its lock or shards, and makes the descriptor readable.
+ Any thread may call this until the handle is freed.
  */
 void muster_lines_cancel(const muster_lines *lines);
 
@@ -594,6 +596,61 @@ void muster_lines_cancel(const muster_lines *lines);
  Cancels the request and frees the handle. Accepts NULL.
  */
 void muster_lines_free(muster_lines *lines);
+
+/*
+ Returns the fencing token with which a worker owns a shard, or 0 if it does not own it.
+ `lines` is the worker's `POST /v1/shards/{group}?count=N` request. The result changes after
+ an `acquired` line, after a release, and after the last line. Any thread may call this.
+ */
+uint64_t muster_lines_shard_token(const muster_lines *lines, uint32_t shard);
+
+/*
+ Returns whether work on a shard may continue: the worker owns it with this token, it is not
+ revoked, and more than a third of the lease is left. It checks the clock, so it is correct
+ even immediately after a pause of the process. Any thread may call this.
+
+ Once it returns false, stop the work, then call `muster_lines_release_shard`.
+ */
+bool muster_lines_shard_is_active(const muster_lines *lines, uint32_t shard, uint64_t token);
+
+/*
+ Reports that the work on a shard has stopped. It has no effect unless the worker owns the
+ shard with this token. A shard that was not revoked is granted again, with a new token.
+
+ Any thread may call this, and it never blocks. It makes the descriptor readable, and
+ `muster_lines_next` sends the pending releases together. Do not send release requests
+ yourself: the library must know which shards to list when it resumes the worker.
+ */
+muster_status muster_lines_release_shard(const muster_lines *lines,
+                                         uint32_t shard,
+                                         uint64_t token,
+                                         muster_error **error);
+
+/*
+ Starts to leave the shard group gracefully. All shards are revoked, and a `left` line
+ follows the last release. Any thread may call this, and it never blocks. It is not
+ async-signal-safe.
+ */
+muster_status muster_lines_leave_shards(const muster_lines *lines, muster_error **error);
+
+/*
+ Returns the shard of a key of `length` bytes: `crc32(key) % count`, with zlib's CRC-32.
+ Returns `UINT32_MAX` if `count` is 0, or if `key` is NULL and `length` is not 0.
+ */
+uint32_t muster_shard_of(const void *key, size_t length, uint32_t count);
+
+/*
+ Returns the JSON table of a shard group: its workers, and the owner of each shard. With
+ `key`, the table has only the shard of that key, including its earlier owners. If `group`
+ and `key` are NULL, it returns the list of groups. Waits up to `timeout_ms` (negative: no
+ limit). Free the response with `muster_response_free`.
+ */
+muster_status muster_client_shards(const muster_client *client,
+                                   const char *group,
+                                   const char *key,
+                                   int64_t timeout_ms,
+                                   muster_response **table,
+                                   muster_error **error);
 
 /*
  Opens an event stream. It starts after the cursor `since`, or with the next event if that is

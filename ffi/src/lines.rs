@@ -3,7 +3,7 @@
 use std::os::fd::{AsFd, AsRawFd, RawFd};
 use std::sync::{Mutex, MutexGuard};
 
-use muster_client::{Canceller, Line, PendingLines, Request};
+use muster_client::{Canceller, Line, PendingLines, Request, ShardHandle};
 
 use crate::client::{Client, Response, check};
 use crate::failure::Failure;
@@ -16,6 +16,7 @@ pub struct Lines {
     lines: Mutex<PendingLines>,
     descriptor: RawFd,
     canceller: Canceller,
+    shards: Option<ShardHandle>,
 }
 
 impl Lines {
@@ -29,6 +30,7 @@ impl Lines {
             origin: Origin::here(),
             descriptor: lines.as_fd().as_raw_fd(),
             canceller: lines.canceller(),
+            shards: lines.shard_handle(),
             lines: Mutex::new(lines),
         })
     }
@@ -57,6 +59,17 @@ impl Lines {
 
     pub(crate) fn is_resuming(&self) -> Result<bool, Failure> {
         Ok(self.lock()?.is_resuming())
+    }
+
+    /// The handle of a worker's shards, which any thread may use.
+    pub(crate) fn shards(&self) -> Result<&ShardHandle, Failure> {
+        self.origin.check("streaming response", CREATE_NEW)?;
+        self.shards.as_ref().ok_or_else(|| {
+            Failure::invalid(
+                "this request has not joined a shard group: pass the handle of a \
+                 POST /v1/shards/{group} request",
+            )
+        })
     }
 
     pub(crate) fn cancel(&self) {

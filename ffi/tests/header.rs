@@ -34,7 +34,7 @@ fn root() -> &'static Path {
 /// The source of each file of exports, in the header's order.
 fn exports() -> Vec<String> {
     let names = [
-        "client", "lines", "events", "members", "attached", "agent", "error",
+        "client", "lines", "shards", "events", "members", "attached", "agent", "error",
     ];
     let path = |name: &str| root().join(format!("src/exports/{name}.rs"));
     let read = |name| fs::read_to_string(path(name)).expect("read the exports");
@@ -171,8 +171,14 @@ const LATER: [(&str, &[&str]); 3] = [
         "MUSTER_0_3",
         &[
             "muster_attached_attachment",
+            "muster_client_shards",
             "muster_lines_cancel",
             "muster_lines_is_resuming",
+            "muster_lines_leave_shards",
+            "muster_lines_release_shard",
+            "muster_lines_shard_is_active",
+            "muster_lines_shard_token",
+            "muster_shard_of",
         ],
     ),
 ];

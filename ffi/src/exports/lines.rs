@@ -9,9 +9,10 @@ use crate::lines::Lines;
 
 export! {
     /// Sends a request whose response is a stream of JSON lines: `POST /v1/calls/...` calls
-    /// members, `POST /v1/inbox/...` receives calls, and `POST /v1/locks/...` acquires a lock.
-    /// `path` must be percent-encoded. `body` is NULL or points to `length` bytes of binary data.
-    /// Free the handle with `muster_lines_free`, which cancels the request.
+    /// members, `POST /v1/inbox/...` receives calls, `POST /v1/locks/...` acquires a lock, and
+    /// `POST /v1/shards/...` joins a shard group. `path` must be percent-encoded. `body` is NULL or
+    /// points to `length` bytes of binary data. Free the handle with `muster_lines_free`, which
+    /// cancels the request.
     ///
     /// Never blocks. Returns `MUSTER_STATUS_AGAIN` if the agent cannot accept another connection
     /// now: retry shortly.
@@ -59,15 +60,15 @@ export! {
         lines.is_agreed()?
     }
 
-    /// Returns whether the request holds a lock and has lost its connection to the agent, as of the
-    /// last `muster_lines_next`. That function resumes the lock when the agent is back, or fails
-    /// when a third of the lease is left.
+    /// Returns whether the request holds a lock or shards and has lost its connection to the agent,
+    /// as of the last `muster_lines_next`. That function resumes the request when the agent is
+    /// back, or fails when a third of the lease is left.
     fn muster_lines_is_resuming(lines: Option<&Lines>) -> bool {
         lines.is_resuming()?
     }
 
-    /// Cancels the request, which releases a lock, and makes the descriptor readable. Any thread
-    /// may call this until the handle is freed.
+    /// Cancels the request, which releases its lock or shards, and makes the descriptor readable.
+    /// Any thread may call this until the handle is freed.
     fn muster_lines_cancel(lines: Option<&Lines>) -> () {
         lines.cancel();
     }

@@ -10,6 +10,7 @@ mod error;
 mod events;
 mod lines;
 mod members;
+mod shards;
 
 use crate::agent::Agent;
 use crate::attached::Attached;

@@ -5,7 +5,7 @@
 
 mod sidecar;
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::Duration;
@@ -168,6 +168,11 @@ fn an_endpoint_is_registered_listed_and_drained() {
 }
 
 #[test]
+fn a_worker_owns_releases_and_leaves_shards() {
+    run_with_agent("shards.c", &[]);
+}
+
+#[test]
 fn forked_children_do_not_keep_the_apps_inboxes_and_locks_of_a_killed_worker() {
     run_with_agent("fork.c", &[]);
 }
@@ -308,6 +313,44 @@ fn the_c_example_holds_a_lock_until_it_is_revoked() {
         .expect("revoke the lock");
     assert_eq!(lines.next().as_deref(), Some("lost"));
     assert!(holder.wait().expect("wait for the process").success());
+}
+
+#[test]
+fn the_c_example_shares_its_shards_and_leaves() {
+    let folder = TempDir::new().expect("write temporary files");
+    let (variant, sidecar) = (Variant::GccSanitized, Sidecar::start(folder.path(), &[]));
+    let source = Path::new("../bindings/c/examples/shard.c");
+    let program = build(source, variant, folder.path());
+    let start = || {
+        let mut command = command(&program, variant);
+        command.args(["orders", "2"]).arg(&sidecar.socket);
+        let worker = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
+        let mut worker = worker.expect("run the program");
+        let output = worker.stdout.take().expect("stdout is piped");
+        let mut lines = BufReader::new(output).lines().map_while(Result::ok);
+        (worker, move || lines.next().expect("it prints a line"))
+    };
+    let (first, mut first_line) = start();
+    assert!(
+        [first_line(), first_line()]
+            .iter()
+            .all(|line| line.contains("started"))
+    );
+    let (second, mut second_line) = start();
+    let started = second_line();
+    let moved = started.split(' ').nth(1).and_then(|word| word.parse().ok());
+    let moved = moved.expect("the line names a shard");
+    assert_eq!(first_line(), format!("shard {moved} stopped"));
+    let table = muster_client::Client::at(&sidecar.socket).shard("orders", moved);
+    let token = table.expect("read the table").shards[0].token;
+    let token = token.expect("the shard has an owner");
+    assert_eq!(started, format!("shard {moved} started with token {token}"));
+    for mut worker in [second, first] {
+        let input = worker.stdin.as_mut().expect("stdin is piped");
+        writeln!(input).expect("press Enter");
+        assert!(worker.wait().expect("wait for the process").success());
+    }
+    assert_eq!(second_line(), format!("shard {moved} stopped"));
 }
 
 #[test]
