@@ -7,3 +7,4 @@ mod events;
 mod lines;
 mod peer;
 mod resume;
+mod shards;

@@ -74,7 +74,7 @@ fn serve(listener: &UnixListener, step: Step) -> String {
 }
 
 /// Reads a complete request.
-fn request(stream: &mut UnixStream) -> String {
+pub(crate) fn request(stream: &mut UnixStream) -> String {
     let (mut bytes, mut buffer) = (Vec::new(), [0; 4096]);
     loop {
         let text = String::from_utf8_lossy(&bytes).into_owned();

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::peer::{Peer, Step, problem};
 
-fn now() -> f64 {
+pub(crate) fn now() -> f64 {
     let now = clock_gettime(ClockId::Boottime);
     now.tv_sec as f64 + now.tv_nsec as f64 / 1e9
 }
@@ -15,7 +15,7 @@ fn held(until: f64, secret: Option<&str>) -> Value {
     json!({"state": "held", "token": 7, "until": until, "lease_ms": 3000, "secret": secret})
 }
 
-fn lines(lines: &[Value]) -> String {
+pub(crate) fn lines(lines: &[Value]) -> String {
     let body: String = lines.iter().map(|line| line.to_string() + "\n").collect();
     format!("HTTP/1.1 200 OK\r\ncontent-type: application/x-ndjson\r\n\r\n{body}")
 }
