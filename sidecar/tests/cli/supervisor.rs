@@ -6,7 +6,7 @@ use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, kill_process_group};
+use rustix::process::{Pid, Signal, getsid, kill_process_group};
 
 use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
 use crate::terminal::Terminal;
@@ -114,6 +114,14 @@ fn named(root: u32, name: &str) -> u32 {
 
 fn is_alive(pid: u32) -> bool {
     Path::new(&format!("/proc/{pid}/exe")).exists()
+}
+
+/// A guard leaves the wrapper's process group just after it has started the command. On a busy
+/// machine, the command may print before that.
+fn wait_until_detached(guard: u32) {
+    let guard = Pid::from_raw(guard.cast_signed());
+    let is_detached = || (getsid(guard).ok() == guard).then_some(());
+    wait_for("the guard's own session", String::new, is_detached);
 }
 
 fn signal_group(leader: u32, signal: Signal) {
@@ -351,6 +359,7 @@ fn no_descendant_outlives_the_lock_whatever_happens_to_the_supervisor() {
         let script = format!("{STUBBORN_DAEMON} echo runs; exec sleep 600");
         let running = host.start("lock", &["sh", "-c", &script]);
         let processes = [host.read_pid("daemon.pid"), named(running.pid(), "sleep")];
+        wait_until_detached(named(running.pid(), "command-guard"));
         inject(&host, running.pid());
         assert_eq!(host.alive_for_next_holder(&processes), "", "{fault}");
     }

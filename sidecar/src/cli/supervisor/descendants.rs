@@ -12,6 +12,9 @@ use crate::cli::table::printable;
 /// How many processes a message names.
 const NAMED: usize = 5;
 
+/// Limits the work of one listing while descendants keep forking.
+const MAX_SCANS: usize = 8;
+
 /// A process that was alive when `/proc` was read.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(in crate::cli) struct Process {
@@ -48,17 +51,38 @@ impl Process {
 
 /// All live descendants, parents before their children, without the subtrees of `except`.
 pub(super) fn list(except: &[Pid]) -> Vec<Process> {
+    merge_scans(|seen| scan(except, seen))
+}
+
+/// A scan misses a process whose parent exits meanwhile, because it moves to a list of children
+/// that was already read. So scans are repeated until one sees no new id.
+fn merge_scans(mut scan: impl FnMut(&mut BTreeSet<i32>) -> Vec<Process>) -> Vec<Process> {
+    let (mut found, mut known) = (Vec::new(), BTreeSet::new());
+    for _ in 0..MAX_SCANS {
+        let mut seen = BTreeSet::new();
+        let alive = scan(&mut seen).into_iter();
+        found.extend(alive.filter(|process| !known.contains(&process.pid)));
+        if seen.is_subset(&known) {
+            break;
+        }
+        known.append(&mut seen);
+    }
+    found
+}
+
+/// Reads the process tree once. Adds the pid of every descendant to `seen`, including zombies.
+fn scan(except: &[Pid], seen: &mut BTreeSet<i32>) -> Vec<Process> {
     let Some(own) = fs::read_link("/proc/self").ok().and_then(|id| number(&id)) else {
         return Vec::new();
     };
     let (children, namespace) = (Children::open(own), Namespace::of(own));
-    let (mut found, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut found = Vec::new();
     let mut queue = children.of(own);
     while let Some(id) = queue.pop() {
         let (Some(stat), Some(pid)) = (Stat::read(id), namespace.translate(id)) else {
             continue;
         };
-        if !seen.insert(id) || except.contains(&pid) {
+        if except.contains(&pid) || !seen.insert(pid.as_raw_pid()) {
             continue;
         }
         queue.extend(children.of(id));
@@ -212,6 +236,22 @@ mod tests {
     fn a_zombie_is_alive_only_while_other_threads_run() {
         let is_alive = |threads| stat(b"job", "Z", threads, 0).map(|stat| stat.is_alive);
         assert_eq!((is_alive(1), is_alive(2)), (Some(false), Some(true)));
+    }
+
+    #[test]
+    fn a_process_is_listed_although_its_ancestors_exit_during_the_scans() {
+        let service = Process {
+            pid: 3,
+            name: "service".to_owned(),
+            ignores_term: false,
+        };
+        // Each script is a zombie by the time that its children are read.
+        let mut scans = [&[1][..], &[1, 2], &[1, 2, 3], &[1, 2, 3]].into_iter();
+        let found = merge_scans(|seen| {
+            seen.extend(scans.next().unwrap());
+            Vec::from_iter(seen.contains(&3).then(|| service.clone()))
+        });
+        assert_eq!(found, [service]);
     }
 
     #[test]

@@ -46,7 +46,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(90);
 pub(super) fn run() -> io::Result<()> {
     let _ = rustix::thread::set_name(c"command-guard");
     set_child_subreaper(Some(getpid()))?;
-    let signals = SignalLog::open()?;
+    let mut signals = SignalLog::open()?;
     // Unlike a timeout of `poll`, this timer also counts the time that the host is suspended.
     let timer = timerfd_create(TimerfdClockId::Boottime, TimerfdFlags::CLOEXEC)?;
     let mut orders = Receiver::default();
@@ -60,6 +60,7 @@ pub(super) fn run() -> io::Result<()> {
     let mut descriptors = std::mem::take(&mut orders.descriptors).into_iter();
     let stdio = descriptors.next().zip(descriptors.next());
     let (stdio, resource) = (stdio.ok_or(ErrorKind::InvalidData)?, descriptors.next());
+    let missed = signals.update();
     let command = match spawn(&start, stdio, resource.as_ref()) {
         Ok(command) => command,
         Err(failure) => {
@@ -88,6 +89,9 @@ pub(super) fn run() -> io::Result<()> {
         has_reported_unkillable: false,
     };
     guard.detach();
+    for (signal, _) in missed {
+        guard.send_to_command(signal);
+    }
     guard.supervise();
     guard.finish();
     Ok(())
@@ -164,8 +168,12 @@ impl Guard {
     /// same session, the command would change whether its own group counts as orphaned.
     fn detach(&mut self) {
         let _ = setsid();
-        // These may have been sent to the group before the command was part of it.
+        // These may have been sent to the group just before the command was part of it. On a busy
+        // host, the command may also have been running for a while, and have descendants.
         for (signal, _) in self.signals.update() {
+            if signal == Signal::TERM {
+                self.note_stop(|_| true);
+            }
             self.send_to_command(signal);
         }
         let pid = self.command.as_raw_pid();
@@ -270,6 +278,7 @@ impl Guard {
 
     /// Forwards a signal of the wrapper unless the command has received it directly.
     fn on_signal(&mut self, number: i32, sent_to_group: bool) {
+        self.take_signals();
         let sent_to_all = self.signals.take(number);
         let Some(signal) = forwarded(number).filter(|_| !sent_to_all) else {
             return;
@@ -306,6 +315,10 @@ impl Guard {
         self.stopping = receivers.filter(|pid| is_among(*pid)).collect();
         self.stop_deadline = since_boot() + STOP_TIMEOUT;
         self.got_term.extend(&self.stopping);
+        // The command may have received its TERM, and exited, well before the guard did.
+        if !self.is_aborted && self.kill_at.take().is_some() {
+            self.term_at = Some(since_boot());
+        }
     }
 
     fn abort(&mut self) {
