@@ -7,6 +7,7 @@ mod events;
 mod keys;
 mod locks;
 mod services;
+mod shards;
 
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime};
@@ -28,6 +29,9 @@ pub use muster_client::shapes::{
 };
 pub use muster_swim::{Dropped, Stats};
 pub(crate) use services::{endpoint, endpoint_health};
+pub(crate) use shards::{
+    joined_line, lost_detail, parse_session, shard_event, shard_groups, shard_line, shard_table,
+};
 
 use crate::clock::Clock;
 
@@ -143,6 +147,16 @@ fn link(info: &LinkInfo, clock: &Clock) -> Link {
 pub fn rfc3339(time: SystemTime) -> String {
     let last = SystemTime::UNIX_EPOCH + Duration::from_millis(253_402_300_799_999);
     humantime::format_rfc3339_millis(time.clamp(SystemTime::UNIX_EPOCH, last)).to_string()
+}
+
+/// Returns a function that formats the time some milliseconds ago. That can precede the agent's
+/// start, so it is computed on the wall clock.
+fn time_ago(clock: &Clock) -> impl Fn(u64) -> String {
+    let now = clock.wall(clock.now());
+    move |millis| {
+        let then = now.checked_sub(Duration::from_millis(millis));
+        rfc3339(then.unwrap_or(SystemTime::UNIX_EPOCH))
+    }
 }
 
 fn millis(duration: Duration) -> u64 {

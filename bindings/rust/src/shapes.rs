@@ -43,6 +43,8 @@ pub use agreed::{Case, Coordinator, Evidence, Hearing, Recover, Removed, Suspici
 pub use apps::{App, Apps, Attach, AttachedLine, ENDINGS, Ended, HEALTHS, Health, SignalWord};
 #[doc(hidden)]
 pub use apps::{LAST_SIGNAL, ResumableAppLine, SIGNALS};
+#[doc(hidden)]
+pub use calls::InboxLine;
 pub use calls::{CallSummary, Called, Offered};
 pub use counters::Counters;
 pub use events::{Cursor, CursorError, Details, EVENT_TYPES, Event, Grounds, RESET, Reset};

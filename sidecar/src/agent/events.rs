@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::task::Waker;
 
+use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
+
 use crate::shapes::{Cursor, EVENT_TYPES, Event, RESET, Word};
 
 /// The limit on the size of the rendered events, regardless of the capacity. It keeps an agent with
@@ -79,14 +81,30 @@ impl EventLog {
 
     /// Assigns the event a cursor, stores it and wakes the streams. Returns it with its cursor.
     pub fn publish(&mut self, mut event: Event) -> &Event {
+        event.cursor = self.advance();
+        self.store(&event.kind, frame(&event.cursor, &event.kind, &event));
+        self.last.insert(event)
+    }
+
+    /// Like [`EventLog::publish`], for an event about shards.
+    pub(crate) fn publish_shards(&mut self, mut shards: ShardEvent) {
+        shards.event.cursor = self.advance();
+        let Event { cursor, kind, .. } = &shards.event;
+        self.store(kind, frame(cursor, kind, &shards));
+    }
+
+    /// Returns the cursor for a new event.
+    fn advance(&mut self) -> String {
         self.last_seq += 1;
-        *self.published.entry(event.kind.clone()).or_default() += 1;
-        event.cursor = self.cursor().to_string();
-        let frame = frame(&event.cursor, &event.kind, &event).into_boxed_slice();
+        self.cursor().to_string()
+    }
+
+    fn store(&mut self, kind: &Word, frame: Vec<u8>) {
+        *self.published.entry(kind.clone()).or_default() += 1;
         self.bytes += frame.len();
         self.entries.push_back(Entry {
-            kind: event.kind.clone(),
-            frame,
+            kind: kind.clone(),
+            frame: frame.into_boxed_slice(),
         });
         while self.entries.len() > self.capacity || self.bytes > self.max_bytes {
             let Some(oldest) = self.entries.pop_front() else {
@@ -95,7 +113,6 @@ impl EventLog {
             self.bytes -= oldest.frame.len();
         }
         self.wake();
-        self.last.insert(event)
     }
 
     /// The cursor of the last event published.
@@ -205,14 +222,19 @@ impl Gap {
 const LOCK_EVENT_TYPES: [&str; 2] = ["lock-held", "lock-free"];
 
 impl Types {
-    /// All types except lock events, which a client must request by name.
+    /// All types except lock and shard events, which a client must request by name.
     pub(crate) fn all() -> Types {
         Types(None)
     }
 
+    /// The names that a filter may contain.
+    pub(crate) fn known() -> impl Iterator<Item = &'static str> {
+        EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES)
+    }
+
     /// Parses a comma-separated list. The error is the first unknown name. `reset` always matches.
     pub(crate) fn parse(list: &str) -> Result<Types, String> {
-        let known = |word: &str| EVENT_TYPES.into_iter().find(|known| *known == word);
+        let known = |word: &str| Types::known().find(|known| *known == word);
         let words = list.split(',').map(str::trim);
         words
             .map(|word| known(word).ok_or_else(|| word.to_owned()))
@@ -226,10 +248,16 @@ impl Types {
         named.any(|named| LOCK_EVENT_TYPES.contains(named))
     }
 
+    /// Whether the filter names a shard event.
+    pub(crate) fn names_shards(&self) -> bool {
+        let mut named = self.0.iter().flatten();
+        named.any(|named| SHARD_EVENT_TYPES.contains(named))
+    }
+
     fn wants(&self, kind: &str) -> bool {
         match &self.0 {
             Some(types) => kind == RESET || types.contains(&kind),
-            None => !LOCK_EVENT_TYPES.contains(&kind),
+            None => !LOCK_EVENT_TYPES.contains(&kind) && !SHARD_EVENT_TYPES.contains(&kind),
         }
     }
 }

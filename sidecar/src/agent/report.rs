@@ -6,7 +6,7 @@ use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
 
-use muster_swim::{Awaited, Dropped, SeedError, Time};
+use muster_swim::{Awaited, Dropped, Name, SeedError, ShardCause, Time};
 use rustix::io::Errno;
 
 use super::notify;
@@ -79,6 +79,13 @@ pub(crate) fn leaving(reason: &str, app: Option<&str>, is_own: bool) {
     if is_own {
         notify::stopping();
     }
+}
+
+/// Logs that a local worker has lost all its shards.
+pub(super) fn shards_lost(group: &Name, worker: &Name, cause: ShardCause) {
+    let (group, worker) = (group.as_str(), worker.as_str());
+    let (reason, detail) = (cause.as_str(), crate::shapes::lost_detail(cause));
+    tracing::warn!(group, worker, reason, detail, "shards-lost");
 }
 
 /// Logs a storage failure. Call it only once: all later writes fail too.

@@ -6,11 +6,12 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use base64ct::{Base64, Encoding};
-use muster_swim::{CallNews, CallOutcome, Offer};
+use muster_client::shapes::InboxLine;
+use muster_swim::{CallNews, CallOutcome, Instance, Name, Offer};
 use serde::Serialize;
 use smol::Timer;
 use smol::channel::Receiver;
-use smol::stream::Stream;
+use smol::stream::{self, Stream, StreamExt};
 
 use super::shared::Stopping;
 use crate::agent::{Attending, Calling};
@@ -18,16 +19,22 @@ use crate::shapes::{CallSummary, Called, Offered};
 
 /// Sends one line for each member that was called, then a summary.
 pub(super) struct CallBody {
-    _calling: Calling,
-    news: Pin<Box<Receiver<CallNews>>>,
+    /// Dropping it abandons the call.
+    progress: Pin<Box<dyn Stream<Item = Progress>>>,
     summary: CallSummary,
     is_finished: bool,
+}
+
+enum Progress {
+    Outcome(Called),
+    /// Every called member has an outcome.
+    Complete,
 }
 
 /// Sends one line for each call that is offered to the consumer.
 pub(super) struct InboxBody {
     _attending: Attending,
-    offers: Pin<Box<Receiver<Offer>>>,
+    offers: Pin<Box<Receiver<(Offer, Option<u32>)>>>,
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
@@ -35,9 +42,32 @@ pub(super) struct InboxBody {
 
 impl CallBody {
     pub(super) fn new(calling: Calling) -> CallBody {
+        CallBody::with(calling.news().map(move |news| {
+            let _in_progress = &calling;
+            match news {
+                CallNews::Told {
+                    member,
+                    instance,
+                    outcome,
+                    ..
+                } => Progress::Outcome(called(&member, instance, outcome)),
+                CallNews::Over { .. } | CallNews::Offered { .. } | CallNews::Begun { .. } => {
+                    Progress::Complete
+                }
+            }
+        }))
+    }
+
+    /// For a call with one outcome, which is `None` if the agent stops before it is known.
+    pub(super) fn single(outcome: impl Future<Output = Option<Called>> + 'static) -> CallBody {
+        let steps = |called| [Progress::Outcome(called), Progress::Complete];
+        let progress = stream::once_future(outcome);
+        CallBody::with(progress.flat_map(move |of| stream::iter(of.into_iter().flat_map(steps))))
+    }
+
+    fn with(progress: impl Stream<Item = Progress> + 'static) -> CallBody {
         CallBody {
-            news: Box::pin(calling.news()),
-            _calling: calling,
+            progress: Box::pin(progress),
             summary: CallSummary::default(),
             is_finished: false,
         }
@@ -47,55 +77,46 @@ impl CallBody {
         if self.is_finished {
             return Poll::Ready(None);
         }
-        let news = ready!(self.news.as_mut().poll_next(context));
-        if let Some(CallNews::Told {
-            member,
-            instance,
-            outcome,
-            ..
-        }) = news
-        {
-            let called = Called {
-                member: member.to_string(),
-                instance: instance.map(|instance| instance.0),
-                ..self.count(outcome)
-            };
+        let progress = ready!(self.progress.as_mut().poll_next(context));
+        if let Some(Progress::Outcome(called)) = progress {
+            self.count(&called);
             return Poll::Ready(Some(line(&called)));
         }
         self.is_finished = true;
         // The summary is omitted if the agent stopped before all outcomes were known.
-        Poll::Ready(news.map(|_| line(&self.summary)))
+        Poll::Ready(progress.map(|_| line(&self.summary)))
     }
 
-    fn count(&mut self, outcome: CallOutcome) -> Called {
+    fn count(&mut self, called: &Called) {
         let summary = &mut self.summary;
         summary.asked += 1;
-        let (count, outcome, reason, reply) = match outcome {
-            CallOutcome::Answered { status, body } => (
-                &mut summary.answered,
-                "answered",
-                None,
-                Some((status, body)),
-            ),
-            CallOutcome::Told => (&mut summary.told, "told", None, None),
-            CallOutcome::NotDone(why) => {
-                (&mut summary.not_done, "not-done", Some(why.as_str()), None)
-            }
-            CallOutcome::Unknown(why) => {
-                (&mut summary.unknown, "unknown", Some(why.as_str()), None)
-            }
-        };
-        *count += 1;
-        let (status, body) = reply.unzip();
-        let (answer, answer_base64) = body.map(text_or_base64).unwrap_or_default();
-        Called {
-            outcome: outcome.into(),
-            reason: reason.map(Into::into),
-            status,
-            answer,
-            answer_base64,
-            ..Called::default()
-        }
+        *match &*called.outcome {
+            "answered" => &mut summary.answered,
+            "told" => &mut summary.told,
+            "not-done" => &mut summary.not_done,
+            _ => &mut summary.unknown,
+        } += 1;
+    }
+}
+
+/// Converts the outcome of a call on one member.
+pub(super) fn called(member: &Name, instance: Option<Instance>, outcome: CallOutcome) -> Called {
+    let (outcome, reason, reply) = match outcome {
+        CallOutcome::Answered { status, body } => ("answered", None, Some((status, body))),
+        CallOutcome::Told => ("told", None, None),
+        CallOutcome::NotDone(why) => ("not-done", Some(why.as_str()), None),
+        CallOutcome::Unknown(why) => ("unknown", Some(why.as_str()), None),
+    };
+    let (status, body) = reply.unzip();
+    let (answer, answer_base64) = body.map(text_or_base64).unwrap_or_default();
+    Called {
+        member: member.to_string(),
+        instance: instance.map(|instance| instance.0),
+        outcome: outcome.into(),
+        reason: reason.map(Into::into),
+        status,
+        answer,
+        answer_base64,
     }
 }
 
@@ -119,16 +140,17 @@ impl InboxBody {
             return Poll::Ready(None);
         }
         if let Poll::Ready(offer) = self.offers.as_mut().poll_next(context) {
-            return Poll::Ready(offer.map(|offer| {
+            return Poll::Ready(offer.map(|(offer, shard)| {
                 let (body, body_base64) = text_or_base64(offer.body);
-                line(&Offered {
+                let offered = Offered {
                     id: offer.id.0,
                     from: offer.from.to_string(),
                     topic: offer.topic.to_string(),
                     body,
                     body_base64,
                     left_ms: u64::try_from(offer.left.as_millis()).unwrap_or(u64::MAX),
-                })
+                };
+                line(&InboxLine { offered, shard })
             }));
         }
         ready!(Pin::new(&mut self.keep_alive).poll(context));
@@ -145,7 +167,8 @@ fn text_or_base64(bytes: Vec<u8>) -> (Option<String>, Option<String>) {
     }
 }
 
-fn line(document: &impl Serialize) -> Vec<u8> {
+/// Serializes one line of a streaming response.
+pub(super) fn line(document: &impl Serialize) -> Vec<u8> {
     let mut text = serde_json::to_vec(document).expect("all map keys are strings");
     text.push(b'\n');
     text

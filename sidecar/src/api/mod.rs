@@ -12,6 +12,7 @@ mod consul;
 #[cfg(feature = "fuzz")]
 pub(crate) mod fuzz;
 mod http;
+mod lease_stream;
 mod listener;
 mod lock_body;
 mod member_list;
@@ -21,6 +22,7 @@ mod query;
 mod readiness;
 mod routes;
 mod server;
+mod shard_call;
 mod shared;
 mod slots;
 mod socket;
@@ -30,6 +32,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod timer;
+mod worker_body;
 
 pub(crate) use consul::Consul;
 pub use http::{HttpError, HttpListener, bind_http};

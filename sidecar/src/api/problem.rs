@@ -6,11 +6,11 @@ use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::{Response, StatusCode};
 use muster_swim::{
     AppError, AskError, CallError, KeyRefusal, LedgerError, LockError, OfferError, RecoverError,
-    SeedError, ServiceError, TagError,
+    SeedError, ServiceError, ShardError, TagError,
 };
 
 use crate::access::Peer;
-use crate::agent::{CommandError, ReloadError, ServiceFailure};
+use crate::agent::{CommandError, ReloadError, ServiceFailure, ShardFailure};
 use crate::shapes;
 
 /// The media type of a problem document.
@@ -130,6 +130,17 @@ pub(super) enum Kind {
     LockFree,
     /// There are too many locks or waiters.
     LocksFull,
+    /// The group has another number of shards.
+    ShardCount,
+    /// There are too many groups, shards or workers.
+    ShardsFull,
+    NoSuchGroup,
+    /// No worker of the group has this session on this member.
+    NoSuchWorker,
+    /// The worker does not own the shard that it releases.
+    NotOwner,
+    /// The system's random number generator failed.
+    NoRandomness,
     /// A member runs an earlier release that lacks the feature.
     EarlierRelease,
     /// The agent's copy of the services may be incomplete.
@@ -231,6 +242,8 @@ impl Kind {
             | Kind::NoSuchCall
             | Kind::NoSuchLedger
             | Kind::LockFree
+            | Kind::NoSuchGroup
+            | Kind::NoSuchWorker
             | Kind::NoEvidence => StatusCode::NOT_FOUND,
             Kind::MethodNotAllowed(_) => StatusCode::METHOD_NOT_ALLOWED,
             Kind::BodyTimeout => StatusCode::REQUEST_TIMEOUT,
@@ -254,6 +267,8 @@ impl Kind {
             | Kind::WhichLedger
             | Kind::LockHeld
             | Kind::StaleToken
+            | Kind::ShardCount
+            | Kind::NotOwner
             | Kind::KeyNeeded
             | Kind::KeyLacking
             | Kind::KeysFull
@@ -269,11 +284,12 @@ impl Kind {
             | Kind::NotSynchronized
             | Kind::DrainNotStored
             | Kind::Stuck
+            | Kind::NoRandomness
             | Kind::KeysNotKept
             | Kind::TooFewCopies
             | Kind::Stopping => StatusCode::SERVICE_UNAVAILABLE,
             Kind::Lost => StatusCode::GONE,
-            Kind::LocksFull => StatusCode::TOO_MANY_REQUESTS,
+            Kind::LocksFull | Kind::ShardsFull => StatusCode::TOO_MANY_REQUESTS,
             Kind::EarlierRelease => StatusCode::NOT_IMPLEMENTED,
             Kind::Unanswered
             | Kind::ViewNotReached
@@ -344,6 +360,12 @@ impl Kind {
             Kind::StaleToken => ("stale-token", "The fencing token is stale"),
             Kind::LockFree => ("lock-free", "The lock is not held"),
             Kind::LocksFull => ("locks-full", "Too many locks or waiters"),
+            Kind::ShardCount => ("shard-count", "The group has another number of shards"),
+            Kind::ShardsFull => ("shards-full", "Too many groups, shards or workers"),
+            Kind::NoSuchGroup => ("no-such-group", "No such shard group"),
+            Kind::NoSuchWorker => ("no-such-worker", "No such worker"),
+            Kind::NotOwner => ("not-owner", "The worker does not own the shard"),
+            Kind::NoRandomness => ("no-randomness", "The random number generator failed"),
             Kind::EarlierRelease => ("earlier-release", "A member runs an earlier release"),
             Kind::NotSynchronized => ("not-synchronized", "The endpoints are not known yet"),
             Kind::NotAService => ("not-a-service", "The app is not a service"),
@@ -408,6 +430,38 @@ impl From<ServiceFailure> for Problem {
             ServiceFailure::Storage(..) => Kind::DrainNotStored,
         };
         Problem::new(kind, text)
+    }
+}
+
+impl From<ShardFailure> for Problem {
+    fn from(failure: ShardFailure) -> Problem {
+        match failure {
+            ShardFailure::Command(error) => error.into(),
+            ShardFailure::Shard(error) => error.into(),
+            ShardFailure::Random(_) => Problem::new(Kind::NoRandomness, failure.to_string()),
+        }
+    }
+}
+
+impl From<ShardError> for Problem {
+    fn from(error: ShardError) -> Problem {
+        let kind = match error {
+            ShardError::InvalidCount(_)
+            | ShardError::NameTooLong(_)
+            | ShardError::InvalidGrace
+            | ShardError::InvalidReleaseTimeout
+            | ShardError::NoSuchShard { .. } => Kind::InvalidRequest,
+            ShardError::OtherCount { .. } => Kind::ShardCount,
+            ShardError::Full(_) => Kind::ShardsFull,
+            ShardError::NoCoordinator => Kind::NoCoordinator,
+            ShardError::TooOld(_) => Kind::EarlierRelease,
+            ShardError::NoSuchGroup(_) => Kind::NoSuchGroup,
+            ShardError::NoSuchWorker => Kind::NoSuchWorker,
+            ShardError::NotOwner(_) => Kind::NotOwner,
+            ShardError::StaleToken(_) | ShardError::CannotResume => Kind::StaleToken,
+            ShardError::Stopped => Kind::Stopping,
+        };
+        Problem::new(kind, error.to_string())
     }
 }
 

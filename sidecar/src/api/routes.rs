@@ -7,10 +7,12 @@ mod calls;
 mod context;
 mod filter;
 mod keys;
+mod leases;
 mod ledgers;
 mod locks;
 mod monitoring;
 mod services;
+mod shards;
 mod state;
 mod version;
 mod waiting;
@@ -66,6 +68,10 @@ pub(super) enum Endpoint {
     Locks,
     Lock,
     LockValue,
+    ShardGroups,
+    ShardGroup,
+    ReleaseShards,
+    LeaveGroup,
     Join,
     Leave,
     Recover,
@@ -87,7 +93,7 @@ impl Endpoint {
 }
 
 /// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 37] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 41] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
@@ -122,6 +128,18 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 37] = [
         "GET, HEAD, POST, DELETE",
     ),
     ("/v1/locks/{name}/value", Endpoint::LockValue, "PUT"),
+    ("/v1/shards", Endpoint::ShardGroups, READ),
+    (
+        "/v1/shards/{group}",
+        Endpoint::ShardGroup,
+        "GET, HEAD, POST",
+    ),
+    (
+        "/v1/shards/{group}/release",
+        Endpoint::ReleaseShards,
+        "POST",
+    ),
+    ("/v1/shards/{group}/leave", Endpoint::LeaveGroup, "POST"),
     ("/v1/join", Endpoint::Join, "POST"),
     ("/v1/leave", Endpoint::Leave, "POST"),
     ("/v1/recover", Endpoint::Recover, "POST"),
@@ -144,6 +162,7 @@ impl Context {
     pub(super) fn usage<B>(&self, caller: &Caller, request: &Request<B>) -> Usage {
         let lasting = [
             Endpoint::Lock,
+            Endpoint::ShardGroup,
             Endpoint::App,
             Endpoint::Inbox,
             Endpoint::Call,
@@ -228,6 +247,9 @@ impl Context {
             | Endpoint::WriteLedger
             | Endpoint::Ledger
             | Endpoint::LockValue
+            | Endpoint::ShardGroup
+            | Endpoint::ReleaseShards
+            | Endpoint::LeaveGroup
             | Endpoint::Services
             | Endpoint::Service
             | Endpoint::PrometheusTargets
@@ -238,6 +260,7 @@ impl Context {
             | Endpoint::Evidence
             | Endpoint::Ring
             | Endpoint::Locks
+            | Endpoint::ShardGroups
             | Endpoint::Tag
             | Endpoint::App
             | Endpoint::AppHealth
@@ -308,6 +331,14 @@ impl Context {
             Endpoint::Lock if deletes => self.revoke_lock(&argument, &query).await,
             Endpoint::Lock => self.show_lock(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
+            Endpoint::ShardGroups => self.shard_groups().await,
+            Endpoint::ShardGroup if posts => self.join_group(&argument, &query, &head, body).await,
+            Endpoint::ShardGroup => self.shard_table(&argument, &query).await,
+            Endpoint::ReleaseShards => {
+                self.release_shards(&argument, &query, &head.headers, body)
+                    .await
+            }
+            Endpoint::LeaveGroup => self.leave_group(&argument, &query).await,
             Endpoint::Join => {
                 let seeds = self.seeds(&head.headers, body).await?;
                 self.command(Command::Join { seeds }).await?;

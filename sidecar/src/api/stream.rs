@@ -1,5 +1,5 @@
 //! Response bodies: complete ones, chunked member lists, the event stream, and the streams for
-//! apps, calls and locks.
+//! apps, calls, locks and shard workers.
 
 use std::convert::Infallible;
 use std::pin::Pin;
@@ -15,6 +15,7 @@ use super::call_body::{CallBody, InboxBody};
 use super::lock_body::LockBody;
 use super::member_list::{CHUNK_BYTES, MemberList};
 use super::shared::Stopping;
+use super::worker_body::WorkerBody;
 use crate::agent::events::{Gap, ReaderId, Types};
 use crate::agent::{Handle, Watching};
 use crate::shapes::Cursor;
@@ -31,6 +32,7 @@ pub(super) enum ResponseBody {
     Call(Box<CallBody>),
     Inbox(Box<InboxBody>),
     Lock(Box<LockBody>),
+    Worker(Box<WorkerBody>),
 }
 
 impl Body for ResponseBody {
@@ -49,6 +51,7 @@ impl Body for ResponseBody {
             ResponseBody::Call(call) => ready!(call.poll_next(context)),
             ResponseBody::Inbox(inbox) => ready!(inbox.poll_next(context)),
             ResponseBody::Lock(lock) => ready!(lock.poll_next(context)),
+            ResponseBody::Worker(worker) => ready!(worker.poll_next(context)),
         };
         Poll::Ready(chunk.map(|chunk| Ok(Frame::data(Bytes::from(chunk)))))
     }
@@ -61,7 +64,8 @@ impl Body for ResponseBody {
             | ResponseBody::Attached(_)
             | ResponseBody::Call(_)
             | ResponseBody::Inbox(_)
-            | ResponseBody::Lock(_) => false,
+            | ResponseBody::Lock(_)
+            | ResponseBody::Worker(_) => false,
         }
     }
 
@@ -73,7 +77,8 @@ impl Body for ResponseBody {
             | ResponseBody::Attached(_)
             | ResponseBody::Call(_)
             | ResponseBody::Inbox(_)
-            | ResponseBody::Lock(_) => SizeHint::default(),
+            | ResponseBody::Lock(_)
+            | ResponseBody::Worker(_) => SizeHint::default(),
         }
     }
 }
@@ -131,8 +136,8 @@ pub(super) struct EventStream {
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
-    /// Keeps lock events coming, if the client requested them.
-    _watching: Option<Watching>,
+    /// Keeps lock and shard events coming, if the client requested them.
+    _watching: Vec<Watching>,
 }
 
 enum Position {
@@ -149,7 +154,7 @@ impl EventStream {
     pub(super) fn new(
         handle: &Handle,
         since: Option<Cursor>,
-        (types, watching): (Types, Option<Watching>),
+        (types, watching): (Types, Vec<Watching>),
         keep_alive_interval: Duration,
         stopping: Stopping,
     ) -> EventStream {

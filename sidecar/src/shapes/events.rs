@@ -1,7 +1,8 @@
 //! Converts events.
 
 use muster_swim::{
-    AppDownCause, DeadCause, EventKind, Evidence, Finding, RemovedCause, UnreachableCause,
+    AppDownCause, DeadCause, EventKind, Evidence, Finding, Name, Node, RemovedCause,
+    UnreachableCause,
 };
 
 use super::{App, Details, Event, Grounds, apps, member, rfc3339};
@@ -17,6 +18,27 @@ pub fn event(event: &muster_swim::Event, clock: &Clock) -> Event {
         epoch: event.epoch.0,
         member: member(&event.member, clock),
         details: details(&event.kind),
+    }
+}
+
+/// Builds an event about a lock or shards that are held on `holder`.
+pub(super) fn lease_event(
+    kind: &'static str,
+    holder: &Name,
+    details: Details,
+    node: &Node,
+    clock: &Clock,
+) -> Event {
+    let info = node.member(holder.as_str());
+    let agreement = node.agreement(clock.now());
+    Event {
+        cursor: String::new(),
+        time: rfc3339(clock.wall(clock.now())),
+        kind: kind.into(),
+        view: agreement.view.0,
+        epoch: agreement.epoch.0,
+        member: member(&info.unwrap_or_else(|| node.me()), clock),
+        details,
     }
 }
 

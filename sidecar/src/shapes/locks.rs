@@ -1,10 +1,9 @@
 //! Converts locks and their updates.
 
-use std::time::{Duration, SystemTime};
-
 use muster_swim::{LockChange, LockError, LockInfo, LockNews, LostCause, Node, PastHolder};
 
-use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, member, rfc3339};
+use super::events::lease_event;
+use super::{Details, Event, Lock, LockHolder, LockLine, PastLock, millis, time_ago};
 use crate::clock::Clock;
 
 /// Converts an update for a lock's holder or waiter. Returns `None` for an update to watchers.
@@ -82,12 +81,7 @@ fn reason(error: &LockError) -> &'static str {
 
 /// Converts an entry of the lock table.
 pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
-    // These times can precede the agent's start, so they are computed on the wall clock.
-    let now = clock.wall(clock.now());
-    let ago = |millis: u64| {
-        let then = now.checked_sub(Duration::from_millis(millis));
-        rfc3339(then.unwrap_or(SystemTime::UNIX_EPOCH))
-    };
+    let ago = time_ago(clock);
     let past = |past: &PastHolder| PastLock {
         member: past.member.to_string(),
         token: past.token.0,
@@ -96,7 +90,6 @@ pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
         reason: past.cause.as_str().into(),
     };
     let holder = info.holder.as_ref();
-    let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
     Lock {
         name: info.name.to_string(),
         state: if holder.is_some() { "held" } else { "free" }.into(),
@@ -116,24 +109,14 @@ pub fn lock(info: &LockInfo, clock: &Clock) -> Lock {
 
 /// Builds a `lock-held` or `lock-free` event.
 pub fn lock_event(change: &LockChange, node: &Node, clock: &Clock) -> Event {
-    let info = node.member(change.member.as_str());
-    let agreement = node.agreement(clock.now());
-    Event {
-        cursor: String::new(),
-        time: rfc3339(clock.wall(clock.now())),
-        kind: if change.is_held {
-            "lock-held"
-        } else {
-            "lock-free"
-        }
-        .into(),
-        view: agreement.view.0,
-        epoch: agreement.epoch.0,
-        member: member(&info.unwrap_or_else(|| node.me()), clock),
-        details: Details {
-            lock: Some(change.name.to_string()),
-            token: Some(change.token.0),
-            ..Details::default()
-        },
-    }
+    let kind = match change.is_held {
+        true => "lock-held",
+        false => "lock-free",
+    };
+    let details = Details {
+        lock: Some(change.name.to_string()),
+        token: Some(change.token.0),
+        ..Details::default()
+    };
+    lease_event(kind, &change.member, details, node, clock)
 }

@@ -11,7 +11,7 @@ use super::schema;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Called {
-    /// The member that was called.
+    /// The member that was called. Empty for a call to a shard whose owner was not found.
     pub member: String,
     /// The member's instance, or `None` if it was not reached.
     pub instance: Option<u64>,
@@ -84,6 +84,19 @@ impl Offered {
     pub fn bytes(&self) -> Vec<u8> {
         bytes_of(self.body.as_deref(), self.body_base64.as_deref())
     }
+}
+
+// An `Offered` with the field for calls to shards, as the agent sends it.
+#[doc(hidden)]
+#[derive(Debug, Serialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "Offered"))]
+pub struct InboxLine {
+    #[serde(flatten)]
+    pub offered: Offered,
+    /// The shard to which the call is addressed. Only in an inbox with a `session`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub shard: Option<u32>,
 }
 
 /// Decodes a value that the agent sent either as text or in base64.

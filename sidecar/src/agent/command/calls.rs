@@ -58,12 +58,12 @@ impl Eq for Calling {}
 #[derive(Clone, Debug)]
 pub struct Attending {
     pub(in crate::agent) trigger: Arc<Trigger>,
-    pub(in crate::agent) offers: Receiver<Offer>,
+    pub(in crate::agent) offers: Receiver<(Offer, Option<u32>)>,
 }
 
 impl Attending {
-    /// The calls that are offered to this consumer.
-    pub(crate) fn offers(&self) -> Receiver<Offer> {
+    /// The calls that are offered to this consumer, each with its shard if it has one.
+    pub(crate) fn offers(&self) -> Receiver<(Offer, Option<u32>)> {
         self.offers.clone()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use muster_swim::{
-    CallId, CallNews, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time,
+    CallId, CallNews, ConsumerId, Name, NewCall, Node, Offer, OfferError, OfferId, Time, WorkerId,
 };
 use smol::channel::{Sender, unbounded};
 
@@ -16,7 +16,7 @@ use crate::agent::handle::{Feature, Handle};
 #[derive(Default)]
 pub(super) struct Calls {
     callers: BTreeMap<CallId, Sender<CallNews>>,
-    consumers: BTreeMap<ConsumerId, Sender<Offer>>,
+    consumers: BTreeMap<ConsumerId, Sender<(Offer, Option<u32>)>>,
     begins: BTreeMap<OfferId, Answer>,
 }
 
@@ -32,7 +32,10 @@ impl Calls {
     ) {
         let result = match command {
             CallCommand::Call(call) => self.call(call, handle, now),
-            CallCommand::Attend { topic, room } => Ok(self.attend(&topic, room, handle, now)),
+            CallCommand::Attend { topic, room } => {
+                let id = handle.change(|node| node.attend(&topic, room, now));
+                Ok(Outcome::Attending(self.register_consumer(id, handle)))
+            }
             CallCommand::Begin(offer) => match handle.change(|node| node.begin_call(offer, now)) {
                 Ok(()) => return drop(self.begins.insert(offer, answer)),
                 Err(error) => Err(error.into()),
@@ -62,15 +65,32 @@ impl Calls {
         Ok(Outcome::Calling(Calling { trigger, news }))
     }
 
-    fn attend(&mut self, topic: &Name, room: usize, handle: &Handle, now: Time) -> Outcome {
-        let id = handle.change(|node| node.attend(topic, room, now));
+    fn register_consumer(&mut self, id: ConsumerId, handle: &Handle) -> Attending {
         let (sender, offers) = unbounded();
         self.consumers.insert(id, sender);
         let trigger = handle.on_drop(move |handle, now| {
             handle.feature::<Calls>().consumers.remove(&id);
             handle.change(|node| node.dismiss(id, now));
         });
-        Outcome::Attending(Attending { trigger, offers })
+        Attending { trigger, offers }
+    }
+}
+
+impl Handle {
+    /// Registers a consumer for the calls to a worker's shards, or to one of them. The worker need
+    /// not have resumed yet.
+    pub(crate) async fn attend_shards(
+        &self,
+        topic: Name,
+        binding: (WorkerId, Option<u32>),
+        room: usize,
+    ) -> Result<Attending, CommandError> {
+        self.run_in_loop(move |handle, now| {
+            handle.check_running()?;
+            let id = handle.change(|node| node.attend_shards(&topic, binding, room, now));
+            Ok(handle.feature::<Calls>().register_consumer(id, handle))
+        })
+        .await
     }
 }
 
@@ -90,7 +110,8 @@ impl Feature for Calls {
                 }
                 CallNews::Offered { consumer, offer } => {
                     if let Some(consumer) = self.consumers.get(&consumer) {
-                        let _ = consumer.try_send(offer);
+                        let shard = handle.read(|node| node.called_shard(offer.id));
+                        let _ = consumer.try_send((offer, shard));
                     }
                 }
                 CallNews::Begun { offer, may } => {

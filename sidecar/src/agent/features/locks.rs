@@ -5,18 +5,11 @@ use std::collections::BTreeMap;
 use muster_swim::{LockChange, LockId, LockNews, LockSecret, LockTicket, NewLock, Node, Time};
 use smol::channel::{Sender, unbounded};
 
+use super::Resumption;
 use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
 use crate::agent::handle::{Feature, Handle};
 use crate::agent::report;
 use crate::shapes;
-
-/// How a lock request relates to a restart of the agent.
-pub(crate) enum Resumption {
-    /// The client will resume the lock after a restart.
-    Later,
-    /// The client held the lock before the restart, with a lease `until` then.
-    Now { secret: LockSecret, until: Time },
-}
 
 /// The clients that request, query or watch locks.
 #[derive(Default)]
@@ -113,7 +106,7 @@ impl Handle {
     pub(crate) async fn lock_resumably(
         &self,
         lock: NewLock,
-        resumption: Resumption,
+        resumption: Resumption<LockSecret>,
     ) -> Result<Locking, CommandError> {
         let request = |handle: &Handle, now| handle.request_lock(lock, resumption, now);
         self.run_in_loop(request).await
@@ -122,7 +115,7 @@ impl Handle {
     fn request_lock(
         &self,
         lock: NewLock,
-        resumption: Resumption,
+        resumption: Resumption<LockSecret>,
         now: Time,
     ) -> Result<Locking, CommandError> {
         self.check_running()?;

@@ -1,4 +1,4 @@
-//! The agent's side of apps, calls, ledgers, locks and services. Each is a
+//! The agent's side of apps, calls, ledgers, locks, services and shards. Each is a
 //! [`Feature`](super::handle::Feature) that keeps its own table of clients.
 //!
 //! A new feature needs only a module here. Its routes change the node through
@@ -9,6 +9,7 @@ mod calls;
 mod ledgers;
 mod locks;
 mod services;
+mod shards;
 
 use muster_swim::Time;
 
@@ -16,8 +17,16 @@ use super::command::{Command, Request, reply};
 use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
-pub(crate) use locks::Resumption;
 pub(crate) use services::{ServiceFailure, Serving};
+pub(crate) use shards::{ShardFailure, Worker};
+
+/// How a request for a lock or for shards relates to a restart of the agent.
+pub(crate) enum Resumption<S> {
+    /// The client will resume after a restart.
+    Later,
+    /// The client had a lease before the restart, which lasts `until` then.
+    Now { secret: S, until: Time },
+}
 
 impl Request {
     /// Executes the command of a feature, and returns any other request.

@@ -5,13 +5,15 @@ use std::time::Duration;
 use hyper::body::{Body, Bytes};
 use hyper::header::{CACHE_CONTROL, HeaderValue};
 use hyper::{Response, StatusCode};
-use muster_swim::{CallError, Instance, Name, NewCall, OfferId, Target, limits};
+use muster_swim::{CallError, Instance, Name, NewCall, OfferId, ShardQuery, Target, limits};
 
 use super::context::{Context, Result, empty, unknown_parameter, with_type};
+use super::shards::{group_name, key_query, session, shard_number};
 use crate::agent::{CallCommand, Command, Outcome};
 use crate::api::call_body::{CallBody, InboxBody};
 use crate::api::client_clock::ClientClock;
 use crate::api::problem::{Kind, Problem};
+use crate::api::shard_call::ShardCall;
 use crate::api::stream::ResponseBody;
 
 /// The default deadline of a call.
@@ -37,8 +39,12 @@ impl Context {
     where
         B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
     {
+        let started = self.handle.clock().now();
+        let shard = shard_of(target, query)?;
         let target = match target.strip_prefix("@lock.") {
             Some(lock) => self.holder_of(lock).await?,
+            // A placeholder: each attempt goes to the shard's current owner.
+            None if shard.is_some() => Target::Coordinator,
             None => target_of(target)?,
         };
         let mut call = NewCall {
@@ -60,8 +66,9 @@ impl Context {
                 "key" => call.key = Some(name("key", value)?),
                 "redeliver" => call.redeliver = one_of("redeliver", value, ["true", "false"])?,
                 "reply" => call.answers = !one_of("reply", value, ["none", "all"])?,
+                "shard_key" => {}
                 _ => {
-                    let known = "deadline, asked, instance, key, redeliver, reply";
+                    let known = "deadline, asked, instance, key, redeliver, reply, shard_key";
                     return Err(unknown_parameter(key, known));
                 }
             }
@@ -75,11 +82,24 @@ impl Context {
         call.deadline = call.deadline.saturating_sub(waited);
         let is_expired = call.deadline.is_zero();
         call.body = self.read(body, limits::CALL_BYTES).await?.into();
-        let command = Command::Calls(CallCommand::Call(call));
-        let Outcome::Calling(calling) = self.command(command).await? else {
-            unreachable!("a call command returns a guard")
+        let body = match shard {
+            Some(_) if topic.starts_with(limits::OWN_TOPICS) => {
+                return Err(Problem::invalid(CallError::Reserved.to_string()));
+            }
+            Some(shard) => {
+                let call = ShardCall::new(&self.handle, shard, call, started);
+                let lookup = call.look_up().await?;
+                CallBody::single(call.run(lookup))
+            }
+            None => {
+                let command = Command::Calls(CallCommand::Call(call));
+                let Outcome::Calling(calling) = self.command(command).await? else {
+                    unreachable!("a call command returns a guard")
+                };
+                CallBody::new(calling)
+            }
         };
-        let mut response = lines(ResponseBody::Call(Box::new(CallBody::new(calling))));
+        let mut response = lines(ResponseBody::Call(Box::new(body)));
         // A wrong clock may have expired the call. If it can still start, its outcome matters more
         // than a clock check.
         if is_expired {
@@ -98,19 +118,36 @@ impl Context {
             return Err(Problem::invalid(CallError::Reserved.to_string()));
         }
         let (topic, mut room) = (name("topic", topic)?, 1);
+        let (mut worker, mut shard) = (None, None);
         for (key, value) in query {
             match key.as_str() {
                 "at_once" => room = number("at_once", value)? as usize,
-                _ => return Err(unknown_parameter(key, "at_once")),
+                "session" => worker = Some(session(value)?),
+                "shard" => shard = Some(shard_number(value)?),
+                _ => return Err(unknown_parameter(key, "at_once, session, shard")),
             }
         }
         if !(1..=AT_ONCE).contains(&room) {
             let detail = format!("`at_once` must be 1 to {AT_ONCE}, not {room}");
             return Err(Problem::invalid(detail));
         }
-        let command = Command::Calls(CallCommand::Attend { topic, room });
-        let Outcome::Attending(attending) = self.command(command).await? else {
-            unreachable!("an inbox command returns a guard")
+        let attending = match (worker, shard) {
+            (Some(worker), _) => {
+                self.handle
+                    .attend_shards(topic, (worker, shard), room)
+                    .await?
+            }
+            (None, Some(_)) => {
+                let detail = "`shard` requires the `session` from the worker's `joined` line";
+                return Err(Problem::invalid(detail));
+            }
+            (None, None) => {
+                let command = Command::Calls(CallCommand::Attend { topic, room });
+                let Outcome::Attending(attending) = self.command(command).await? else {
+                    unreachable!("an inbox command returns a guard")
+                };
+                attending
+            }
         };
         let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
         let body = InboxBody::new(attending, keep_alive, stopping);
@@ -165,7 +202,33 @@ pub(super) fn lines(body: ResponseBody) -> Response<ResponseBody> {
     response
 }
 
-/// Parses a call's target, except for `@lock.NAME`.
+/// Parses the target `@shard.GROUP.N`, or `@shard.GROUP` with `shard_key`. `None` for any other.
+fn shard_of(target: &str, query: &[(String, String)]) -> Result<Option<ShardQuery>> {
+    let key = query.iter().rfind(|(name, _)| name == "shard_key");
+    match (target.strip_prefix("@shard."), key) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(Problem::invalid(
+            "`shard_key` requires the target @shard.GROUP",
+        )),
+        (Some(group), Some((_, key))) => Ok(Some(key_query(group_name(group)?, key))),
+        (Some(rest), None) => {
+            let parts = rest.rsplit_once('.');
+            let parts = parts.filter(|(_, shard)| shard.bytes().all(|byte| byte.is_ascii_digit()));
+            let Some((group, shard)) = parts else {
+                return Err(Problem::invalid(format!(
+                    "the target {target:?} names no shard; use @shard.GROUP.N, or @shard.GROUP \
+                     with `shard_key`"
+                )));
+            };
+            Ok(Some(ShardQuery::Shard(
+                group_name(group)?,
+                shard_number(shard)?,
+            )))
+        }
+    }
+}
+
+/// Parses a call's target, except for a lock's holder or a shard's owner.
 fn target_of(text: &str) -> Result<Target> {
     let tag = |tag: &str| {
         let pair = tag.split_once('=');
@@ -185,7 +248,7 @@ fn target_of(text: &str) -> Result<Target> {
     target.ok_or_else(|| {
         Problem::invalid(format!(
             "invalid target {text:?}; use a member's name, @coordinator, @lock.NAME, \
-             @any.KEY=VALUE, @all or @all.KEY=VALUE"
+             @shard.GROUP.N, @any.KEY=VALUE, @all or @all.KEY=VALUE"
         ))
     })
 }

@@ -4,21 +4,17 @@ use std::time::Duration;
 
 use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
-use hyper::{HeaderMap, Response, StatusCode};
+use hyper::{Response, StatusCode};
 use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, Token, limits};
 
 use super::calls::{lines, name, number};
 use super::context::{Context, Result, empty, json, unknown_parameter};
-use crate::agent::{Command, CommandError, LockCommand, Outcome, Resumption, Watching};
-use crate::api::client_clock::ClientClock;
-use crate::api::listener::ReadCheck;
+use super::leases::ResumeParameters;
+use crate::agent::{Command, CommandError, LockCommand, Outcome, Watching};
 use crate::api::lock_body::LockBody;
 use crate::api::problem::Problem;
 use crate::api::stream::ResponseBody;
 use crate::shapes;
-
-/// Longer than any lease.
-const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
 
 impl Context {
     /// Requests a lock, and streams one line for each change of state. An immediate refusal is
@@ -29,9 +25,8 @@ impl Context {
         query: &[(String, String)],
         head: &Parts,
     ) -> Result<Response<ResponseBody>> {
-        let read_check = head.extensions.get::<ReadCheck>().cloned();
-        let clock = ClientClock::of(&head.headers)?;
-        let (mut secret, mut until) = (None, None);
+        let client = self.lease_client(head)?;
+        let mut resume = ResumeParameters::new("lock", "`held`");
         let mut lock = NewLock {
             name: name("lock name", of)?,
             app: None,
@@ -43,21 +38,12 @@ impl Context {
                 "timeout" => lock.timeout = Some(timeout(value)?),
                 "value" => lock.value.clone_from(value),
                 "app" => lock.app = Some(name("app", value)?),
-                "resume" => secret = Some(value.as_str()),
-                "until" => until = Some(value.as_str()),
+                "resume" => resume.secret = Some(value.as_str()),
+                "until" => resume.until = Some(value.as_str()),
                 _ => return Err(unknown_parameter(key, "timeout, value, app, resume, until")),
             }
         }
-        let resumption = match (secret, until) {
-            (Some(secret), Some(until)) => Some(self.resumption(secret, until, clock)?),
-            (None, None) => will_resume(&head.headers)?.then_some(Resumption::Later),
-            (Some(_), None) | (None, Some(_)) => {
-                let detail = "to resume a lock, give both `resume` and `until`: the last `secret` \
-                              and `until` of its `held` lines";
-                return Err(Problem::invalid(detail));
-            }
-        };
-        let locking = match resumption {
+        let locking = match self.resumption(&resume, &head.headers, client.clock)? {
             Some(resumption) => self.handle.lock_resumably(lock, resumption).await?,
             None => {
                 let command = Command::Locks(LockCommand::Want(lock));
@@ -72,33 +58,11 @@ impl Context {
             Ok(first) => first,
             Err(_) => return Err(CommandError::Stopping.into()),
         };
-        let (keep_alive, stopping) = (self.keep_alive, self.stopping.clone());
-        let body = LockBody::new(
-            &self.handle,
-            (locking, first),
-            (read_check, clock),
-            keep_alive,
-            stopping,
-        );
+        let clock = client.clock;
+        let body = LockBody::new(&self.handle, (locking, first), client);
         let mut response = lines(ResponseBody::Lock(Box::new(body)));
         clock.stamp(response.headers_mut());
         Ok(response)
-    }
-
-    fn resumption(&self, secret: &str, until: &str, clock: ClientClock) -> Result<Resumption> {
-        let secret = secret.parse();
-        let secret = secret.map_err(|error| Problem::invalid(format!("`resume`: {error}")))?;
-        let seconds = until.parse().ok().filter(|until: &f64| until.is_finite());
-        let Some(seconds) = seconds else {
-            return Err(Problem::invalid(format!(
-                "`until` must be the number from the last `held` line, not {until:?}"
-            )));
-        };
-        // In this order, a pause between the two readings cannot lengthen the lease.
-        let now = self.handle.clock().now();
-        let left = (seconds - clock.now()).clamp(0.0, LONGEST_LEASE_SECONDS);
-        let until = now + Duration::from_secs_f64(left);
-        Ok(Resumption::Now { secret, until })
     }
 
     /// Lists the locks and their holders.
@@ -186,17 +150,6 @@ impl Context {
             unreachable!("a list command returns locks")
         };
         Ok(locks)
-    }
-}
-
-/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
-fn will_resume(headers: &HeaderMap) -> Result<bool> {
-    match headers.get("muster-resume") {
-        None => Ok(false),
-        Some(value) if value == "new" => Ok(true),
-        Some(value) => Err(Problem::invalid(format!(
-            "Muster-Resume must be `new` for a lock, not {value:?}"
-        ))),
     }
 }
 

@@ -17,7 +17,7 @@ use crate::api::member_list::MemberList;
 use crate::api::problem::{Kind, Problem};
 use crate::api::stream::{Chunked, EventStream, ResponseBody};
 use crate::clock::Clock;
-use crate::shapes::{self, Cursor, EVENT_TYPES, STATES};
+use crate::shapes::{self, Cursor, STATES};
 
 /// How long a status request waits for new voters to report their protocol versions.
 const VOTERS: Duration = Duration::from_millis(300);
@@ -120,11 +120,14 @@ impl Context {
         if let Some(id) = headers.get("last-event-id").filter(|id| !id.is_empty()) {
             since = Some(cursor("Last-Event-ID", id.to_str().unwrap_or_default())?);
         }
-        // The coordinator is polled for lock changes only while a client requests those events.
-        let watching = match types.names_locks() {
-            true => Some(self.watch_locks().await?),
-            false => None,
-        };
+        // The coordinator is polled for these changes only while a client requests their events.
+        let mut watching = Vec::new();
+        if types.names_locks() {
+            watching.push(self.watch_locks().await?);
+        }
+        if types.names_shards() {
+            watching.push(self.handle.watch_shards().await?);
+        }
         let (types, stopping) = ((types, watching), self.stopping.clone());
         let stream = EventStream::new(&self.handle, since, types, self.keep_alive, stopping);
         let body = ResponseBody::Events(Box::new(stream));
@@ -237,6 +240,6 @@ fn cursor(source: &str, text: &str) -> Result<Cursor> {
 }
 
 fn unknown_type(word: &str) -> Problem {
-    let known = EVENT_TYPES.join(", ");
+    let known = Types::known().collect::<Vec<_>>().join(", ");
     Problem::invalid(format!("unknown event type {word:?}; use one of {known}"))
 }

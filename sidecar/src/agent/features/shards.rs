@@ -1,0 +1,211 @@
+//! Runs shard workers, and queries and watches shards, for local clients.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use muster_swim::{
+    Name, NewWorker, Node, ShardAnswer, ShardError, ShardQuery, ShardTicket, Time, Token, WorkerId,
+    WorkerSecret, WorkerUpdate,
+};
+use smol::channel::{Receiver, Sender, bounded, unbounded};
+
+use super::Resumption;
+use crate::agent::command::{CommandError, Watching};
+use crate::agent::handle::{Feature, Handle};
+use crate::agent::report;
+use crate::agent::trigger::Trigger;
+use crate::shapes;
+
+/// Why a request about shards failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ShardFailure {
+    #[error(transparent)]
+    Command(#[from] CommandError),
+    #[error(transparent)]
+    Shard(#[from] ShardError),
+    #[error("cannot generate a session ID: {0}")]
+    Random(String),
+}
+
+type Result<T> = std::result::Result<T, ShardFailure>;
+
+/// A local worker. Dropping it gives up its shards.
+pub(crate) struct Worker {
+    _trigger: Arc<Trigger>,
+    pub(crate) id: WorkerId,
+    pub(crate) name: String,
+    pub(crate) updates: Receiver<WorkerUpdate>,
+}
+
+/// The clients that are workers, or that query or watch shards.
+#[derive(Default)]
+struct Shards {
+    clients: BTreeMap<WorkerId, Client>,
+    queries: BTreeMap<ShardTicket, Sender<Result<ShardAnswer>>>,
+    watchers: usize,
+}
+
+struct Client {
+    updates: Sender<WorkerUpdate>,
+    /// The number of updates so far.
+    sent: u64,
+}
+
+impl Feature for Shards {
+    fn deliver(&mut self, handle: &Handle) {
+        while let Some((id, update)) = handle.change(Node::poll_worker) {
+            if let WorkerUpdate::Lost(cause) = update {
+                handle.read(|node| {
+                    if let Some((group, worker)) = node.worker_names(id) {
+                        report::shards_lost(group, worker, cause);
+                    }
+                });
+            }
+            if let Some(client) = self.clients.get_mut(&id) {
+                client.sent += 1;
+                let _ = client.updates.try_send(update);
+            }
+        }
+        while let Some((ticket, answer)) = handle.change(Node::poll_shard_answer) {
+            if let Some(client) = self.queries.remove(&ticket) {
+                let _ = client.try_send(answer.map_err(ShardFailure::Shard));
+            }
+        }
+        while let Some(change) = handle.change(Node::poll_shard_change) {
+            let event = handle.read(|node| shapes::shard_event(change, node, handle.clock()));
+            handle.log().borrow_mut().publish_shards(event);
+        }
+    }
+}
+
+impl Handle {
+    /// Adds a worker to its group. `owned` has the shards of a worker that resumes.
+    pub(crate) async fn join_group(
+        &self,
+        mut new: NewWorker,
+        resumption: Option<Resumption<WorkerSecret>>,
+        owned: Vec<(u32, Token)>,
+    ) -> Result<Worker> {
+        new.is_resumable = resumption.is_some();
+        self.run_shard_job(move |handle, now| {
+            handle.check_running()?;
+            let id = match resumption {
+                Some(Resumption::Now { secret, until }) => {
+                    handle.change(|node| node.resume_worker(new, (&secret, until), &owned, now))
+                }
+                Some(Resumption::Later) | None => {
+                    let mut nonce = [0; 8];
+                    crate::agent::fill_random(&mut nonce)
+                        .map_err(|error| ShardFailure::Random(error.to_string()))?;
+                    handle.change(|node| node.join_group(new, u64::from_le_bytes(nonce), now))
+                }
+            };
+            Ok(handle.register_worker(id?))
+        })
+        .await
+    }
+
+    fn register_worker(&self, id: WorkerId) -> Worker {
+        let (sender, updates) = unbounded();
+        let client = Client {
+            updates: sender,
+            sent: 0,
+        };
+        self.feature::<Shards>().clients.insert(id, client);
+        let name = self.read(|node| node.worker_names(id).map(|(_, name)| name.to_string()));
+        Worker {
+            _trigger: self.on_drop(move |handle, now| {
+                handle.feature::<Shards>().clients.remove(&id);
+                handle.change(|node| node.close_worker(id, now));
+            }),
+            id,
+            name: name.unwrap_or_default(),
+            updates,
+        }
+    }
+
+    /// Records that a worker has read its first `count` updates. This has no effect if there is a
+    /// later one by the time that the loop runs it.
+    pub(crate) fn note_worker_read(&self, id: WorkerId, count: u64) {
+        drop(self.on_drop(move |handle, now| {
+            let sent = handle
+                .feature::<Shards>()
+                .clients
+                .get(&id)
+                .map(|of| of.sent);
+            if sent == Some(count) {
+                handle.change(|node| node.note_worker_read(id, now));
+            }
+        }));
+    }
+
+    /// Releases shards of a worker. This also works while the member is leaving.
+    pub(crate) async fn release_shards(
+        &self,
+        group: Name,
+        id: WorkerId,
+        shards: Vec<(u32, Token)>,
+    ) -> Result<()> {
+        self.run_shard_job(move |handle, now| {
+            handle.check_group(&group, id)?;
+            Ok(handle.change(|node| node.release_shards(id, &shards, now))?)
+        })
+        .await
+    }
+
+    /// Revokes all shards of a worker.
+    pub(crate) async fn leave_group(&self, group: Name, id: WorkerId) -> Result<()> {
+        self.run_shard_job(move |handle, now| {
+            handle.check_group(&group, id)?;
+            Ok(handle.change(|node| node.leave_group(id, now))?)
+        })
+        .await
+    }
+
+    fn check_group(&self, group: &Name, id: WorkerId) -> Result<()> {
+        match self.read(|node| node.worker_names(id).is_some_and(|(of, _)| of == group)) {
+            true => Ok(()),
+            false => Err(ShardError::NoSuchWorker.into()),
+        }
+    }
+
+    /// Sends a query to the coordinator, and waits for the answer.
+    pub(crate) async fn query_shards(&self, query: ShardQuery) -> Result<ShardAnswer> {
+        let (sender, answer) = bounded(1);
+        self.run_shard_job(move |handle, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| node.query_shards(query, now));
+            handle.feature::<Shards>().queries.insert(ticket, sender);
+            Ok(())
+        })
+        .await?;
+        answer.recv().await.map_err(|_| CommandError::Stopping)?
+    }
+
+    /// Enables shard events until the returned guard is dropped.
+    pub(crate) async fn watch_shards(&self) -> Result<Watching> {
+        self.run_shard_job(|handle, now| {
+            handle.check_running()?;
+            handle.count_watchers(|watchers| watchers + 1, now);
+            let unwatch = |handle: &Handle, now| handle.count_watchers(|of| of - 1, now);
+            Ok(Watching(handle.on_drop(unwatch)))
+        })
+        .await
+    }
+
+    /// The node watches shards only while a client does.
+    fn count_watchers(&self, change: impl FnOnce(usize) -> usize, now: Time) {
+        let watchers = &mut self.feature::<Shards>().watchers;
+        let before = std::mem::replace(watchers, change(*watchers));
+        if (before == 0) != (*watchers == 0) {
+            self.change(|node| node.watch_shards(*watchers > 0, now));
+        }
+    }
+
+    async fn run_shard_job<T: 'static>(
+        &self,
+        job: impl FnOnce(&Handle, Time) -> Result<T> + 'static,
+    ) -> Result<T> {
+        self.run_in_loop(|handle, now| Ok(job(handle, now))).await?
+    }
+}

@@ -1,0 +1,93 @@
+//! The parameters and headers that requests for locks and for shards share.
+
+use std::fmt::Display;
+use std::str::FromStr;
+use std::time::Duration;
+
+use hyper::HeaderMap;
+use hyper::http::request::Parts;
+
+use super::context::{Context, Result};
+use crate::agent::Resumption;
+use crate::api::client_clock::ClientClock;
+use crate::api::lease_stream::LeaseClient;
+use crate::api::listener::ReadCheck;
+use crate::api::problem::Problem;
+
+/// Longer than any lease.
+const LONGEST_LEASE_SECONDS: f64 = 86_400.0;
+
+/// The `resume` and `until` parameters of a request.
+pub(super) struct ResumeParameters<'a> {
+    pub(super) secret: Option<&'a str>,
+    pub(super) until: Option<&'a str>,
+    /// For error messages: what is resumed, and the state of the lines that have these values.
+    subject: &'static str,
+    state: &'static str,
+}
+
+impl ResumeParameters<'_> {
+    pub(super) fn new(subject: &'static str, state: &'static str) -> Self {
+        ResumeParameters {
+            secret: None,
+            until: None,
+            subject,
+            state,
+        }
+    }
+}
+
+impl Context {
+    pub(super) fn lease_client(&self, head: &Parts) -> Result<LeaseClient> {
+        Ok(LeaseClient {
+            read_check: head.extensions.get::<ReadCheck>().cloned(),
+            clock: ClientClock::of(&head.headers)?,
+            keep_alive_interval: self.keep_alive,
+            stopping: self.stopping.clone(),
+        })
+    }
+
+    /// `None` if the client neither resumes now, nor will after a restart of the agent.
+    pub(super) fn resumption<S: FromStr<Err: Display>>(
+        &self,
+        given: &ResumeParameters<'_>,
+        headers: &HeaderMap,
+        clock: ClientClock,
+    ) -> Result<Option<Resumption<S>>> {
+        let (subject, state) = (given.subject, given.state);
+        let (secret, until) = match (given.secret, given.until) {
+            (Some(secret), Some(until)) => (secret, until),
+            (None, None) => return Ok(will_resume(headers, subject)?.then_some(Resumption::Later)),
+            (Some(_), None) | (None, Some(_)) => {
+                return Err(Problem::invalid(format!(
+                    "to resume a {subject}, give both `resume` and `until`: the last `secret` and \
+                     `until` of its {state} lines"
+                )));
+            }
+        };
+        let secret = secret.parse();
+        let secret = secret.map_err(|error| Problem::invalid(format!("`resume`: {error}")))?;
+        let seconds = until.parse().ok().filter(|until: &f64| until.is_finite());
+        let Some(seconds) = seconds else {
+            return Err(Problem::invalid(format!(
+                "`until` must be the number from the last {state} line, not {until:?}"
+            )));
+        };
+        // In this order, a pause between the two readings cannot lengthen the lease.
+        let now = self.handle.clock().now();
+        let left = (seconds - clock.now()).clamp(0.0, LONGEST_LEASE_SECONDS);
+        let until = now + Duration::from_secs_f64(left);
+        Ok(Some(Resumption::Now { secret, until }))
+    }
+}
+
+/// This is a header, not a query parameter, so that agents before 0.3 ignore it.
+fn will_resume(headers: &HeaderMap, subject: &str) -> Result<bool> {
+    match headers.get("muster-resume") {
+        None => Ok(false),
+        Some(value) if value == "new" => Ok(true),
+        Some(value) => Err(Problem::invalid(format!(
+            "Muster-Resume must be `new` for a {subject}, not {value:?}"
+        ))),
+    }
+}

@@ -1,0 +1,216 @@
+//! Routes for shard groups and their workers.
+
+use std::time::Duration;
+
+use hyper::body::{Body, Bytes};
+use hyper::http::request::Parts;
+use hyper::{HeaderMap, Response, StatusCode};
+use muster_client::shapes::ShardTokens;
+use muster_swim::{
+    Name, NewWorker, ShardAnswer, ShardError, ShardQuery, Token, WorkerId, WorkerUpdate, limits,
+};
+
+use super::calls::{lines, name, number};
+use super::context::{Context, Result, empty, json, unknown_parameter};
+use super::leases::ResumeParameters;
+use crate::agent::{CommandError, Resumption};
+use crate::api::problem::Problem;
+use crate::api::stream::ResponseBody;
+use crate::api::worker_body::WorkerBody;
+use crate::shapes;
+
+/// The size limit for a list of shards: all shards of the largest group, as indented JSON.
+const SHARDS_BYTES: usize = 128 * limits::GROUP_SHARDS as usize;
+
+impl Context {
+    /// Adds a worker to a group, and streams its updates. An immediate refusal is reported as an
+    /// HTTP error instead.
+    pub(super) async fn join_group<B>(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+        head: &Parts,
+        body: B,
+    ) -> Result<Response<ResponseBody>>
+    where
+        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
+    {
+        let client = self.lease_client(head)?;
+        let (new, resume) = worker_parameters(group, query)?;
+        let resumption = self.resumption(&resume, &head.headers, client.clock)?;
+        let (owned, until) = match &resumption {
+            Some(Resumption::Now { until, .. }) => {
+                (self.shard_tokens(&head.headers, body).await?, Some(*until))
+            }
+            Some(Resumption::Later) | None => (Vec::new(), None),
+        };
+        let worker = self.handle.join_group(new, resumption, owned).await?;
+        let first = match worker.updates.recv().await {
+            Ok(WorkerUpdate::Refused(error)) => return Err(error.into()),
+            Ok(first) => first,
+            Err(_) => return Err(CommandError::Stopping.into()),
+        };
+        let clock = client.clock;
+        let body = WorkerBody::new(&self.handle, (worker, first), until, client);
+        let mut response = lines(ResponseBody::Worker(Box::new(body)));
+        clock.stamp(response.headers_mut());
+        Ok(response)
+    }
+
+    /// Records that a worker has stopped working on some shards.
+    pub(super) async fn release_shards<B>(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+        headers: &HeaderMap,
+        body: B,
+    ) -> Result<Response<ResponseBody>>
+    where
+        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
+    {
+        let (group, worker) = (group_name(group)?, required_session(query)?);
+        let shards = self.shard_tokens(headers, body).await?;
+        self.handle.release_shards(group, worker, shards).await?;
+        Ok(empty(StatusCode::NO_CONTENT))
+    }
+
+    /// Revokes all shards of a worker.
+    pub(super) async fn leave_group(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let (group, worker) = (group_name(group)?, required_session(query)?);
+        self.handle.leave_group(group, worker).await?;
+        Ok(empty(StatusCode::ACCEPTED))
+    }
+
+    /// Lists the groups and their totals.
+    pub(super) async fn shard_groups(&self) -> Result<Response<ResponseBody>> {
+        self.show_shards(ShardQuery::Groups).await
+    }
+
+    /// Returns the table of a group, or one shard with its earlier owners.
+    pub(super) async fn shard_table(
+        &self,
+        group: &str,
+        query: &[(String, String)],
+    ) -> Result<Response<ResponseBody>> {
+        let group = group_name(group)?;
+        let mut selected = None;
+        for (key, value) in query {
+            let one = match key.as_str() {
+                "key" => key_query(group.clone(), value),
+                "shard" => ShardQuery::Shard(group.clone(), shard_number(value)?),
+                _ => return Err(unknown_parameter(key, "key, shard")),
+            };
+            if selected.replace(one).is_some() {
+                return Err(Problem::invalid("give only one `key` or one `shard`"));
+            }
+        }
+        self.show_shards(selected.unwrap_or(ShardQuery::Table(group)))
+            .await
+    }
+
+    async fn show_shards(&self, query: ShardQuery) -> Result<Response<ResponseBody>> {
+        match self.handle.query_shards(query).await? {
+            ShardAnswer::Groups(groups) => json(StatusCode::OK, &shapes::shard_groups(&groups)),
+            ShardAnswer::Table(table) => {
+                let table = shapes::shard_table(&table, self.handle.clock());
+                json(StatusCode::OK, &table)
+            }
+        }
+    }
+
+    async fn shard_tokens<B>(&self, headers: &HeaderMap, body: B) -> Result<Vec<(u32, Token)>>
+    where
+        B: Body<Data = Bytes, Error: std::error::Error + Send + Sync + 'static>,
+    {
+        let example = r#"{"shards":[{"shard":3,"token":17}]}"#;
+        let given: ShardTokens = self.document(headers, body, SHARDS_BYTES, example).await?;
+        let shards = given.shards.into_iter();
+        Ok(shards.map(|of| (of.shard, Token(of.token))).collect())
+    }
+}
+
+fn worker_parameters<'a>(
+    group: &str,
+    query: &'a [(String, String)],
+) -> Result<(NewWorker, ResumeParameters<'a>)> {
+    let mut new = NewWorker::new(group_name(group)?, 0);
+    let mut resume = ResumeParameters::new("worker", "`acquired` or `renewed`");
+    let mut count = None;
+    for (key, value) in query {
+        match key.as_str() {
+            "count" => count = Some(number("`count`", value)?),
+            "worker" => new.name = Some(name("worker name", value)?),
+            "grace" => new.grace = duration(key, value)?,
+            "release_timeout" => new.release_timeout = duration(key, value)?,
+            "resume" => resume.secret = Some(value),
+            "until" => resume.until = Some(value),
+            _ => {
+                let known = "count, worker, grace, release_timeout, resume, until";
+                return Err(unknown_parameter(key, known));
+            }
+        }
+    }
+    let Some(count) = count else {
+        return Err(Problem::invalid(format!(
+            "`count` is required: the number of shards in the group, from 1 to {}",
+            limits::GROUP_SHARDS
+        )));
+    };
+    new.count = u32::try_from(count).map_err(|_| ShardError::InvalidCount(count))?;
+    Ok((new, resume))
+}
+
+pub(super) fn group_name(text: &str) -> Result<Name> {
+    if text.len() > limits::GROUP_NAME_BYTES {
+        return Err(ShardError::NameTooLong(text.len()).into());
+    }
+    name("group name", text)
+}
+
+/// The query for the shard of a key.
+pub(super) fn key_query(group: Name, key: &str) -> ShardQuery {
+    ShardQuery::Key(group, crc32fast::hash(key.as_bytes()))
+}
+
+pub(super) fn shard_number(text: &str) -> Result<u32> {
+    let shard = text.parse().ok();
+    let shard = shard.filter(|shard| *shard < limits::GROUP_SHARDS);
+    shard.ok_or_else(|| {
+        let last = limits::GROUP_SHARDS - 1;
+        Problem::invalid(format!(
+            "a shard must be a number from 0 to {last}, not {text:?}"
+        ))
+    })
+}
+
+/// The error does not quote the text, which may be most of a valid session.
+pub(super) fn session(text: &str) -> Result<WorkerId> {
+    shapes::parse_session(text).ok_or_else(|| {
+        Problem::invalid("`session` must be the 16 hexadecimal digits from the `joined` line")
+    })
+}
+
+fn required_session(query: &[(String, String)]) -> Result<WorkerId> {
+    let mut worker = None;
+    for (key, value) in query {
+        match key.as_str() {
+            "session" => worker = Some(session(value)?),
+            _ => return Err(unknown_parameter(key, "session")),
+        }
+    }
+    worker.ok_or_else(|| {
+        Problem::invalid("`session` is required; use the one from the worker's `joined` line")
+    })
+}
+
+fn duration(parameter: &str, text: &str) -> Result<Duration> {
+    humantime::parse_duration(text).map_err(|_| {
+        Problem::invalid(format!(
+            "`{parameter}` must be a duration such as 500ms or 30s, not {text:?}"
+        ))
+    })
+}
