@@ -32,6 +32,11 @@ pub(crate) mod fixture;
 pub(crate) trait Feature: Any + Debug + Send + Sync + UnwindSafe + RefUnwindSafe {
     fn topic(&self) -> Topic;
 
+    /// The first protocol version whose members serve the topic.
+    fn since(&self) -> u8 {
+        1
+    }
+
     /// A counterpart's request. Returns the response, or `None` to [respond](Context::respond)
     /// later.
     fn handle_request(

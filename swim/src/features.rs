@@ -205,9 +205,10 @@ impl List {
 }
 
 impl calls::Host for List {
-    fn feature(&self, topic: &Name) -> Option<Topic> {
+    fn feature(&self, topic: &Name, protocol: u8) -> Option<Topic> {
         self.0
             .iter()
+            .filter(|feature| feature.since() <= protocol)
             .map(|feature| feature.topic())
             .find(|known| known.0 == topic.as_str())
     }

@@ -12,8 +12,8 @@ use crate::wire::{CallMessage, Frame};
 
 /// What calls need to know about the features that are built on them.
 pub(crate) trait Host {
-    /// The feature that serves a reserved topic.
-    fn feature(&self, topic: &Name) -> Option<Topic>;
+    /// The feature that serves a reserved topic in this protocol version.
+    fn feature(&self, topic: &Name, protocol: u8) -> Option<Topic>;
 
     /// The consumers of the local program that holds the lock with this token, if there is one.
     fn holder(&self, lock: &Name, token: Token, now: Time) -> Option<Binding>;
@@ -30,7 +30,7 @@ impl<'a> Context<'a> {
     }
 
     pub(super) fn feature(&self, topic: &Name) -> Option<Topic> {
-        self.host.feature(topic)
+        self.host.feature(topic, crate::versions::own(self.config))
     }
 
     /// The consumers of a call that may require a lock. `None` if no local program holds it.

@@ -51,6 +51,8 @@ pub use info::{
     ShardQuery, ShardState, ShardStats, ShardTicket, WorkerInfo,
 };
 pub use resume::WorkerSecret;
+#[cfg(test)]
+pub(crate) use tests::samples;
 pub use types::{
     NewWorker, ShardCause, ShardError, ShardLimit, WaitReason, WorkerId, WorkerUpdate,
 };
@@ -120,6 +122,10 @@ enum Timer {
 impl Feature for Shards {
     fn topic(&self) -> Topic {
         Topic("muster.shards")
+    }
+
+    fn since(&self) -> u8 {
+        SINCE
     }
 
     fn handle_request(
@@ -208,25 +214,9 @@ impl Feature for Shards {
     }
 
     fn handle_timeout(&mut self, cx: &mut Context<'_>) {
-        if self.timers.first().is_none_or(|(at, _)| at > cx.now) {
-            return;
+        if self.timers.first().is_some_and(|(at, _)| at <= cx.now) {
+            self.on_timers(&mut LeaseContext::new(cx));
         }
-        let cx = &mut LeaseContext::new(cx);
-        while let Some(timer) = self.timers.take_due(cx.now) {
-            match timer {
-                Timer::Lost(id) => self.on_lapse(id),
-                Timer::Release(id) => self.lose(id, ShardCause::ReleaseTimeout),
-                Timer::Renew => self.renew(cx),
-                Timer::Retry => {
-                    self.local.is_reporting = false;
-                    self.send_reports(cx);
-                }
-                Timer::Query(ticket) => self.send_query(ticket, cx),
-                Timer::Watch => self.poll_changes(cx),
-                Timer::Expire(_) | Timer::Plan(_) | Timer::Known => self.on_table_timer(timer, cx),
-            }
-        }
-        self.settle(cx);
     }
 
     /// A worker may not have closed its request, or the coordinator may not have acknowledged that.
@@ -268,6 +258,24 @@ impl Shards {
             workers_lost: self.workers_lost,
             groups: self.table.as_ref().map(Table::totals).unwrap_or_default(),
         }
+    }
+
+    fn on_timers(&mut self, cx: &mut LeaseContext<'_>) {
+        while let Some(timer) = self.timers.take_due(cx.now) {
+            match timer {
+                Timer::Lost(id) => self.on_lapse(id),
+                Timer::Release(id) => self.lose(id, ShardCause::ReleaseTimeout),
+                Timer::Renew => self.renew(cx),
+                Timer::Retry => {
+                    self.local.is_reporting = false;
+                    self.send_reports(cx);
+                }
+                Timer::Query(ticket) => self.send_query(ticket, cx),
+                Timer::Watch => self.poll_changes(cx),
+                Timer::Expire(_) | Timer::Plan(_) | Timer::Known => self.on_table_timer(timer, cx),
+            }
+        }
+        self.settle(cx);
     }
 
     fn call(

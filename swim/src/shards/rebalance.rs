@@ -169,9 +169,10 @@ impl Group {
         let mut free = free.into_iter();
         for ((serial, mut load), step) in loads.into_iter().zip(steps) {
             load.returning.extend(free.by_ref().take(step.grant));
-            // Those that it has had longest go first, so that no shard moves again and again.
+            // The newest go first. In a rolling deploy, a restarted worker thus gets its shards back,
+            // instead of each being passed from one worker that is about to stop to the next.
             if step.revoke > 0 {
-                load.kept.sort_unstable();
+                load.kept.sort_unstable_by(|one, other| other.cmp(one));
             }
             load.kept.truncate(step.revoke);
             if !load.returning.is_empty() || !load.kept.is_empty() {

@@ -335,7 +335,13 @@ impl Cluster {
         if let Some(twin) = &mut process.twin {
             drive_twin(twin, |node, now| drop(call.clone()(node, now)), read);
         }
-        call(&mut process.node, read)
+        let Some((clock, spent)) = &mut process.stopwatch else {
+            return call(&mut process.node, read);
+        };
+        let start = clock();
+        let result = call(&mut process.node, read);
+        *spent += clock() - start;
+        result
     }
 
     /// Takes all outputs of a node and re-arms its timer.
@@ -366,6 +372,17 @@ impl Cluster {
         while let Some((ticket, answer)) = process.node.poll_lock_answer() {
             process.lock_answers.insert(ticket, answer);
             self.changes += 1;
+        }
+        while let Some((worker, update)) = process.node.poll_worker() {
+            let of = process.node.mark().map(|mark| mark.lineage);
+            process.worker_updates.push((now, of, worker, update));
+            self.changes += 1;
+        }
+        while let Some(change) = process.node.poll_shard_change() {
+            process.shard_changes.push(change);
+        }
+        while let Some((ticket, answer)) = process.node.poll_shard_answer() {
+            process.shard_answers.insert(ticket, answer);
         }
         let read = process.clock.read(now);
         let mark = process.node.mark();

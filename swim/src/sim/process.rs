@@ -18,6 +18,7 @@ use crate::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
 use crate::locks::{LockAnswer, LockError, LockNews, LockTicket};
 use crate::members::{Instance, Name, Tags};
 use crate::node::{Answer, KeyTicket, Node, SaveTicket, Stop, StreamEnd, StreamId, Ticket};
+use crate::shards::{ShardAnswer, ShardChange, ShardError, ShardTicket, WorkerId, WorkerUpdate};
 use crate::time::Time;
 use crate::wire::encryption::{Keyring, Plaintext};
 
@@ -245,6 +246,12 @@ pub(super) struct Process {
     /// Pending lock notifications, each with its time and history.
     pub(super) locks: Vec<(Time, Option<Lineage>, LockNews)>,
     pub(super) lock_answers: BTreeMap<LockTicket, Result<LockAnswer, LockError>>,
+    /// Pending notifications for workers, each with its time and history.
+    pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,
+    pub(super) shard_changes: Vec<ShardChange>,
+    pub(super) shard_answers: BTreeMap<ShardTicket, Result<ShardAnswer, ShardError>>,
+    /// A real clock, and the time by it that the node has spent on its inputs.
+    pub(super) stopwatch: Option<(fn() -> Duration, Duration)>,
     pub(super) traffic: Traffic,
     pub(super) watch: Watch,
     /// A second node with the same state, for a snapshot.
@@ -273,6 +280,10 @@ impl Process {
             ledgers: BTreeMap::new(),
             locks: Vec::new(),
             lock_answers: BTreeMap::new(),
+            worker_updates: Vec::new(),
+            shard_changes: Vec::new(),
+            shard_answers: BTreeMap::new(),
+            stopwatch: None,
             traffic: Traffic::default(),
             twin: None,
         }

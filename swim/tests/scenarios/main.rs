@@ -32,6 +32,7 @@ mod preformed;
 mod releases;
 mod replay;
 mod services;
+mod shards;
 mod simulated_faults;
 mod storage;
 mod support;

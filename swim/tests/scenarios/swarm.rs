@@ -11,6 +11,7 @@ mod outsiders;
 mod regressions;
 mod reordering;
 mod services;
+mod shards;
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -57,6 +58,8 @@ pub(crate) struct Swarm {
     earlier: Option<Dice>,
     /// The programs that acquire and release locks, if this run has any.
     programs: Option<Programs>,
+    /// The workers of shard groups, if this run has any.
+    churn: Option<shards::Churn>,
 }
 
 /// One seed in this many checks every node's invariants at every step, instead of periodically.
@@ -102,6 +105,7 @@ impl Swarm {
             keys: outsiders::keys(seed),
             earlier: draws::earlier(seed),
             programs: draws::programs(seed),
+            churn: shards::Churn::new(seed),
         };
         swarm.forgets = swarm.actions.iter().any(|action| action.name() == "forget");
         let mut spacing = topic("spacing");
@@ -171,13 +175,17 @@ impl Swarm {
         }
     }
 
-    /// Advances the time to `until`, while the lock programs run.
+    /// Advances the time to `until`, while the lock programs and the workers run.
     fn pass(&mut self, until: Time) {
-        if let Some(programs) = &mut self.programs {
-            while self.cluster.now() + STEP < until {
-                self.cluster.run_for(STEP);
+        let has_programs = self.programs.is_some() || self.churn.is_some();
+        while has_programs && self.cluster.now() + STEP < until {
+            self.cluster.run_for(STEP);
+            if let Some(programs) = &mut self.programs {
                 let all: Vec<Pid> = self.cluster.processes().collect();
                 programs.step(&mut self.cluster, &all);
+            }
+            if let Some(churn) = &mut self.churn {
+                churn.step(&mut self.cluster);
             }
         }
         self.cluster.run_for(until - self.cluster.now());
@@ -226,6 +234,10 @@ impl Swarm {
             // End the programs whose agents were paused.
             drop(programs.end(&mut self.cluster));
         }
+        let has_workers = self.churn.is_some();
+        if let Some(churn) = self.churn.take() {
+            churn.finish(&mut self.cluster);
+        }
         // Let leaving members exit before restarting the anchors.
         self.cluster.run_for(secs(6));
         self.start_those(|at| at < ANCHORS);
@@ -253,6 +265,9 @@ impl Swarm {
         }
         self.check_quiet();
         services::check(self);
+        if has_workers && self.config.parts.verdicts {
+            shards::check_moves(&mut self.cluster, self.seed);
+        }
         outsiders::rotate(self);
         self.cluster.check();
     }

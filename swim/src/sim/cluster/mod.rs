@@ -7,6 +7,7 @@ mod inspection;
 mod locks;
 mod processes;
 mod services;
+mod shards;
 mod snapshots;
 mod writing;
 

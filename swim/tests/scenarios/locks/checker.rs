@@ -1,4 +1,4 @@
-//! Checks mutual exclusion from the histories that programs recorded. The checker is independent of
+//! Checks locks and shards from the histories that programs recorded. The checker is independent of
 //! Muster: it only uses names, numbers, and times from one clock.
 
 use std::collections::BTreeMap;
@@ -137,4 +137,87 @@ impl Histories {
         }
         faults
     }
+}
+
+/// A shard group at rest: the shards of each eligible worker, with their tokens.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Table {
+    pub(crate) count: u32,
+    pub(crate) workers: BTreeMap<u64, BTreeMap<u32, u64>>,
+}
+
+impl Table {
+    /// Describes the shards without exactly one owner, and an uneven distribution.
+    pub(crate) fn faults(&self) -> Vec<String> {
+        let mut owners = vec![0; self.count as usize];
+        for shard in self.workers.values().flat_map(BTreeMap::keys) {
+            owners[*shard as usize] += 1;
+        }
+        let mut faults = Vec::new();
+        let wrong = (0..self.count).filter(|shard| owners[*shard as usize] != 1);
+        let wrong: Vec<u32> = wrong.take(8).collect();
+        if !wrong.is_empty() && !self.workers.is_empty() {
+            faults.push(format!("shards without exactly one owner: {wrong:?}"));
+        }
+        let loads: Vec<usize> = self.workers.values().map(BTreeMap::len).collect();
+        let (least, most) = (loads.iter().min(), loads.iter().max());
+        if least
+            .zip(most)
+            .is_some_and(|(least, most)| most - least > 1)
+        {
+            faults.push(format!("uneven loads: {loads:?}"));
+        }
+        faults
+    }
+
+    /// The number of shards that have another owner or token than `before`.
+    pub(crate) fn moved_since(&self, before: &Table) -> usize {
+        let moved = self.workers.iter().map(|(worker, shards)| {
+            let had = |shard| before.workers.get(worker)?.get(shard);
+            let shards = shards.iter();
+            shards
+                .filter(|(shard, token)| had(*shard) != Some(*token))
+                .count()
+        });
+        moved.sum()
+    }
+
+    /// Describes moves without a reason: more than an even table needs for the present workers.
+    pub(crate) fn needless_moves(&self, before: &Table) -> Vec<String> {
+        let (count, workers) = (self.count as usize, self.workers.len().max(1));
+        let had = |worker| before.workers.get(worker).map_or(0, BTreeMap::len);
+        let had: Vec<usize> = self.workers.keys().map(had).collect();
+        let above = had.iter().filter(|had| **had > count / workers).count();
+        let within: usize = had.iter().map(|had| (*had).min(count / workers)).sum();
+        let needed = count - within - above.min(count % workers);
+        let moved = self.moved_since(before);
+        let fault = format!("{moved} shards moved, where {needed} had to");
+        (moved > needed).then_some(fault).into_iter().collect()
+    }
+}
+
+#[test]
+fn the_checker_finds_each_kind_of_fault_in_a_table() {
+    let table = |workers: &[&[(u32, u64)]]| Table {
+        count: 4,
+        workers: (0..)
+            .zip(workers.iter().map(|of| of.iter().copied().collect()))
+            .collect(),
+    };
+    let even = table(&[&[(0, 1), (1, 1)], &[(2, 1), (3, 1)]]);
+    assert_eq!(
+        (even.faults().len(), even.needless_moves(&even).len()),
+        (0, 0)
+    );
+    let unowned = table(&[&[(0, 1), (1, 1)], &[(2, 1)]]);
+    assert_eq!(unowned.faults(), ["shards without exactly one owner: [3]"]);
+    let uneven = table(&[&[(0, 1), (1, 1), (2, 1)], &[(3, 1)]]);
+    assert_eq!(uneven.faults(), ["uneven loads: [3, 1]"]);
+    let paused = table(&[&[(0, 2), (1, 1)], &[(2, 1), (3, 1)]]);
+    assert_eq!(
+        paused.needless_moves(&even),
+        ["1 shards moved, where 0 had to"]
+    );
+    let joined = table(&[&[(0, 1), (1, 1)], &[(2, 1)], &[(3, 2)]]);
+    assert_eq!(joined.needless_moves(&even), [] as [String; 0]);
 }
