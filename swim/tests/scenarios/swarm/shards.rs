@@ -21,9 +21,8 @@ fn hosts(cluster: &Cluster) -> Vec<Pid> {
     let is_host = |pid: &Pid| {
         *cluster.condition(*pid) == Condition::Running
             && cluster.node(*pid).protocol() == limits::PROTOCOL
-            && !cluster.launched(*pid).stranger
     };
-    cluster.processes().filter(is_host).collect()
+    cluster.up().into_iter().filter(is_host).collect()
 }
 
 impl Churn {
@@ -103,7 +102,9 @@ pub(super) fn check_moves(cluster: &mut Cluster, seed: u64) {
         }
         workers.run(cluster, secs(4), ms(100));
         let table = workers.table("last");
-        assert_eq!(table.faults(), [] as [String; 0]);
+        let waiting = workers.all.iter().map(|of| (of.pid, of.waiting, &of.last));
+        let waiting: Vec<_> = waiting.collect();
+        assert_eq!(table.faults(), [] as [String; 0], "{waiting:?}");
         if !table.workers.is_empty() {
             assert_eq!(table.needless_moves(&before), [] as [String; 0]);
         }
