@@ -13,6 +13,7 @@ import os
 import re
 import subprocess
 import sys
+import zlib
 from pathlib import Path
 from typing import Callable, Iterator, List, Tuple
 
@@ -242,6 +243,23 @@ def test_services(hosts: Tuple[Host, Host], web: Web) -> None:
         eventually(lambda: [len(tags) for tags in listed()] == [0, tag_count, 1])
         wrapper.end()
         eventually(lambda: len(listed()) == 2)
+
+
+def test_shards(hosts: Tuple[Host, Host]) -> None:
+    here, there = hosts
+    (run, table, explain), (named,), (serve, call), (by_hand,) = map(commands, samples("shards"))
+    consume = "sh -c 'echo consuming $MUSTER_SHARD; exec sleep 600'"
+    first = here.start(run.replace("./consume", consume))
+    first.wait_for("consuming 15")
+    (sample,) = samples("shards", "python")
+    there.python(sample).wait_for("working on")
+    there.start(named.replace("./consume", consume)).wait_for("consuming")
+    assert "m1" in here.run(table) and "m2" in here.run(table)
+    assert "m1" in here.run(explain)
+    there.start(serve)
+    eventually(lambda: "tenants" in here.run("muster shards"))
+    assert here.run(call).strip() == str(zlib.crc32(b"customer-7") % 4)
+    here.start(by_hand).wait_for('"state":"acquired"')
 
 
 def test_simulations(hosts: Tuple[Host, Host], tmp_path: Path) -> None:

@@ -10,6 +10,9 @@ use super::{
 };
 use crate::time::Time;
 
+/// The workers that can reach a new coordinator have reported to it after this long.
+const CLAIM_TIME: Duration = Duration::from_secs(1);
+
 impl Table {
     pub(super) fn totals(&self) -> Vec<GroupTotals> {
         let totals = self.groups.iter().map(|(name, group)| {
@@ -44,7 +47,12 @@ impl Table {
             return Response::Listed { answer, next: None };
         };
         let Some(group) = self.groups.get(name) else {
-            return Response::NoSuchGroup;
+            // Its workers may be about to report to this coordinator.
+            let is_early = self.tenure.accepts_claims(now) && self.tenure.age(now) < CLAIM_TIME;
+            return match is_early {
+                true => Response::NotLeading,
+                false => Response::NoSuchGroup,
+            };
         };
         let count = group.count();
         let mut table = GroupTable {

@@ -88,10 +88,10 @@ fn requests() -> Vec<(&'static str, Request)> {
             },
         ),
         ("changed", Request::Changed { workers: vec![ID] }),
-        ("query", query(ShardQuery::Groups)),
-        ("query", query(ShardQuery::Table(group.clone()))),
-        ("query", query(ShardQuery::Shard(group.clone(), 3))),
-        ("query", query(ShardQuery::Key(group, 0xcbf4_3926))),
+        ("query-groups", query(ShardQuery::Groups)),
+        ("query-table", query(ShardQuery::Table(group.clone()))),
+        ("query-shard", query(ShardQuery::Shard(group.clone(), 3))),
+        ("query-key", query(ShardQuery::Key(group, 0xcbf4_3926))),
         (
             "watch",
             Request::Watch {
@@ -185,8 +185,8 @@ fn responses() -> Vec<(&'static str, Response)> {
                 stale: vec![ID],
             },
         ),
-        ("listed", listed(ShardAnswer::Groups(vec![totals]))),
-        ("listed", listed(ShardAnswer::Table(table(&owner)))),
+        ("listed-groups", listed(ShardAnswer::Groups(vec![totals]))),
+        ("listed-table", listed(ShardAnswer::Table(table(&owner)))),
         ("no-such-group", Response::NoSuchGroup),
         ("no-such-shard", Response::NoSuchShard { count: 16 }),
         (

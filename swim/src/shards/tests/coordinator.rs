@@ -86,7 +86,7 @@ fn a_renewal_extends_only_the_current_version_of_a_live_session() {
     assert!(!coordinator.renews(first), "a shard has been revoked since");
     let (second, shards) = coordinator.report(report(ID, first, shards)).unwrap();
     assert!(coordinator.renews(second));
-    coordinator.now = coordinator.now + LEASE;
+    coordinator.now += LEASE;
     assert!(!coordinator.renews(second));
     assert_eq!(coordinator.report(report(ID, second, shards)), None);
 }
@@ -133,7 +133,7 @@ fn a_grant_waits_for_a_new_epoch_when_the_tokens_run_out() {
     let join = report(ID, Token(0), vec![]);
     assert_eq!(coordinator.report(join.clone()), Some((Token(0), vec![])));
     coordinator.epoch = coordinator.epoch.next();
-    coordinator.now = coordinator.now + Duration::from_secs(1);
+    coordinator.now += Duration::from_secs(1);
     coordinator.run(|shards, cx| shards.on_timers(cx));
     let (_, shards) = coordinator.report(join).unwrap();
     assert!(shards.len() == 2 && shards[0].token > last);

@@ -149,3 +149,20 @@ fn a_call_reaches_the_owning_worker_and_never_begins_after_a_release() {
         |of: &CallNews| matches!(of, CallNews::Told { outcome, .. } if *outcome == not_holder);
     assert_eq!(news.filter(is_refusal).count(), 2);
 }
+
+#[test]
+fn a_group_does_not_seem_to_vanish_when_the_coordinator_changes() {
+    let mut world = World::new(1, 1, 4);
+    world.cluster.leave(world.pids[6]);
+    world.cluster.pause(world.pids[0]);
+    world.run(200);
+    let pid = world.pids[1];
+    let ticket = world
+        .cluster
+        .query_shards(pid, ShardQuery::Table(name(GROUP)));
+    world.run(300);
+    world.cluster.resume(world.pids[0]);
+    world.run(1_000);
+    let answer = world.cluster.take_shard_answer(pid, ticket);
+    assert!(matches!(answer, Some(Ok(_))), "{answer:?}");
+}

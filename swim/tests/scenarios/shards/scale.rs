@@ -1,5 +1,11 @@
 //! Shards at their limits.
 
+#![allow(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "the real CPU time is printed, and decides nothing"
+)]
+
 use std::sync::LazyLock;
 use std::time::Instant;
 
