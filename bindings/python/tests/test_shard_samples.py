@@ -45,4 +45,4 @@ def test_two_workers_share_a_group(sidecar: Any, programs: Programs) -> None:
 def test_an_invalid_count_is_an_error(sidecar: Any, language: str) -> None:
     command = [*map(str, sample_of(language, "shard")), "orders", "0", sidecar.socket]
     refused = subprocess.run(command, capture_output=True, text=True, stdin=subprocess.DEVNULL)
-    assert refused.returncode == 1 and "count" in refused.stderr
+    assert refused.returncode == 1 and "1 to 4096" in refused.stderr

@@ -20,6 +20,7 @@ mod reload;
 mod screen;
 mod services;
 mod settings;
+mod shard_runner;
 mod simulate;
 mod supervisor;
 mod terminal;
