@@ -10,6 +10,8 @@ from ._agent import Agent
 from ._calls import Call, Inbox, Outcomes
 from ._client import App, Client, Events
 from ._locks import Lock
+from ._shard_threads import Shard, Worker
+from ._shards import shard_of
 from .errors import (
     AgentEnded,
     AgentFailed,
@@ -47,11 +49,17 @@ from .model import (
     Members,
     Outcome,
     PastLock,
+    PastShard,
     Reset,
     Service,
     Services,
+    ShardGroup,
+    ShardInfo,
+    ShardState,
+    ShardTable,
     State,
     Verdict,
+    WorkerInfo,
     WrittenLedger,
 )
 
@@ -93,18 +101,27 @@ __all__ = [
     "OutcomeUnknown",
     "Outcomes",
     "PastLock",
+    "PastShard",
     "Refused",
     "Reset",
     "Service",
     "Services",
     "SettingsError",
+    "Shard",
+    "ShardGroup",
+    "ShardInfo",
+    "ShardState",
+    "ShardTable",
     "Silent",
     "State",
     "SystemFailed",
     "UsageError",
     "Verdict",
     "VersionMismatch",
+    "Worker",
+    "WorkerInfo",
     "WrittenLedger",
     "WrongUse",
     "aio",
+    "shard_of",
 ]

@@ -42,7 +42,7 @@ class Lines:
 
     @property
     def is_resuming(self) -> bool:
-        """Whether the request holds a lock, and waits for the agent to restart."""
+        """Whether the request holds a lease, and waits for the agent to restart."""
         return self._handle is not None and bool(_lib.lib.muster_lines_is_resuming(self._handle))
 
     def send(self) -> bool:
@@ -75,6 +75,15 @@ class Lines:
             raise Broken(f"the agent at {self.socket} ended the response early: check that it is running")
         document: model.Json = _lib.body_of(line)
         return document
+
+    def release_shard(self, number: int, token: int) -> None:
+        """Queues the release of one of a worker's shards. ``next_now`` sends it."""
+        _lib.call_for_status(_lib.lib.muster_lines_release_shard, self._handle, number, token)
+
+    def leave_shards(self) -> None:
+        """Queues a worker's request to leave its group. ``next_now`` sends it."""
+        if self._handle is not None:
+            _lib.call_for_status(_lib.lib.muster_lines_leave_shards, self._handle)
 
     def connection(self) -> "weakref.ref[Any]":
         """A weak reference to the open connection, which closes with its last strong reference."""
@@ -178,6 +187,8 @@ class Offer:
     def __init__(self, client: Any, socket: str, line: model.Json) -> None:
         self.client = client
         self.number, self.sender, self.topic, self.body = _questions.read(socket, offer_of, line)
+        #: The number of the shard that was called, if the target was a shard.
+        self.shard: Optional[int] = line.get("shard")
         self.claim = Claim()
         self.has_begun = False
         self.is_answered = False
@@ -228,12 +239,19 @@ class Offers(Generic[OfferT]):
     is requested takes its connection with it, and a new one is opened.
     """
 
-    def __init__(self, client: Any, topic: str, kind: Type[OfferT], max_concurrent: int) -> None:
+    def __init__(
+        self,
+        client: Any,
+        topic: str,
+        kind: Type[OfferT],
+        max_concurrent: int,
+        session: Optional[str] = None,
+    ) -> None:
         if max_concurrent < 1:
             raise UsageError(f"max_concurrent is {max_concurrent}: it must be at least 1")
         self._max_concurrent = max_concurrent
         self._claims: "Set[weakref.ref[Claim]]" = set()
-        self._client, self._path, self._kind = client, _questions.inbox(topic), kind
+        self._client, self._path, self._kind = client, _questions.inbox(topic, session), kind
         self.lines = Lines(client, self._path)
         #: Earlier connections, which stay open until the agent has accepted the current one.
         self._before: List[Any] = []

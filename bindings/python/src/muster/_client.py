@@ -12,6 +12,7 @@ from . import _lib, _questions, _services, model
 from ._calls import MAX_CONCURRENT, Inbox, Outcomes, call_one
 from ._locks import Lease, Lock
 from ._questions import Question
+from ._shard_threads import Handler, Work, Worker
 from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Bell, Closing, Deadline, Waits, ask
 from .errors import Broken, Closed, MusterError, VersionMismatch, WrongUse
 
@@ -41,9 +42,9 @@ class Client(Closing):
         """Ends all waits on this client. Any thread or signal handler may call it.
 
         ``lock`` and pending requests raise ``Closed``, ``call`` raises ``OutcomeUnknown``, and loops
-        over ``watch`` and ``inbox`` end. From now on ``lock``, ``watch`` and ``inbox`` do not wait
-        any more. Other requests still work, so that a program can clean up. Locks that are held and
-        apps that are attached are not affected.
+        over ``watch`` and ``inbox`` end. ``run_shards`` leaves its group and returns. From now on
+        these methods do not wait any more. Other requests still work, so that a program can clean
+        up. Held locks, attached apps and the workers of ``join_shards`` are not affected.
         """
         self._waits.close()
 
@@ -157,12 +158,14 @@ class Client(Closing):
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
+        shard_key: Optional[str] = None,
     ) -> model.Called:
         """Calls a program on one member, and returns its answer.
 
-        ``target`` is a member's name, ``@coordinator``, ``@any.KEY=VALUE`` or ``@lock.NAME``. The
-        call never starts after ``deadline`` seconds. Raises ``NotDone`` if it never started, which
-        is safe to retry, and ``OutcomeUnknown`` if it may have been executed.
+        ``target`` is a member's name, ``@coordinator``, ``@any.KEY=VALUE``, ``@lock.NAME``,
+        ``@shard.GROUP.N``, or ``@shard.GROUP`` with a ``shard_key``. The call never starts after
+        ``deadline`` seconds. Raises ``NotDone`` if it never started, which is safe to retry, and
+        ``OutcomeUnknown`` if it may have been executed.
 
         With the member's ``instance`` and an idempotency ``key``, a repeated call is executed only
         once. With ``redeliver``, a call whose consumer dies goes to the next consumer, so it may be
@@ -174,7 +177,7 @@ class Client(Closing):
         ...     print(error)
         n1 did not execute 'kill': it has no consumer for this topic; start one, then retry
         """
-        call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
+        call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return call_one(self._handle, call, self._waits)
 
     def call_all(
@@ -187,6 +190,7 @@ class Client(Closing):
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
+        shard_key: Optional[str] = None,
     ) -> Outcomes:
         """Like ``call``, for any number of members, such as ``@all`` or ``@all.KEY=VALUE``. Yields
         each member's outcome as soon as it is known, instead of raising.
@@ -195,7 +199,7 @@ class Client(Closing):
         ...     print(called.member, called.outcome, called.reason)
         n1 not-done no-consumer
         """
-        call = _questions.call(target, topic, body, deadline, instance, key, redeliver)
+        call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return Outcomes(self._handle, call, self._waits)
 
     def inbox(
@@ -336,6 +340,88 @@ class Client(Closing):
     ) -> None:
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         self.revoke_lock(name, token, timeout=timeout)
+
+    def run_shards(
+        self,
+        group: str,
+        *,
+        count: int,
+        work: Work,
+        worker: Optional[str] = None,
+        grace: Optional[float] = None,
+        release_timeout: Optional[float] = None,
+        answers: Optional[Mapping[str, Handler]] = None,
+    ) -> None:
+        """Joins a group of ``count`` shards, and runs ``work(shard)`` in a thread for each shard that
+        this worker owns. ``work`` must return soon after ``shard.stop`` is set. Returning releases
+        the shard. If it returns or raises earlier, its next run for that shard is delayed.
+
+        Blocks until the client is closed or Ctrl-C is pressed. It then stops the work, waits for it,
+        and leaves the group. It survives agent restarts, and joins again after a lost lease. Raises
+        ``Refused`` if the group cannot be joined, as with a different count (``shard-count``).
+
+        With ``grace``, the shards of a stopped worker are kept for that many seconds for the next
+        worker with the name ``worker``. A worker loses all its shards if it does not release a
+        revoked one within ``release_timeout`` seconds (30 by default).
+
+        ``answers`` maps topics to handlers of the calls to this worker's shards. Each call runs
+        ``handler(shard, call)`` in a thread, and the result is the answer. If the handler raises, the
+        answer has status 1. A shard is not released while one of its handlers is running.
+        """
+        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        check = self._waits.checker(indefinite=True)
+        with contextlib.suppress(Closed):
+            with Worker(self._handle, group, path, work, answers or {}, check) as running:
+                with self._waits.waking(running.leave):
+                    check()
+                    running.wait()
+
+    def join_shards(
+        self,
+        group: str,
+        *,
+        count: int,
+        work: Work,
+        worker: Optional[str] = None,
+        grace: Optional[float] = None,
+        release_timeout: Optional[float] = None,
+        answers: Optional[Mapping[str, Handler]] = None,
+    ) -> Worker:
+        """Like ``run_shards``, but returns as soon as the agent has accepted the worker, which then
+        runs in the background. Closing the result leaves the group gracefully.
+
+        >>> import queue
+        >>> started = queue.Queue()
+        >>> def consume(shard):
+        ...     started.put(shard.number)
+        ...     shard.stop.wait()
+        >>> with Client(SOCKET).join_shards("orders", count=2, work=consume):
+        ...     sorted([started.get(), started.get()])
+        [0, 1]
+        """
+        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        check = self._waits.checker(indefinite=True)
+        return Worker(self._handle, group, path, work, answers or {}, check)
+
+    def shard_groups(self, *, timeout: Optional[float] = LONG_PATIENCE) -> List[model.ShardGroup]:
+        """Lists the shard groups, with their totals."""
+        return self._ask(_questions.shard_groups(), timeout)
+
+    def shards(self, group: str, *, timeout: Optional[float] = LONG_PATIENCE) -> model.ShardTable:
+        """Returns a group's workers, and the owner of each shard."""
+        return self._ask(_questions.shards(group), timeout)
+
+    def shard(
+        self,
+        group: str,
+        number: Optional[int] = None,
+        *,
+        key: Optional[str] = None,
+        timeout: Optional[float] = LONG_PATIENCE,
+    ) -> model.ShardInfo:
+        """Returns the current and earlier owners of the shard with this ``number``, or of the shard
+        that ``key`` belongs to."""
+        return self._ask(_questions.shard(group, number, key), timeout)
 
     def attach(
         self,

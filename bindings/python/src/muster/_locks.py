@@ -7,7 +7,7 @@ import os
 import threading
 import time
 import weakref
-from typing import Any, Callable, Generator, Optional
+from typing import Any, Callable, Generator, Mapping, Optional, Tuple
 
 from . import _lib, _questions, model
 from ._calls import Lines, wait
@@ -32,7 +32,58 @@ REFUSED = {
 RESTART_PROBLEMS = (None, "stopping", "not-ready")
 
 
-class Lease:
+def refusal(line: model.Json, problems: Mapping[str, Tuple[str, int]]) -> Refused:
+    """The exception for a `refused` line."""
+    problem, status = problems.get(line["reason"], (line["reason"], 0))
+    return Refused(f"the agent rejected the request: {line['detail']}", problem, status)
+
+
+class Expiry:
+    """Tracks when the lease of a lock or of a shard worker counts as lost. Any thread may read
+    it."""
+
+    def __init__(self) -> None:
+        self._process = os.getpid()
+        self._reset()
+
+    def _reset(self) -> None:
+        self.until, self._end = 0.0, 0.0
+        self._reason: Optional[str] = None
+        self._is_resuming = False
+
+    @property
+    def is_in_use(self) -> bool:
+        """Whether anything depends on the lease. It cannot expire otherwise."""
+        raise NotImplementedError
+
+    def _renew(self, line: model.Json) -> None:
+        self._end = line["until"] - line["lease_ms"] / 1000 * SHUTDOWN_FRACTION
+        self.until = line["until"]
+
+    @property
+    def left(self) -> float:
+        """The seconds until the lease counts as lost, unless it is renewed."""
+        return self._end - time.clock_gettime(time.CLOCK_BOOTTIME)
+
+    @property
+    def is_inherited(self) -> bool:
+        """Whether this process is a forked child of the one that requested the lease."""
+        return self._process != os.getpid()
+
+    @property
+    def reason(self) -> Optional[str]:
+        """Why the lease was lost, or None if it has not been."""
+        is_renewed = self.left > 0 and not self.is_inherited
+        if self._reason is None and self.is_in_use and not is_renewed:
+            self._reason = "agent-gone" if self._is_resuming else "not-renewed"
+        return self._reason
+
+    def lose(self, reason: str) -> None:
+        """Marks the lease as permanently lost. An earlier reason takes precedence."""
+        self._reason = self.reason or reason
+
+
+class Lease(Expiry):
     """The state of a lock request, according to the lines received so far. No method blocks."""
 
     def __init__(
@@ -44,9 +95,9 @@ class Lease:
         app: Optional[str],
         waits: Waits,
     ) -> None:
+        super().__init__()
         self._waits = waits
         self._client, self._wanted = client, (name, value, app)
-        self._process = os.getpid()
         #: `_patience` limits the wait for the lock. `deadline` is later, and limits the wait for
         #: the agent to report that timeout.
         self._patience = Deadline(timeout)
@@ -58,9 +109,12 @@ class Lease:
         name, value, app = self._wanted
         path = _questions.wanted_lock(name, self._patience.remaining, value, app)
         self.lines = Lines(self._client, path)
-        self.token, self.until, self._end = 0, 0.0, 0.0
-        self._reason: Optional[str] = None
-        self._is_resuming = False
+        self.token = 0
+        self._reset()
+
+    @property
+    def is_in_use(self) -> bool:
+        return bool(self.token)
 
     @contextlib.contextmanager
     def waiting(self) -> Generator[Callable[[], None], None, None]:
@@ -114,35 +168,12 @@ class Lease:
     def _on_line(self, line: model.Json) -> None:
         state = line["state"]
         if state == "held":
-            self._end = line["until"] - line["lease_ms"] / 1000 * SHUTDOWN_FRACTION
-            self.until, self.token = line["until"], line["token"]
+            self._renew(line)
+            self.token = line["token"]
         elif state == "lost":
             self.lose(line["reason"])
         elif state == "refused":
-            problem, status = REFUSED.get(line["reason"], (line["reason"], 0))
-            raise Refused(f"the agent rejected the request: {line['detail']}", problem, status)
-
-    @property
-    def left(self) -> float:
-        """The seconds until the lock counts as lost, unless it is renewed."""
-        return self._end - time.clock_gettime(time.CLOCK_BOOTTIME)
-
-    @property
-    def is_inherited(self) -> bool:
-        """Whether this process is a forked child of the one that requested the lock."""
-        return self._process != os.getpid()
-
-    @property
-    def reason(self) -> Optional[str]:
-        """Why the lock was lost, or None if it has not been."""
-        is_renewed = self.left > 0 and not self.is_inherited
-        if self._reason is None and self.token and not is_renewed:
-            self._reason = "agent-gone" if self._is_resuming else "not-renewed"
-        return self._reason
-
-    def lose(self, reason: str) -> None:
-        """Marks the lock as permanently lost. An earlier reason takes precedence."""
-        self._reason = self.reason or reason
+            raise refusal(line, REFUSED)
 
     def close(self) -> None:
         """Releases the lock."""
@@ -185,7 +216,7 @@ class Lost(threading.Event):
     """An event that also checks the lease, so that it is set as soon as a suspended process
     resumes."""
 
-    def __init__(self, lease: Lease) -> None:
+    def __init__(self, lease: Expiry) -> None:
         super().__init__()
         self._lease = lease
 

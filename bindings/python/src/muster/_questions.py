@@ -281,6 +281,49 @@ def wanted_lock(name: str, timeout: Optional[float], value: str, app: Optional[s
     return _lock(name) + ("?" + urlencode(query, quote_via=quote) if query else "")
 
 
+def shard_groups() -> Question[List[model.ShardGroup]]:
+    return Question("GET", "/v1/shards", model.shard_groups_of)
+
+
+def shards(group: str) -> Question[model.ShardTable]:
+    return Question("GET", _group(group), model.shard_table_of)
+
+
+def shard(group: str, number: Optional[int], key: Optional[str]) -> Question[model.ShardInfo]:
+    if (number is None) == (key is None):
+        raise errors.UsageError("pass either the number of a shard or a key")
+    query = urlencode({"shard": number} if key is None else {"key": key}, quote_via=quote)
+    return Question("GET", f"{_group(group)}?{query}", model.only_shard_of)
+
+
+def join_shards(
+    group: str,
+    count: int,
+    worker: Optional[str],
+    grace: Optional[float],
+    release_timeout: Optional[float],
+) -> str:
+    """The path of the long-lived request of a worker.
+
+    >>> join_shards("orders", 16, "w1", 30, None)
+    '/v1/shards/orders?count=16&worker=w1&grace=30000ms'
+    """
+    query = [("count", str(count))] + ([] if worker is None else [("worker", worker)])
+    for name, seconds in ("grace", grace), ("release_timeout", release_timeout):
+        if seconds is None:
+            continue
+        if isinstance(seconds, str) or not 0 <= seconds < math.inf:
+            raise errors.UsageError(f"{name} is {seconds!r}: pass a number of seconds, up to 3600")
+        query.append((name, f"{math.ceil(seconds * 1000)}ms"))
+    return f"{_group(group)}?{urlencode(query, quote_via=quote)}"
+
+
+def _group(name: str) -> str:
+    if not name:
+        raise errors.UsageError("the name of the shard group must not be empty")
+    return "/v1/shards/" + part(name)
+
+
 def part(name: object) -> str:
     """Percent-encodes a name as a path segment.
 
@@ -340,6 +383,7 @@ class Call:
     instance: Optional[int]
     key: Optional[str]
     redeliver: bool
+    shard_key: Optional[str] = None
 
     @property
     def path(self) -> str:
@@ -349,6 +393,7 @@ class Call:
         query += [] if self.instance is None else [("instance", str(self.instance))]
         query += [] if self.key is None else [("key", self.key)]
         query += [("redeliver", "true")] if self.redeliver else []
+        query += [] if self.shard_key is None else [("shard_key", self.shard_key)]
         target, topic = part(self.target), part(self.topic)
         return f"/v1/calls/{target}/{topic}?{urlencode(query, quote_via=quote)}"
 
@@ -361,11 +406,12 @@ def call(
     instance: Optional[int],
     key: Optional[str],
     redeliver: bool,
+    shard_key: Optional[str] = None,
 ) -> Call:
     patience = _lib.seconds(deadline)
     if patience is None:
         raise errors.UsageError("a call needs a deadline: pass a number of seconds, up to 3600")
-    return Call(target, topic, bytes_of(body), patience, instance, key, redeliver)
+    return Call(target, topic, bytes_of(body), patience, instance, key, redeliver, shard_key)
 
 
 def one(target: str, *rest: Any) -> Call:
@@ -377,9 +423,9 @@ def one(target: str, *rest: Any) -> Call:
     return call(target, *rest)
 
 
-def inbox(topic: str) -> str:
-    """The path that receives the calls of a topic."""
-    return "/v1/inbox/" + part(topic)
+def inbox(topic: str, session: Optional[str] = None) -> str:
+    """The path that receives the calls of a topic: to the member, or to a worker's shards."""
+    return "/v1/inbox/" + part(topic) + ("" if session is None else f"?session={part(session)}")
 
 
 def begin(number: int) -> Question[None]:

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import threading
-from typing import Any, Callable, Optional, TypeVar
+from typing import Any, Callable, Literal, Optional, Sequence, TypeVar
 
-from . import _lib
-from ._calls import Lines
+from . import _lib, _questions
+from ._calls import Lines, Offer
+from ._locks import Expiry
 from ._questions import Question
-from ._waiting import RETRY_DELAY, Deadline, uninterrupted
+from ._waiting import PATIENCE, RETRY_DELAY, Deadline, uninterrupted
 from .errors import Refused
 
 T = TypeVar("T")
@@ -75,13 +76,22 @@ async def readable(
     descriptor: int, ready: "asyncio.Future[None]", timeout: Optional[float] = None
 ) -> None:
     """Waits until the descriptor is readable, ``ready`` is done, or the timeout expires."""
+    await any_readable([descriptor], ready, timeout)
+
+
+async def any_readable(
+    descriptors: Sequence[int], ready: "asyncio.Future[None]", timeout: Optional[float]
+) -> None:
+    """Like ``readable``, for several descriptors."""
     loop = asyncio.get_running_loop()
-    loop.add_reader(descriptor, _finish, ready)
+    for descriptor in descriptors:
+        loop.add_reader(descriptor, _finish, ready)
     timer = None if timeout is None else loop.call_later(timeout, _finish, ready)
     try:
         await ready
     finally:
-        loop.remove_reader(descriptor)
+        for descriptor in descriptors:
+            loop.remove_reader(descriptor)
         if timer is not None:
             timer.cancel()
 
@@ -123,3 +133,47 @@ async def in_thread(call: Callable[[], T]) -> T:
 
     threading.Thread(target=run, name="muster-waits", daemon=True).start()
     return await done
+
+
+class Lost(asyncio.Event):
+    """An event that also checks the lease, so that it is set as soon as a blocked loop resumes."""
+
+    def __init__(self, lease: Expiry) -> None:
+        super().__init__()
+        self._lease = lease
+
+    def is_set(self) -> bool:
+        return super().is_set() or self._lease.reason is not None
+
+    async def wait(self) -> Literal[True]:
+        return self.is_set() or await super().wait()
+
+
+class Call(Offer):
+    """Like ``muster.Call``, with coroutines."""
+
+    async def begin(self) -> bool:
+        """Marks the call as started. An inbox does this before it yields a call.
+
+        Returns False if the caller is no longer waiting. Do not execute the call in that case.
+        """
+        if not self.has_begun and not self.is_over:
+            with self.told():
+                await ask(self.client, _questions.begin(self.number), PATIENCE)
+                self.has_begun = True
+        return not self.is_over
+
+    async def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
+        """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
+        failure.
+
+        Returns False if the caller is no longer waiting.
+        """
+        answering = _questions.answer(self.number, body, status)
+        if not await self.begin():
+            return False
+        with self.told():
+            await ask(self.client, answering, PATIENCE)
+            self.is_answered = True
+            self._finish()
+        return self.is_answered

@@ -193,19 +193,27 @@ class Deadline:
 
 
 class Bell:
-    """A pipe that wakes waiting threads. Once it has been signalled, it stays readable."""
+    """A pipe that wakes waiting threads. Once it has been signalled, it stays readable until it is
+    cleared."""
 
     # Keep a reference: at interpreter shutdown, `os` may be cleared before `__del__` runs.
     _close = staticmethod(os.close)
 
     def __init__(self) -> None:
         self.descriptor, self._writing = os.pipe()
+        os.set_blocking(self.descriptor, False)
+        os.set_blocking(self._writing, False)
         self._process = os.getpid()
 
     def ring(self) -> None:
         # A forked child shares the pipe, and would leave it permanently readable in the parent.
         if self._process == os.getpid():
-            os.write(self._writing, b"!")
+            with contextlib.suppress(BlockingIOError):  # A full pipe is readable.
+                os.write(self._writing, b"!")
+
+    def clear(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            os.read(self.descriptor, 65536)
 
     def __del__(self) -> None:
         self._close(self.descriptor)

@@ -14,7 +14,6 @@ from typing import (
     Generator,
     Iterable,
     List,
-    Literal,
     Mapping,
     Optional,
     Type,
@@ -22,13 +21,18 @@ from typing import (
 )
 
 from . import _lib, _questions, _services, model
-from ._calls import MAX_CONCURRENT, Calling, Lines, Offer, Offers, answer_of, unreported
+from ._calls import MAX_CONCURRENT, Calling, Lines, Offers, answer_of, unreported
 from ._client import App as BlockingApp
 from ._client import Events as BlockingEvents
 from ._client import Path
 from ._handlers import Handlers
 from ._locks import Held, Lease
 from ._questions import Question
+from ._shard_tasks import Handler, Work
+from ._shard_tasks import Shard as Shard
+from ._shard_tasks import Worker as Worker
+from ._tasks import Call as Call
+from ._tasks import Lost as Lost
 from ._tasks import ask, in_thread, more, readable, wake
 from ._waiting import LEDGER_PATIENCE, LONG_PATIENCE, PATIENCE, Deadline, Waits
 from .errors import Broken, Closed, MusterError, Silent, WrongUse
@@ -239,6 +243,84 @@ class Client:
         """An alias of ``revoke_lock``. It does not acquire the lock: ``lock`` does that."""
         await self.revoke_lock(name, token, timeout=timeout)
 
+    async def run_shards(
+        self,
+        group: str,
+        *,
+        count: int,
+        work: Work,
+        worker: Optional[str] = None,
+        grace: Optional[float] = None,
+        release_timeout: Optional[float] = None,
+        answers: Optional[Mapping[str, Handler]] = None,
+    ) -> None:
+        """Joins a shard group, and runs ``work(shard)`` in a task for each shard that this worker
+        owns. See ``muster.Client.run_shards``. ``work`` and the handlers are coroutine functions.
+
+        Cancelling the task sets ``stop`` on all shards, waits for the work, and leaves the group.
+        Cancelling it again cancels the work. The event loop renews the lease, so code that blocks
+        the loop for two seconds loses all shards.
+        """
+        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        check = self._waits.checker(indefinite=True)
+        with contextlib.suppress(Closed):
+            async with Worker(self._handle, group, path, work, answers or {}, check) as running:
+                with self._waits.waking(running.leave):
+                    check()
+                    await running.wait()
+
+    def join_shards(
+        self,
+        group: str,
+        *,
+        count: int,
+        work: Work,
+        worker: Optional[str] = None,
+        grace: Optional[float] = None,
+        release_timeout: Optional[float] = None,
+        answers: Optional[Mapping[str, Handler]] = None,
+    ) -> Worker:
+        """Like ``run_shards``, but the worker runs in the background during an ``async with`` block.
+
+        >>> import asyncio
+        >>> async def main():
+        ...     started = asyncio.Queue()
+        ...     async def consume(shard):
+        ...         started.put_nowait(shard.number)
+        ...         await shard.stop.wait()
+        ...     async with Client(SOCKET).join_shards("orders", count=2, work=consume):
+        ...         return sorted([await started.get(), await started.get()])
+        >>> asyncio.run(main())
+        [0, 1]
+        """
+        path = _questions.join_shards(group, count, worker, grace, release_timeout)
+        check = self._waits.checker(indefinite=True)
+        return Worker(self._handle, group, path, work, answers or {}, check)
+
+    async def shard_groups(
+        self, *, timeout: Optional[float] = LONG_PATIENCE
+    ) -> List[model.ShardGroup]:
+        """Lists the shard groups, with their totals."""
+        return await self._ask(_questions.shard_groups(), timeout)
+
+    async def shards(
+        self, group: str, *, timeout: Optional[float] = LONG_PATIENCE
+    ) -> model.ShardTable:
+        """Returns a group's workers, and the owner of each shard."""
+        return await self._ask(_questions.shards(group), timeout)
+
+    async def shard(
+        self,
+        group: str,
+        number: Optional[int] = None,
+        *,
+        key: Optional[str] = None,
+        timeout: Optional[float] = LONG_PATIENCE,
+    ) -> model.ShardInfo:
+        """Returns the current and earlier owners of the shard with this ``number``, or of the shard
+        that ``key`` belongs to."""
+        return await self._ask(_questions.shard(group, number, key), timeout)
+
     async def attach(
         self,
         app: str,
@@ -328,12 +410,13 @@ class Client:
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
+        shard_key: Optional[str] = None,
     ) -> model.Called:
         """Calls one member and returns its answer. See ``muster.Client.call``.
 
         Cancelling the task cancels the call, unless it has already started.
         """
-        call = _questions.one(target, topic, body, deadline, instance, key, redeliver)
+        call = _questions.one(target, topic, body, deadline, instance, key, redeliver, shard_key)
         async with Outcomes(Calling(self._handle, call), self._waits) as outcomes:
             try:
                 called = await outcomes.next()
@@ -351,9 +434,10 @@ class Client:
         instance: Optional[int] = None,
         key: Optional[str] = None,
         redeliver: bool = False,
+        shard_key: Optional[str] = None,
     ) -> "Outcomes":
         """Like ``call``, for any number of members. Yields each outcome as soon as it is known."""
-        call = _questions.call(target, topic, body, deadline, instance, key, redeliver)
+        call = _questions.call(target, topic, body, deadline, instance, key, redeliver, shard_key)
         return Outcomes(Calling(self._handle, call), self._waits)
 
     def inbox(self, topic: str, *, max_concurrent: int = MAX_CONCURRENT) -> "Inbox":
@@ -416,20 +500,6 @@ class App(BlockingApp):
         trace: Optional[TracebackType],
     ) -> None:
         await in_thread(lambda: self.__exit__(kind, error, trace))
-
-
-class Lost(asyncio.Event):
-    """An event that also checks the lease, so that it is set as soon as a blocked loop resumes."""
-
-    def __init__(self, lease: Lease) -> None:
-        super().__init__()
-        self._lease = lease
-
-    def is_set(self) -> bool:
-        return super().is_set() or self._lease.reason is not None
-
-    async def wait(self) -> Literal[True]:
-        return self.is_set() or await super().wait()
 
 
 class Lock(Held):
@@ -607,36 +677,6 @@ class Outcomes(Waking):
 
     async def __aenter__(self) -> "Outcomes":
         return self
-
-
-class Call(Offer):
-    """Like ``muster.Call``, with coroutines."""
-
-    async def begin(self) -> bool:
-        """Marks the call as started. An inbox does this before it yields a call.
-
-        Returns False if the caller is no longer waiting. Do not execute the call in that case.
-        """
-        if not self.has_begun and not self.is_over:
-            with self.told():
-                await ask(self.client, _questions.begin(self.number), PATIENCE)
-                self.has_begun = True
-        return not self.is_over
-
-    async def answer(self, body: _questions.Bytes = b"", status: int = 0) -> bool:
-        """Sends the answer, of up to 64 KiB. ``status`` is 0 for success, or 1 to 255 for a
-        failure.
-
-        Returns False if the caller is no longer waiting.
-        """
-        answering = _questions.answer(self.number, body, status)
-        if not await self.begin():
-            return False
-        with self.told():
-            await ask(self.client, answering, PATIENCE)
-            self.is_answered = True
-            self._finish()
-        return self.is_answered
 
 
 class Inbox(Waking):

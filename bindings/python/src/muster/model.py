@@ -1,11 +1,12 @@
-"""Members, events, calls, ledgers, locks and services as frozen dataclasses that support pattern
-matching."""
+"""Members, events, calls, ledgers, locks, services and shards as frozen dataclasses that support
+pattern matching."""
 
 from __future__ import annotations
 
 import base64
 import enum
-from dataclasses import dataclass, field
+import functools
+from dataclasses import dataclass, field, fields
 from datetime import datetime, timezone
 from typing import Any, Dict, Iterator, List, Mapping, Optional, Tuple
 
@@ -65,9 +66,11 @@ class EventType(_Word):
     APP_UP = "app-up"
     APP_DOWN = "app-down"
     APP_HEALTH = "app-health"
-    #: These two are sent only to streams that request them by name.
+    #: These four are sent only to streams that request them by name.
     LOCK_HELD = "lock-held"
     LOCK_FREE = "lock-free"
+    SHARD_OWNED = "shard-owned"
+    SHARD_FREE = "shard-free"
     COORDINATOR_CHANGED = "coordinator-changed"
     QUORUM_LOST = "quorum-lost"
     QUORUM_REGAINED = "quorum-regained"
@@ -116,6 +119,24 @@ class Health(_Word):
         return cls.OTHER
 
 
+class ShardState(_Word):
+    """The state of a shard."""
+
+    OWNED = "owned"
+    #: Revoked, and not yet released.
+    MOVING = "moving"
+    #: Kept for a worker that may return within its grace period.
+    RESERVED = "reserved"
+    FREE = "free"
+    #: A new coordinator is waiting for the owner to report.
+    UNKNOWN = "unknown"
+    OTHER = "other"
+
+    @classmethod
+    def _missing_(cls, value: object) -> ShardState:
+        return cls.OTHER
+
+
 @dataclass(frozen=True)
 class Member:
     """A member, as the local agent sees it."""
@@ -159,7 +180,7 @@ class Members:
 
 @dataclass(frozen=True)
 class Event:
-    """A change to a member, an app, a lock or the cluster."""
+    """A change to a member, an app, a lock, a shard group or the cluster."""
 
     type: EventType
     member: Optional[Member]
@@ -178,8 +199,23 @@ class Event:
 
     @property
     def token(self) -> Optional[int]:
-        """For a lock event, the holder's fencing token."""
+        """For a lock or shard event, the holder's fencing token."""
         return self.raw.get("token")
+
+    @property
+    def group(self) -> Optional[str]:
+        """For a shard event, the name of the group."""
+        return self.raw.get("group")
+
+    @property
+    def worker(self) -> Optional[str]:
+        """For a shard event, the name of the worker, which runs on ``member``."""
+        return self.raw.get("worker")
+
+    @property
+    def shards(self) -> Tuple[int, ...]:
+        """For a shard event, the numbers of the shards that the worker acquired or lost."""
+        return tuple(self.raw.get("shards", ()))
 
 
 @dataclass(frozen=True)
@@ -214,6 +250,8 @@ class Called:
     answer: bytes
 
 
+# Parsing is slow, and the shards of a table share a few timestamps.
+@functools.lru_cache(maxsize=256)
 def time_of(text: str) -> datetime:
     """Parses a timestamp of the HTTP API.
 
@@ -554,3 +592,122 @@ def service_of(raw: Json) -> Service:
 def services_of(raw: Json) -> Services:
     """Parses the list of services."""
     return Services(services=tuple(map(service_of, raw["services"])), cursor=raw["cursor"])
+
+
+@dataclass(frozen=True)
+class ShardGroup:
+    """The totals of a shard group."""
+
+    name: str
+    count: int
+    #: The number of workers, including those that wait.
+    workers: int
+    #: The number of shards that stay with their owner.
+    owned: int
+    #: The number of shards that are revoked, and not yet released.
+    moving: int
+    #: The number of shards that are kept for a worker during its grace period.
+    reserved: int
+    #: The number of other shards without a known owner.
+    unowned: int
+
+
+@dataclass(frozen=True)
+class WorkerInfo:
+    """A worker of a shard group, as the coordinator knows it."""
+
+    name: str
+    member: str
+    #: ``active``, or why it gets no shards: ``leaving``, ``drained``, ``name-in-use`` or
+    #: ``crash-loop``.
+    state: str
+    #: The number of shards that it owns, including those that it is releasing.
+    shards: int
+
+
+@dataclass(frozen=True)
+class PastShard:
+    """An earlier owner of a shard."""
+
+    worker: str
+    member: str
+    token: int
+    since: datetime
+    until: datetime
+    #: Why it stopped owning the shard, such as ``rebalanced``, ``left`` or ``not-renewed``.
+    reason: str
+
+
+@dataclass(frozen=True)
+class ShardInfo:
+    """A shard, as the coordinator knows it."""
+
+    number: int
+    state: ShardState
+    #: The owner's name, or the name for which the shard is reserved.
+    worker: Optional[str]
+    member: Optional[str]
+    token: Optional[int]
+    #: Since when it has had this owner, or none.
+    since: datetime
+    #: The earlier owners, most recent first. Only ``Client.shard`` returns them.
+    past: Tuple[PastShard, ...]
+
+
+@dataclass(frozen=True)
+class ShardTable:
+    """The workers of a group, sorted by name, and its shards, in order."""
+
+    name: str
+    count: int
+    workers: Tuple[WorkerInfo, ...]
+    shards: Tuple[ShardInfo, ...]
+    #: When the coordinator's records begin. Earlier owners are not listed.
+    known_since: datetime
+
+    def __iter__(self) -> Iterator[ShardInfo]:
+        return iter(self.shards)
+
+    def __len__(self) -> int:
+        return len(self.shards)
+
+
+def shard_groups_of(raw: Json) -> List[ShardGroup]:
+    """Parses the list of shard groups."""
+    names = [one.name for one in fields(ShardGroup)]
+    return [ShardGroup(*(group[name] for name in names)) for group in raw["groups"]]
+
+
+def shard_table_of(raw: Json) -> ShardTable:
+    """Parses the table of a shard group."""
+    workers = tuple(
+        WorkerInfo(one["name"], one["member"], one["state"], one["shards"])
+        for one in raw["workers"]
+    )
+    shards = tuple(map(shard_info_of, raw["shards"]))
+    return ShardTable(raw["name"], raw["count"], workers, shards, time_of(raw["known_since"]))
+
+
+def only_shard_of(raw: Json) -> ShardInfo:
+    """Parses a table that was requested for one shard."""
+    (shard,) = raw["shards"]
+    return shard_info_of(shard)
+
+
+def shard_info_of(raw: Json) -> ShardInfo:
+    """Parses a shard."""
+    return ShardInfo(
+        number=raw["shard"],
+        state=ShardState(raw["state"]),
+        worker=raw.get("worker"),
+        member=raw.get("member"),
+        token=raw.get("token"),
+        since=time_of(raw["since"]),
+        past=tuple(map(past_shard_of, raw.get("past", []))),
+    )
+
+
+def past_shard_of(raw: Json) -> PastShard:
+    """Parses an earlier owner of a shard."""
+    since, until = time_of(raw["since"]), time_of(raw["until"])
+    return PastShard(raw["worker"], raw["member"], raw["token"], since, until, raw["reason"])
