@@ -5,7 +5,8 @@ readonly DEPLOY_PACKAGES=(ip:iproute2 curl:curl prometheus:prometheus haproxy:ha
     dig:bind9-dnsutils dnsmasq:dnsmasq-base mount:mount systemd-analyze:systemd python3:python3)
 readonly UNIT_PACKAGES=(python3:python3 nginx:nginx-light redis-server:redis-server curl:curl)
 readonly FFI_PACKAGES=(g++:g++ clang:clang valgrind:valgrind pkg-config:pkg-config cmake:cmake curl:curl nm:binutils)
-readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3)
+readonly BINDINGS_PACKAGES=(redis-server:redis-server pg_ctlcluster:postgresql curl:curl jq:jq node:nodejs npm:npm python3:python3
+    ip:iproute2 nsenter:util-linux)
 readonly CONTAINER_PACKAGES=(dockerd:docker.io docker:docker.io docker-compose:docker-compose)
 readonly DEPLOY_PYTHON=(schemathesis==4.32.5 kubernetes-validate==1.37.0 PyYAML==6.0.4)
 readonly BUILD_PYTHON=(twine==7.0.0 mypy==2.4.1 pyright==1.1.414 ruff==0.17.8)

@@ -72,6 +72,14 @@ def test_lock(sidecar: Any, programs: Programs, language: str) -> None:
         assert lock.token > token
 
 
+def test_shard(sidecar: Any, programs: Programs) -> None:
+    process, output = programs.start(*sample_of("python", "shard"), "orders", 1, sidecar.socket)
+    token = output.wait_for("shard 0 started").split()[-1]
+    assert sidecar.client().call("@shard.orders.0", "token").answer == token.encode()
+    process.send_signal(signal.SIGINT)
+    assert process.wait(30) == 0 and output.wait_for("shard 0 stopped")
+
+
 def test_the_first_example_of_the_readme(
     cluster: Callable[..., Any], programs: Programs
 ) -> None:

@@ -126,6 +126,20 @@ def test_the_fixture_provides_an_agent(tmp_path: Path) -> None:
     assert result.returncode == 0 and "2 passed" in result.stdout, result.stdout
 
 
+def test_the_shard_recipes_share_a_group(sidecar: Sidecar, programs: Programs, tmp_path: Path) -> None:
+    options = {"cwd": tmp_path, "env": {**os.environ, "MUSTER_SOCKET": sidecar.socket, "PYTHONUNBUFFERED": "1"}}
+    write_recipe(tmp_path, "consume.py")
+    write_recipe(tmp_path, "consume_async.py")
+    process, output = programs.start(sys.executable, "consume.py", **options)
+    output.wait_for("working on")
+    assert sidecar.client().call("@shard.orders.3", "refresh", "x").answer == b"shard 3 refreshed x"
+    _, other = programs.start(sys.executable, "consume_async.py", **options)
+    eventually(lambda: len(other.lines) == 8)
+    process.terminate()
+    assert process.wait(30) == 0
+    eventually(lambda: len(other.lines) == 16)
+
+
 def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("bindings/**/*.md")]
     for page in pages:
@@ -136,5 +150,6 @@ def test_all_samples_pass_mypy_strict(tmp_path: Path) -> None:
     (tmp_path / "tasks.py").write_text(TASKS)
     examples = ROOT / "bindings/python/examples"
     command = [sys.executable, "-m", "mypy", "--strict", ".", *examples.glob("*.py"), examples / "pool/pool.py"]
+    command.append(examples / "ordered_queues/consumer.py")
     result = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True)
     assert result.returncode == 0, result.stdout + result.stderr

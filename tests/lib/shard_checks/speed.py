@@ -1,5 +1,6 @@
 """Measures Muster and kazoo's SetPartitioner, with a Python worker on each of ten hosts."""
 
+import itertools
 import os
 import random
 import time
@@ -90,8 +91,9 @@ def measure(system: System, hosts: list[Host], repetitions: int) -> Iterator[str
     workers, spare = hosts[:WORKERS], hosts[WORKERS]
     fleet = Fleet(system, "failover", workers)
     for whole_host in False, True:
-        victim = next(host for host in reversed(workers) if not system.is_leader(host))
-        yield duration(median(fail(fleet, victim, whole_host) for _ in range(repetitions)))
+        # A different host each time, because Muster is slower to readmit one that fails repeatedly.
+        victims = itertools.cycle(host for host in reversed(workers[3:]) if not system.is_leader(host))
+        yield duration(median(fail(fleet, next(victims), whole_host) for _ in range(repetitions)))
     seconds, moved, paused = zip(*(join(fleet, spare) for _ in range(repetitions)))
     yield from (duration(median(seconds)), f"{max(moved):,}", f"{max(paused):,}")
     yield from (f"{count:,}" for count in restart_servers(fleet))

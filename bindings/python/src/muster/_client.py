@@ -352,21 +352,22 @@ class Client(Closing):
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
     ) -> None:
-        """Joins a group of ``count`` shards, and runs ``work(shard)`` in a thread for each shard that
-        this worker owns. ``work`` must return soon after ``shard.stop`` is set. Returning releases
-        the shard. If it returns or raises earlier, its next run for that shard is delayed.
+        """Joins a group of ``count`` shards, and runs ``work(shard)`` in a thread for each shard
+        that this worker owns. ``work`` must return soon after ``shard.stop`` is set. Returning
+        releases the shard. If it returns or raises earlier, its next run for that shard is delayed.
 
-        Blocks until the client is closed or Ctrl-C is pressed. It then stops the work, waits for it,
-        and leaves the group. It survives agent restarts, and joins again after a lost lease. Raises
-        ``Refused`` if the group cannot be joined, as with a different count (``shard-count``).
+        Blocks until the client is closed or Ctrl-C is pressed. It then stops the work, waits for
+        it, and leaves the group. It survives agent restarts, and joins again after a lost lease.
+        Raises ``Refused`` if the group cannot be joined, as with a different count
+        (``shard-count``).
 
         With ``grace``, the shards of a stopped worker are kept for that many seconds for the next
         worker with the name ``worker``. A worker loses all its shards if it does not release a
         revoked one within ``release_timeout`` seconds (30 by default).
 
         ``answers`` maps topics to handlers of the calls to this worker's shards. Each call runs
-        ``handler(shard, call)`` in a thread, and the result is the answer. If the handler raises, the
-        answer has status 1. A shard is not released while one of its handlers is running.
+        ``handler(shard, call)`` in a thread, and the result is the answer. If the handler raises,
+        the answer has status 1. A shard is not released while one of its handlers is running.
         """
         path = _questions.join_shards(group, count, worker, grace, release_timeout)
         check = self._waits.checker(indefinite=True)

@@ -25,8 +25,8 @@ Handler = Callable[[Shard, Call], Awaitable[Optional[_questions.Bytes]]]
 
 
 class Worker(BaseWorker[Shard, Call]):
-    """Like ``muster.Worker``. It joins the group at the start of the ``async with`` block, and leaves
-    it at the end."""
+    """Like ``muster.Worker``. It joins the group at the start of the ``async with`` block, and
+    leaves it at the end."""
 
     def __init__(
         self,
@@ -77,7 +77,7 @@ class Worker(BaseWorker[Shard, Call]):
         if self._runner is None:
             raise WrongUse("this worker has not joined its group: use it in `async with`")
         if asyncio.current_task() in self._tasks:
-            raise WrongUse("work and handlers cannot wait for their own worker: call `leave` instead")
+            raise WrongUse("work cannot wait for its own worker: call `leave` instead")
         await asyncio.shield(self._runner)
         self._raise_error()
 

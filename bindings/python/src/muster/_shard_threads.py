@@ -76,7 +76,7 @@ class Worker(BaseWorker[Shard, Call], Closing):
         ``timeout`` seconds. Raises the error that ended the worker, if there was one."""
         self._check_process()
         if getattr(self._local, "is_inside", False):
-            raise WrongUse("work and handlers cannot wait for their own worker: call `leave` instead")
+            raise WrongUse("work cannot wait for its own worker: call `leave` instead")
         deadline = Deadline(timeout)
         while not self._done.wait(deadline.left):
             if deadline.is_over:

@@ -7,7 +7,7 @@ import os
 import time
 import zlib
 from collections import deque
-from typing import Any, Callable, Deque, Dict, Generic, List, Mapping, Optional, Tuple, Type, TypeVar
+from typing import Any, Callable, Dict, Generic, List, Mapping, Optional, Tuple, Type, TypeVar
 
 from . import _questions, model
 from ._calls import MAX_CONCURRENT, Offer, Offers
@@ -127,7 +127,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         self._unstarted: Dict[int, Slot[ShardT]] = {}
         self._backoffs: Dict[int, Backoff] = {}
         #: Work and handlers that have ended: the slot, whether it was work, and its exception.
-        self._ended: Deque[Tuple[Slot[ShardT], bool, Optional[BaseException]]] = deque()
+        self._ended: deque[Tuple[Slot[ShardT], bool, Optional[BaseException]]] = deque()
         self._inboxes: Dict[str, Offers[CallT]] = {}
         self._inbox_pauses: Dict[str, Deadline] = {}
         self._wants_to_leave = self._is_leaving = self._is_lost = self._is_over = False
@@ -258,7 +258,7 @@ class BaseWorker(Generic[ShardT, CallT]):
         if self._slots:
             log.warning("lost %d shards of %s: %s", len(self._slots), self.group, session.reason)
         elif not self._wants_to_leave:
-            log.warning("cannot join %s (%s); retrying in %.1f s", self.group, session.reason, delay)
+            log.warning("cannot join %s (%s); retry in %.1f s", self.group, session.reason, delay)
         self._stop_all(session)
 
     def _has_left(self, session: Session) -> bool:
@@ -344,8 +344,8 @@ class BaseWorker(Generic[ShardT, CallT]):
                 self._inbox_pauses[topic] = Deadline(RETRY_DELAY)
 
     def _drain(self, inbox: Offers[CallT]) -> bool:
-        """Starts a handler for each call. Returns False at a call whose shard is just being acquired
-        or released: that call has not begun, so the agent offers it again or forwards it."""
+        """Starts a handler for each call. Returns False at a call whose shard is being acquired or
+        released: that call has not begun, so the agent offers it again or forwards it."""
         while (call := inbox.next_now()) is not None:
             slot = None if call.shard is None else self._slots.get(call.shard)
             if slot is None or slot.is_finished:
@@ -372,7 +372,8 @@ class BaseWorker(Generic[ShardT, CallT]):
                 timeouts.append(RETRY_DELAY)
             elif topic not in self._inbox_pauses:
                 descriptors.append(inbox.lines.descriptor)
-        return descriptors, Deadline(min((one for one in timeouts if one is not None), default=None))
+        earliest = min((one for one in timeouts if one is not None), default=None)
+        return descriptors, Deadline(earliest)
 
 
 def failure_answer(error: BaseException) -> bytes:

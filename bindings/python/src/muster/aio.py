@@ -280,7 +280,7 @@ class Client:
         release_timeout: Optional[float] = None,
         answers: Optional[Mapping[str, Handler]] = None,
     ) -> Worker:
-        """Like ``run_shards``, but the worker runs in the background during an ``async with`` block.
+        """Like ``run_shards``, but runs in the background during an ``async with`` block.
 
         >>> import asyncio
         >>> async def main():
