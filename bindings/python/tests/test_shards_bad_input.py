@@ -55,10 +55,12 @@ def test_a_bad_request_to_join_is_refused(sidecar: Sidecar, bystander: muster.Wo
         ({"count": 2, "release_timeout": 0}, "invalid-request", "release.timeout"),
     ]:
         with pytest.raises(muster.Refused, match=words) as refused:
-            client.run_shards("g", work=idle, **options)
+            with client.join_shards("g", work=idle, **options) as worker:
+                worker.wait(20)
         assert refused.value.problem == problem
     with pytest.raises(muster.Refused, match="topic"):
-        client.run_shards("other", count=1, work=idle, answers={"not a topic": lambda *_: None})
+        with client.join_shards("other", count=1, work=idle, answers={"t" * 1000: lambda *_: None}) as worker:
+            worker.wait(20)
     assert bystander.shards == before
 
 
