@@ -109,3 +109,13 @@ groups:
           summary: "{{ $labels.instance }} is receiving traffic that is unencrypted, or encrypted with an unknown key"
           description: "Find the sender in the agent's `stranger-refused` log line. If that host is yours, copy the key file to it."
           manual: docs/cluster.md#the-key
+
+      # Only the coordinator reports groups. It forgets a group an hour after its last worker has stopped.
+      - alert: MusterShardsUnowned
+        expr: max by (job, group) (muster_shard_group_shards{state="unowned"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} shards of the group {{ $labels.group }} in {{ $labels.job }} have no owner"
+          description: "Run `muster shards GROUP` to see its workers and why they get no shards. If it has none, start one."
+          manual: docs/operating.md#alerts

@@ -65,6 +65,8 @@ enum Samples {
     One(f64),
     /// A label's name, and one sample for each of its values.
     Each(&'static str, Vec<(String, f64)>),
+    /// Samples that have several labels each.
+    Labeled(Vec<(Vec<(&'static str, String)>, f64)>),
     /// The labels of an info metric.
     Info(Vec<(&'static str, String)>),
     Histogram(Histogram),
@@ -137,6 +139,9 @@ impl Metric {
             Samples::One(value) => self.number(value).encode(place),
             Samples::Each(label, list) => list.into_iter().try_for_each(|(word, value)| {
                 let labels = [(label, word)];
+                self.number(value).encode(place.encode_family(&labels)?)
+            }),
+            Samples::Labeled(list) => list.into_iter().try_for_each(|(labels, value)| {
                 self.number(value).encode(place.encode_family(&labels)?)
             }),
             Samples::Info(labels) => place.encode_info(&labels),

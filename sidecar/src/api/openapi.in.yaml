@@ -45,6 +45,16 @@ shared:
   lock_name: &lock_name
     description: 'The lock''s name: up to 128 bytes of printable characters, percent-encoded.'
     schema: *name
+  group_name: &group_name
+    description: 'The shard group''s name: up to 100 bytes of printable characters, percent-encoded.'
+    schema: { type: string, minLength: 1, maxLength: 100, pattern: '^[^\s\u0000-\u001f\u007f-\u009f]+$' }
+  shard: &shard { type: integer, minimum: 0, maximum: 4095 }
+  duration: &duration { type: string, pattern: '^([0-9]+(ms|s|m|h))+$' }
+  session_id: &session_id { type: string, pattern: '^[0-9a-fA-F]{16}$' }
+  session: &session
+    description: The `session` from the worker's `joined` line.
+    schema: *session_id
+    required: true
   call_id: &call_id
     description: The call's `id`, from the inbox.
     schema: *u64
@@ -65,6 +75,11 @@ shared:
       description: >-
         The attachment of the app that wrote the ledger, or 0 if no app owned it. The default is the latest.
       schema: *u64
+  client_clock: &client_clock
+    description: >-
+      The current time on the client's clock, as the agent computes it, in seconds. If it is not between the request and
+      the response, the clocks differ.
+    schema: { type: string }
   clock_offset: &clock_offset
     description: >-
       The offset of `CLOCK_BOOTTIME` in the client's time namespace, in nanoseconds, from `/proc/self/timens_offsets`.
@@ -226,9 +241,9 @@ paths:
           schema: { type: string, pattern: '^[0-9]+\.[0-9]+$' }
         types:
           description: >-
-            Filter by event type, as a comma-separated list. `reset` is always sent. `lock-held` and `lock-free` are
-            sent only if they are listed.
-          schema: { type: array, items: { type: string, enum: EVENT_TYPES } }
+            Filter by event type, as a comma-separated list. `reset` is always sent. `lock-held`, `lock-free`,
+            `shard-owned` and `shard-free` are sent only if they are listed.
+          schema: { type: array, items: { type: string, enum: ALL_EVENT_TYPES } }
           explode: false
       header:
         Last-Event-ID:
@@ -457,12 +472,13 @@ paths:
     path:
       target:
         description: >-
-          A member's name; `@coordinator`; `@lock.NAME` for the holder of a lock; `@any.KEY=VALUE` for one member with
-          that tag; `@all`; or `@all.KEY=VALUE` for every member with that tag.
+          A member's name; `@coordinator`; `@lock.NAME` for the holder of a lock; `@shard.GROUP.N`, or `@shard.GROUP`
+          with `shard_key`, for the owner of a shard; `@any.KEY=VALUE` for one member with that tag;
+          `@all`; or `@all.KEY=VALUE` for every member with that tag.
         schema:
           type: string
           minLength: 1
-          pattern: '^(@coordinator|@all|@lock\.[^\s\u0000-\u001f\u007f-\u009f]+|@(all|any)\.[^=\s\u0000-\u001f\u007f-\u009f]+=[^\s\u0000-\u001f\u007f-\u009f]*|[^@\s\u0000-\u001f\u007f-\u009f][^\s\u0000-\u001f\u007f-\u009f]*)$'
+          pattern: '^(@coordinator|@all|@lock\.[^\s\u0000-\u001f\u007f-\u009f]+|@shard\.[^\s\u0000-\u001f\u007f-\u009f]+|@(all|any)\.[^=\s\u0000-\u001f\u007f-\u009f]+=[^\s\u0000-\u001f\u007f-\u009f]*|[^@\s\u0000-\u001f\u007f-\u009f][^\s\u0000-\u001f\u007f-\u009f]*)$'
       topic:
         description: >-
           The topic, a name that callers and consumers agree on: up to 128 bytes of printable characters,
@@ -475,6 +491,10 @@ paths:
         The outcome is exact. `not-done` means that the call never started and never will, so it is safe to retry.
         `unknown` means that it may have started. Closing the request cancels the call on every member where it has not
         started yet.
+
+
+        A call to a shard follows it to its next owner until the deadline, but never after it may have started. If no
+        owner is found, the outcome is `not-done` with an empty `member`. A new owner has up to 3 s to open its inbox.
       query:
         deadline:
           description: >-
@@ -502,6 +522,9 @@ paths:
         reply:
           description: '`none` delivers the call without waiting for an answer.'
           schema: { type: string, enum: [all, none], default: all }
+        shard_key:
+          description: 'With `@shard.GROUP`: call the owner of shard `crc32(shard_key) % count`.'
+          schema: { type: string }
       header:
         Muster-Clock-Offset: *clock_offset
       requestBody:
@@ -521,7 +544,7 @@ paths:
           lines:
             each: CallLine
             description: JSON lines. The response ends after the last outcome, no later than the deadline.
-      errors: [NoSuchMember]
+      errors: [NoSuchTarget, EarlierRelease]
 
   /v1/inbox/{topic}:
     path:
@@ -538,6 +561,15 @@ paths:
         at_once:
           description: The maximum number of calls that this consumer handles concurrently.
           schema: { type: integer, minimum: 1, maximum: 64, default: 1 }
+        session:
+          description: >-
+            Receive the calls to the shards of this worker, and no others. Calls to shards reach only such consumers.
+            After a restart of the agent, open the inbox again; the worker need not have resumed yet.
+          schema: *session_id
+        shard:
+          description: >-
+            With `session`: receive only the calls to this shard. They then bypass the worker's other consumers.
+          schema: *shard
       responses:
         200:
           description: One line for each call. Blank lines are keep-alives.
@@ -720,7 +752,7 @@ paths:
           description: >-
             The maximum time to wait for the lock, such as `30s`. With `0s`, a request for a lock that is held fails
             immediately and names the holder.
-          schema: { type: string, pattern: '^([0-9]+(ms|s|m|h))+$' }
+          schema: *duration
         value:
           description: A value that the holder publishes, typically its address. Up to 256 bytes.
           schema: { type: string, maxLength: 256 }
@@ -749,11 +781,7 @@ paths:
             Blank lines are keep-alives.
           headers:
             Cache-Control: *no_store
-            Muster-Clock:
-              description: >-
-                The current time on the client's clock, as the agent computes it, in seconds. If it is not between the
-                request and the response, the clocks differ.
-              schema: { type: string }
+            Muster-Clock: *client_clock
           lines:
             each: LockLine
             description: JSON lines. The response stays open until the client closes it or the agent stops.
@@ -792,6 +820,134 @@ paths:
         204:
           description: The value was published.
       errors: [StaleToken, EarlierRelease, NoCoordinator]
+
+  /v1/shards:
+    get:
+      operationId: shard_groups
+      summary: List the shard groups.
+      description: A group without workers stays listed for an hour.
+      responses:
+        200:
+          description: The totals of each group.
+          json: ShardGroups
+      errors: [EarlierRelease, NoCoordinator]
+
+  /v1/shards/{group}:
+    path: { group: *group_name }
+    get:
+      operationId: shard_table
+      summary: Get the workers of a group and the owners of its shards.
+      query:
+        key:
+          description: >-
+            Return only shard `crc32(key) % count`, with its earlier owners. The checksum is zlib's CRC-32 of the UTF-8
+            bytes.
+          schema: { type: string }
+        shard:
+          description: Return only this shard, with its earlier owners. It cannot be combined with `key`.
+          schema: *shard
+      responses:
+        200:
+          description: The group's table.
+          json: ShardTable
+      errors: [NoSuchGroup, EarlierRelease, NoCoordinator]
+    post:
+      operationId: join_group
+      summary: Join a shard group as a worker, while this request is open.
+      description: >-
+        Each shard has at most one owner. One lease covers all of a worker's shards, and it is renewed only while the
+        client reads the lines. The client must stop all work before `until`, even if the agent is silent. Closing the
+        request gives up all shards immediately, so close it only after all work has stopped. To stop gracefully, send
+        `leave` first: workers that repeatedly close without it count as a crash loop.
+
+
+        To keep the shards while the agent restarts, send `Muster-Resume: new`. Resume only if the agent ended the
+        connection, no final line was read, and `until` has not passed.
+      query:
+        count:
+          description: The number of shards in the group. All its workers must give the same number.
+          schema: { type: integer, minimum: 1, maximum: 4096 }
+          required: true
+        worker:
+          description: >-
+            A name that is stable across restarts of the worker. A second live worker with the same name waits. The
+            default is a generated name.
+          schema: *name
+        grace:
+          description: >-
+            How long the shards stay unowned for the next worker of the same name, up to `1h`. Requires `worker`. The
+            default is `0s`.
+          schema: *duration
+        release_timeout:
+          description: >-
+            How long the worker may take to release a revoked shard before it loses all its shards, from `100ms` to
+            `1h`. The default is `30s`.
+          schema: *duration
+        resume:
+          description: >-
+            Resume after a restart of the agent: the last `secret`. Requires `until`, the body, and the same other
+            parameters as before. The worker keeps its `session`.
+          schema: { type: string, pattern: '^[A-Za-z0-9_-]+$' }
+        until:
+          description: 'With `resume`: the `until` of the last `acquired` or `renewed` line.'
+          schema: { type: number, format: double }
+      header:
+        Muster-Resume:
+          description: >-
+            `new` announces that the worker will resume. The agent then sends a `secret`, and does not give up the
+            shards when it stops.
+          schema: { type: string, enum: [new] }
+        Muster-Clock-Offset: *clock_offset
+      requestBody:
+        description: >-
+          With `resume`: the shards that the worker still owns. Any other is released. Never list a shard after sending
+          its release.
+        required: false
+        json: ShardTokens
+      responses:
+        200:
+          description: The worker has joined. There is one line for each update. Blank lines are keep-alives.
+          headers:
+            Cache-Control: *no_store
+            Muster-Clock: *client_clock
+          lines:
+            each: ShardLine
+            description: >-
+              JSON lines. The response ends after `left` or `refused`, when the lease expires after `lost`, or when the
+              agent stops.
+      errors: [WorkerRefused, UnsupportedMediaType, ShardsFull, EarlierRelease, CannotJoin]
+
+  /v1/shards/{group}/release:
+    path: { group: *group_name }
+    post:
+      operationId: release_shards
+      summary: Release shards after the work on them has stopped.
+      description: >-
+        Either all of the shards are released, or none. Repeating a release is harmless. A shard that was not revoked is
+        granted again with a new token, possibly to the same worker.
+      query: { session: *session }
+      requestBody:
+        description: The shards, with their fencing tokens.
+        required: true
+        json: ShardTokens
+      responses:
+        204:
+          description: The shards are released.
+      errors: [NoSuchWorker, ReleaseRefused, UnsupportedMediaType]
+
+  /v1/shards/{group}/leave:
+    path: { group: *group_name }
+    post:
+      operationId: leave_group
+      summary: Stop a worker gracefully.
+      description: >-
+        All its shards are revoked, and it gets no more. The line `left` follows the last release. Repeating the request
+        is harmless, and is required after a resume.
+      query: { session: *session }
+      responses:
+        202:
+          description: The worker is leaving.
+      errors: [NoSuchWorker]
 
   /v1/join:
     post:
@@ -992,6 +1148,13 @@ errors:
       The member never wrote this ledger, or it was deleted (`no-such-ledger`). Or there is no such member
       (`no-such-member`).
     LockFree: The lock is not held (`lock-free`).
+    NoSuchTarget: >-
+      This agent knows no such member (`no-such-member`), the lock is not held (`lock-free`), or there is no such shard
+      group (`no-such-group`).
+    NoSuchGroup: The coordinator knows no such shard group (`no-such-group`).
+    NoSuchWorker: >-
+      No worker of this group has that session on this member: its request is closed, or it has not resumed yet
+      (`no-such-worker`).
   405:
     MethodNotAllowed:
       description: The path does not support this method (`method-not-allowed`). `Allow` lists the supported methods.
@@ -1035,6 +1198,12 @@ errors:
       Another client holds the lock and the timeout has passed (`lock-held`; the detail names its member), or the lock
       cannot be resumed (`stale-token`).
     StaleToken: 'The fencing token is stale: the lock has another holder, or none (`stale-token`).'
+    WorkerRefused: >-
+      The group has another number of shards (`shard-count`; the detail names it), or the worker cannot resume
+      (`stale-token`).
+    ReleaseRefused: >-
+      Nothing was released: the worker does not own one of the shards (`not-owner`), or its fencing token is stale
+      (`stale-token`).
   410:
     LedgerLost: All members that stored a copy are gone (`lost`).
   413:
@@ -1045,9 +1214,11 @@ errors:
     WrongHost: 'On the TCP listener: the `Host` header is not an allowed name for this agent (`wrong-host`).'
   429:
     LocksFull: The limit on the number of locks, or on the waiters for this lock, was reached (`locks-full`).
+    ShardsFull: The limit on groups, shards or workers was reached (`shards-full`). `detail` names the limit.
   501:
     EarlierRelease: >-
-      A member runs an earlier release without support for locks (`earlier-release`). `detail` names the member.
+      A member runs an earlier release without support for locks or shards (`earlier-release`). `detail` names the
+      member.
   503:
     Unavailable: >-
       The agent is stopping (`stopping`), has too many connections (`too-many-connections`), or is waiting for a
@@ -1062,6 +1233,8 @@ errors:
     NoCoordinator: >-
       There is no coordinator (`no-coordinator`), too many requests are waiting (`too-many-waiting`), or the agent is
       stopping (`stopping`) or has too many connections (`too-many-connections`).
+    CannotJoin: >-
+      The agent could not generate a session ID (`no-randomness`). The errors of `Unavailable` are also possible.
     NotWell: >-
       The agent's protocol loop is stuck (`stuck`), or the member is not ready (`not-ready`). `detail` gives the reason.
       `stopping` and `too-many-connections` are also possible.
@@ -1105,4 +1278,7 @@ schemas:
     oneOf: [{ $ref: '#/components/schemas/Called' }, { $ref: '#/components/schemas/CallSummary' }]
   StreamData:
     description: The `data` of an event.
-    oneOf: [{ $ref: '#/components/schemas/Event' }, { $ref: '#/components/schemas/Reset' }]
+    oneOf:
+      - { $ref: '#/components/schemas/Event' }
+      - { $ref: '#/components/schemas/ShardEvent' }
+      - { $ref: '#/components/schemas/Reset' }

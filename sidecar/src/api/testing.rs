@@ -45,6 +45,8 @@ pub(crate) struct World {
     asked: RefCell<VecDeque<Request>>,
     /// The requests that are waiting for the result of a key command.
     key_requests: RefCell<BTreeMap<Ticket, Sender<Result<Outcome, CommandError>>>>,
+    /// Runs the background tasks of clients.
+    client_tasks: LocalExecutor<'static>,
     _folder: TempDir,
 }
 
@@ -130,6 +132,7 @@ impl World {
             requests,
             asked: RefCell::default(),
             key_requests: RefCell::default(),
+            client_tasks: LocalExecutor::new(),
             _folder: folder,
         };
         world.drain(0);
@@ -243,8 +246,25 @@ impl World {
             std::future::pending().await
         };
         let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };
-        let client = async { client(&executor).await };
+        let client = self.client_tasks.run(async { client(&executor).await });
         smol::block_on(agent_tasks.run(executor.run(or(or(client, server), commands))))
+    }
+
+    /// Like [`World::run`], but the timers of `n0` fire as they do in the agent's loop.
+    pub(crate) fn run_with_timers<T>(&self, client: impl AsyncFnOnce() -> T) -> T {
+        let timers = async {
+            loop {
+                smol::Timer::after(Duration::from_millis(5)).await;
+                self.call(0, |node, now| node.handle_timeout(now));
+                self.settle();
+            }
+        };
+        self.run(async |_| or(client(), timers).await)
+    }
+
+    /// Starts a task that runs along with the client, until it is dropped.
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + 'static) -> smol::Task<()> {
+        self.client_tasks.spawn(task)
     }
 
     /// Executes commands as the agent's loop does.

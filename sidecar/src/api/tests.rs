@@ -11,5 +11,7 @@ mod ledgers;
 mod locks;
 mod openapi;
 mod read_routes;
+mod shard_calls;
+mod shards;
 mod waiting;
 mod write_routes;

@@ -14,7 +14,14 @@ use crate::{TIMEOUT, python, root, succeed};
 
 /// Endless streams, and the operation that stops the agent. The sidecar's own tests check these
 /// against the description.
-const LEFT_OUT: [&str; 5] = ["events", "attach_app", "want_lock", "inbox", "leave"];
+const LEFT_OUT: [&str; 6] = [
+    "events",
+    "attach_app",
+    "want_lock",
+    "join_group",
+    "inbox",
+    "leave",
+];
 
 /// The number of cases per operation and phase. Set `MUSTER_FUZZ` for a longer run.
 fn cases() -> String {

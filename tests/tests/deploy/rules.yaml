@@ -98,3 +98,16 @@ tests:
           - { labels: '{alertname="MusterStorageFailed", severity="critical", instance="new"}', value: 1 }
           - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="old"}', value: 1 }
           - { labels: '{alertname="MusterMemoryFailed", severity="none", alias_of="MusterStorageFailed", instance="new"}', value: 1 }
+
+  - name: shards raise an alert only if they stay unowned, also across a change of coordinator
+    interval: 15s
+    input_series:
+      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="stuck", state="unowned"}', values: "4x2 stale" }
+      - { series: 'muster_shard_group_shards{job="muster", instance="b", group="stuck", state="unowned"}', values: "_x3 4x3" }
+      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="brief", state="unowned"}', values: "0x3 4x2" }
+      - { series: 'muster_shard_group_shards{job="muster", instance="a", group="deploy", state="reserved"}', values: "4x6" }
+    promql_expr_test:
+      - expr: count by (alertname, group) (ALERTS{alertstate="firing"})
+        eval_time: 1m30s
+        exp_samples:
+          - { labels: '{alertname="MusterShardsUnowned", group="stuck"}', value: 1 }

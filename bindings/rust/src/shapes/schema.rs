@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
-use super::{ENDINGS, EVENT_TYPES, LAST_SIGNAL, RESET, SIGNALS, STATES};
+use super::{ENDINGS, EVENT_TYPES, LAST_SIGNAL, RESET, SHARD_EVENT_TYPES, SIGNALS, STATES};
 
 /// Adds null to the `enum` of a field that may be null.
 pub(super) fn or_null(schema: &mut Schema) {
@@ -60,7 +60,7 @@ pub(super) const DECISIONS: [&str; 4] = ["unreached", "disputed", "degraded-too-
 pub(super) const SILENCES: [&str; 4] = ["stalled", "cut-off", "refused", "replaced"];
 
 /// The reasons why a call was not done, or has an unknown outcome.
-pub(super) const CALL_REASONS: [&str; 12] = [
+pub(super) const CALL_REASONS: [&str; 14] = [
     "no-consumer",
     "full",
     "expired",
@@ -73,6 +73,8 @@ pub(super) const CALL_REASONS: [&str; 12] = [
     "silent",
     "leaving",
     "not-holder",
+    "no-owner",
+    "no-coordinator",
 ];
 
 /// The reasons why a lock was lost or refused.
@@ -96,6 +98,21 @@ pub(super) fn event_types() -> Vec<&'static str> {
         .into_iter()
         .filter(|kind| *kind != RESET)
         .collect()
+}
+
+/// Narrows the fields of a flattened event to those that an event about shards has.
+pub(super) fn shard_event(schema: &mut Schema) {
+    let required = schema.get("required").and_then(Value::as_array).cloned();
+    let mut required = required.unwrap_or_default();
+    required.push(json!("token"));
+    if let Some(Value::Object(properties)) = schema.get_mut("properties") {
+        properties.retain(|name, _| required.contains(&json!(name)));
+        properties["type"]["enum"] = json!(SHARD_EVENT_TYPES);
+        properties["type"]["description"] = json!("Whether the shards are now owned or free.");
+        properties["token"]["type"] = json!("integer");
+        properties["token"]["description"] = json!("The worker's fencing token for the shards.");
+    }
+    schema.insert("required".into(), json!(required));
 }
 
 pub(super) fn causes() -> Vec<&'static str> {

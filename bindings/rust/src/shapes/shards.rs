@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "schema")]
+use super::schema;
 use super::{Event, Word};
 
 /// The types of the events about shards. A stream gets them only if it names them in `types`.
@@ -165,6 +167,7 @@ pub struct ShardTable {
     /// The shards, in order. With `key` or `shard`, only that one.
     pub shards: Vec<Shard>,
     /// When the coordinator's records begin. Nothing is known about earlier owners. RFC 3339.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub known_since: String,
 }
 
@@ -215,6 +218,7 @@ pub struct Shard {
     /// The owner's fencing token.
     pub token: Option<u64>,
     /// Since when it has had this owner, or none. RFC 3339.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// Earlier owners, most recent first. Only with `key` or `shard`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -239,8 +243,10 @@ pub struct PastShard {
     /// Its fencing token.
     pub token: u64,
     /// When it acquired the shard. RFC 3339.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub since: String,
     /// When it stopped owning the shard; with `not-renewed`, its last renewal. RFC 3339.
+    #[cfg_attr(feature = "schema", schemars(transform = schema::timestamp))]
     pub until: String,
     /// Why: `rebalanced`, `released`, `left`, `drained`, `closed`, `not-renewed`, `not-read`,
     /// `release-timeout`, `not-known` or `leaving`. More values may be added.
@@ -257,6 +263,7 @@ pub struct PastShard {
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(transform = schema::shard_event))]
 pub struct ShardEvent {
     /// The fields that all events have. In JSON they are at the top level.
     #[serde(flatten)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use muster_client::shapes::{self, ResumableAppLine, ResumableLockLine};
+use muster_client::shapes::{self, InboxLine, ResumableAppLine, ResumableLockLine};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -31,7 +31,8 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Ended,
             shapes::Health,
             shapes::Join,
-            shapes::Recover
+            shapes::Recover,
+            shapes::ShardTokens
         ]
     );
     let responses = schemas!(
@@ -39,9 +40,10 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
         [
             shapes::Apps, shapes::CallSummary, shapes::Called, shapes::Coordinator, shapes::Event,
             shapes::Evidence, shapes::Keys, shapes::LeftLedgers, shapes::Locks, shapes::Members,
-            shapes::Offered, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
+            InboxLine, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
-            shapes::WrittenLedger, ResumableAppLine, ResumableLockLine,
+            shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
+            shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use muster_swim::{Agreement, App, LinkState, Node, Stats, Time};
+use muster_client::shapes::SHARD_EVENT_TYPES;
+use muster_swim::{Agreement, App, LinkState, Node, ShardStats, Stats, Time};
 
 use super::process;
 use crate::agent::StoreMetrics;
@@ -35,6 +36,7 @@ pub(super) struct Snapshot {
     pub(super) links: Vec<(&'static str, usize)>,
     pub(super) apps: usize,
     pub(super) is_draining: bool,
+    pub(super) shards: ShardStats,
     /// Its counters are not part of the snapshot, because other threads update them.
     pub(super) directory: Arc<Directory>,
     pub(super) seeds: usize,
@@ -71,6 +73,7 @@ impl Snapshot {
         let log = shared.handle.log().borrow();
         let (kept_events, kept_event_bytes) = log.kept();
         let kinds = EVENT_TYPES.into_iter().filter(|kind| *kind != RESET);
+        let kinds = kinds.chain(SHARD_EVENT_TYPES);
         let events = kinds.map(|kind| (kind, log.published(kind))).collect();
         let listeners = ListenerName::ALL.map(|name| (name, shared.listeners.traffic(name).into()));
         let ready = shared.handle.waits_for().is_none();
@@ -126,6 +129,7 @@ impl Snapshot {
                 .filter(|(_, app)| App::is_up(app))
                 .count(),
             is_draining: node.is_draining(),
+            shards: node.shard_stats(),
             directory: Arc::new(Directory::new(0)),
             seeds: node.seeds().len(),
             failing_seeds: node

@@ -178,6 +178,26 @@ static TABLE: &[Metric] = &[
         |s| whole(flag(s.is_draining))
     ),
     metric!(
+        Gauge "muster_shard_workers"
+        "Shard workers on this member",
+        |s| count(s.shards.workers)
+    ),
+    metric!(
+        Gauge "muster_shards_owned"
+        "Shards that the workers on this member own",
+        |s| count(s.shards.owned)
+    ),
+    metric!(
+        Gauge "muster_shard_group_workers"
+        "Workers of each shard group; only the coordinator reports it",
+        |s| each("group", s.shards.groups.iter().map(|of| (of.name.as_str(), of.workers.into())))
+    ),
+    metric!(
+        Gauge "muster_shard_group_shards"
+        "Shards of each group by state; only the coordinator reports it",
+        group_shards
+    ),
+    metric!(
         Gauge "muster_services_synchronized"
         "1 once this agent has the cluster's endpoints and answers queries about them",
         |s| whole(flag(s.directory.snapshot().refusal(false).is_none()))
@@ -236,6 +256,16 @@ static TABLE: &[Metric] = &[
         Counter "muster_consul_responses"
         "Responses of the listener for Consul's API, by class of status",
         |s| counted("status", ["2xx", "4xx", "5xx"], &s.directory.counters.consul)
+    ),
+    metric!(
+        Counter "muster_shards_acquired"
+        "Shards that the workers on this member have acquired",
+        |s| whole(s.shards.acquired)
+    ),
+    metric!(
+        Counter "muster_shard_workers_lost"
+        "Times that a worker on this member lost its lease, and with it all its shards",
+        |s| whole(s.shards.workers_lost)
     ),
     metric!(
         Counter "muster_events"
@@ -388,6 +418,25 @@ fn endpoints(snapshot: &Snapshot) -> Samples {
             .into_iter()
             .zip(counts),
     )
+}
+
+fn group_shards(snapshot: &Snapshot) -> Samples {
+    let samples = snapshot.shards.groups.iter().flat_map(|group| {
+        let states = [
+            ("owned", group.owned),
+            ("moving", group.moving),
+            ("reserved", group.reserved),
+            ("unowned", group.unowned),
+        ];
+        states.map(|(state, shards)| {
+            let labels = vec![
+                ("group", group.name.to_string()),
+                ("state", state.to_owned()),
+            ];
+            (labels, f64::from(shards))
+        })
+    });
+    Samples::Labeled(samples.collect())
 }
 
 fn storage_failed(snapshot: &Snapshot) -> Samples {

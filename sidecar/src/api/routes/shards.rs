@@ -42,7 +42,11 @@ impl Context {
             Some(Resumption::Now { until, .. }) => {
                 (self.shard_tokens(&head.headers, body).await?, Some(*until))
             }
-            Some(Resumption::Later) | None => (Vec::new(), None),
+            Some(Resumption::Later) | None => {
+                // The server notices a closed connection only after the body has been read.
+                self.read(body, SHARDS_BYTES).await?;
+                (Vec::new(), None)
+            }
         };
         let worker = self.handle.join_group(new, resumption, owned).await?;
         let first = match worker.updates.recv().await {

@@ -7,10 +7,15 @@ use crate::api::testing::client::{Connection, ask, within};
 use crate::api::testing::openapi::{check_response, check_schema};
 
 /// A request whose response is JSON lines.
-struct Lines(Connection, &'static str);
+pub(super) struct Lines(Connection, &'static str);
 
 impl Lines {
-    async fn open(world: &World, path: &str, schema: &'static str, body: &[u8]) -> Lines {
+    pub(super) async fn open(
+        world: &World,
+        path: &str,
+        schema: &'static str,
+        body: &[u8],
+    ) -> Lines {
         let mut connection = Connection::open(&world.path).await;
         connection.ask("POST", path, "", body).await;
         let head = connection.read_head().await;
@@ -19,16 +24,16 @@ impl Lines {
         Lines(connection, schema)
     }
 
-    async fn call(world: &World, path: &str, body: &[u8]) -> Lines {
+    pub(super) async fn call(world: &World, path: &str, body: &[u8]) -> Lines {
         Lines::open(world, &format!("/v1/calls/{path}"), "CallLine", body).await
     }
 
-    async fn inbox(world: &World, path: &str) -> Lines {
+    pub(super) async fn inbox(world: &World, path: &str) -> Lines {
         Lines::open(world, &format!("/v1/inbox/{path}"), "Offered", b"").await
     }
 
     /// Reads and validates the next line, or returns `None` at the end.
-    async fn next(&mut self) -> Option<Value> {
+    pub(super) async fn next(&mut self) -> Option<Value> {
         loop {
             let chunk = within("a line", self.0.read_chunk()).await?;
             if chunk.trim_ascii().is_empty() {
@@ -41,7 +46,7 @@ impl Lines {
     }
 
     /// Reads the next outcome, without its member and instance.
-    async fn outcome(&mut self) -> Value {
+    pub(super) async fn outcome(&mut self) -> Value {
         let mut line = self.next().await.expect("an outcome");
         let fields = line.as_object_mut().expect("an object");
         fields.remove("member");
@@ -50,11 +55,11 @@ impl Lines {
     }
 }
 
-async fn post(world: &World, path: &str, body: &[u8]) -> u16 {
+pub(super) async fn post(world: &World, path: &str, body: &[u8]) -> u16 {
     ask(&world.path, "POST", path, "", body).await.status
 }
 
-fn summary(answered: u64, not_done: u64, unknown: u64) -> Value {
+pub(super) fn summary(answered: u64, not_done: u64, unknown: u64) -> Value {
     let asked = answered + not_done + unknown;
     json!({"asked": asked, "answered": answered, "told": 0, "not_done": not_done,
            "unknown": unknown})

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeSet;
 
+use muster_client::shapes::SHARD_EVENT_TYPES;
 use muster_swim::{
     AppHealth, Attachment, Instance, LedgerAnswer, LedgerId, LedgerInfo, Name, Plaintext, View,
 };
 use serde_json::Value;
 
+use super::shards::Worker;
 use crate::agent::Outcome;
 use crate::agent::ReloadError;
 use crate::api::routes::ROUTES;
@@ -58,7 +60,7 @@ fn the_description_has_the_same_enum_values_as_the_code() {
     );
     assert_eq!(
         words("/paths/~1v1~1events/get/parameters/1/schema/items/enum"),
-        EVENT_TYPES
+        [&EVENT_TYPES[..], &SHARD_EVENT_TYPES].concat()
     );
     let data = words(&format!("{schemas}/Event/properties/type/enum"));
     assert_eq!(data, EVENT_TYPES[..EVENT_TYPES.len() - 1]);
@@ -108,6 +110,19 @@ fn try_locks() {
     });
 }
 
+/// Exercises the shard routes on a member that is its own coordinator.
+fn try_shards() {
+    let world = World::deciding(10);
+    world.run(async |_| {
+        let mut worker = Worker::join(&world, "orders?count=2").await;
+        let shards = worker.shards("acquired").await;
+        get(&world.path, "/v1/shards").await;
+        get(&world.path, "/v1/shards/orders").await;
+        worker.leave().await;
+        worker.release(&shards).await;
+    });
+}
+
 /// Exercises the routes of services on a member that is its own coordinator.
 fn try_services() {
     let world = World::deciding(10);
@@ -142,6 +157,7 @@ fn try_services() {
 #[test]
 fn every_operation_answers_as_described() {
     try_locks();
+    try_shards();
     try_services();
     const JSON: &str = "Content-Type: application/json\r\n";
     let world = World::new(100);
