@@ -246,7 +246,8 @@ impl World {
             std::future::pending().await
         };
         let commands = async { or(self.execute_commands(), self.clean_up_dropped()).await };
-        let client = self.client_tasks.run(async { client(&executor).await });
+        // The futures of long tests are large, and a debug build copies them on the stack.
+        let client = self.client_tasks.run(Box::pin(client(&executor)));
         smol::block_on(agent_tasks.run(executor.run(or(or(client, server), commands))))
     }
 
@@ -259,7 +260,7 @@ impl World {
                 self.settle();
             }
         };
-        self.run(async |_| or(client(), timers).await)
+        self.run(async |_| or(Box::pin(client()), timers).await)
     }
 
     /// Starts a task that runs along with the client, until it is dropped.
