@@ -1,5 +1,6 @@
 //! `muster answer`: runs a command for each call of a topic.
 
+use std::env;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io;
@@ -10,7 +11,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use humantime::parse_duration;
-use muster_client::{AsyncClient, AsyncInbox, Error};
+use muster_client::{AsyncClient, AsyncInbox, AsyncShardInbox, Error};
 use muster_swim::limits::CALL_BYTES;
 use rustix::io::ioctl_fionread;
 use rustix::process::Signal;
@@ -35,10 +36,15 @@ error.
 Several consumers on one member share the calls of a topic. TERM and INT let running commands
 finish; a second signal kills them.
 
+Under `muster shard`, it answers only the calls to its shard, which MUSTER_SHARD_SESSION and
+MUSTER_SHARD identify. If only the session is set, it answers for all shards of that worker. The
+command gets the number of the called shard in MUSTER_SHARD.
+
 Examples:
   muster answer kill -- ./kill-job
   muster answer resize --jobs 4 -- sh -c 'convert - -resize 50% -'
   muster answer kill -- xargs kill             pass the body as arguments
+  muster shard cache --count 8 -- muster answer refresh -- ./refresh
 
 Exit status: 0 after TERM or INT, 1 on failure, 126 if the command cannot be run, 127 if it was not
 found.";
@@ -59,6 +65,10 @@ pub(super) struct AnswerArgs {
     #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = parse_duration)]
     wait: Duration,
 
+    /// Answer the calls to this member, even under `muster shard`
+    #[arg(long)]
+    no_shard: bool,
+
     /// The command and its arguments
     #[arg(last = true, required = true, value_name = "CMD")]
     command: Vec<OsString>,
@@ -67,6 +77,10 @@ pub(super) struct AnswerArgs {
 pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failure> {
     let program = Program::find(&args.command)?;
     let mut signals = Signals::install().map_err(|error| program.unsupervised(&error))?;
+    let binding = match args.no_shard {
+        true => None,
+        false => Binding::from_environment()?,
+    };
     let executor = LocalExecutor::new();
     smol::block_on(executor.run(async {
         let ((stop, stopped), (abort, aborted)) = (bounded(1), bounded(1));
@@ -76,6 +90,7 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
                     socket,
                     args,
                     program: &program,
+                    binding: binding.as_ref(),
                     stopped: stopped.clone(),
                     aborted: aborted.clone(),
                 };
@@ -103,11 +118,49 @@ pub(super) fn run(socket: Option<&Path>, args: &AnswerArgs) -> Result<(), Failur
     }))
 }
 
+/// The shard worker whose calls are answered.
+struct Binding {
+    session: String,
+    /// `None` for all shards of the worker.
+    shard: Option<u32>,
+}
+
+impl Binding {
+    fn from_environment() -> Result<Option<Binding>, Failure> {
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        let Some(session) = variable("MUSTER_SHARD_SESSION") else {
+            return Ok(None);
+        };
+        let number = |text: String| {
+            let why = format!("MUSTER_SHARD must be a shard number, but is {text:?}");
+            text.parse().map_err(|_| Failure::Message(why))
+        };
+        let shard = variable("MUSTER_SHARD").map(number).transpose()?;
+        Ok(Some(Binding { session, shard }))
+    }
+}
+
+enum Inbox {
+    Member(AsyncInbox),
+    Shard(AsyncShardInbox),
+}
+
+impl Inbox {
+    /// The next call, and the shard to which it is addressed.
+    async fn next(&mut self) -> Result<(Offered, Option<u32>), Error> {
+        match self {
+            Inbox::Member(inbox) => Ok((inbox.next().await?, None)),
+            Inbox::Shard(inbox) => inbox.next().await.map(|to| (to.call, Some(to.shard))),
+        }
+    }
+}
+
 /// Handles calls, one at a time.
 struct Worker<'a> {
     socket: Option<&'a Path>,
     args: &'a AnswerArgs,
     program: &'a Program,
+    binding: Option<&'a Binding>,
     /// Closed when the worker should stop accepting calls.
     stopped: Receiver<()>,
     /// Closed when the running command should be killed.
@@ -119,7 +172,7 @@ impl Worker<'_> {
         let topic = &self.args.topic;
         let open = async || {
             let client = AsyncClient::find(self.socket)?;
-            let inbox = client.inbox(topic).await?;
+            let inbox = self.open_inbox(&client).await?;
             Ok((client, inbox))
         };
         let first = async { Some(retry_transient(self.args.wait, open).await) };
@@ -156,6 +209,14 @@ impl Worker<'_> {
         }
     }
 
+    async fn open_inbox(&self, client: &AsyncClient) -> Result<Inbox, Error> {
+        let topic = &self.args.topic;
+        Ok(match self.binding {
+            Some(to) => Inbox::Shard(client.shard_inbox(topic, &to.session, to.shard).await?),
+            None => Inbox::Member(client.inbox(topic).await?),
+        })
+    }
+
     async fn until_stopped<T>(&self) -> Option<T> {
         // Nothing is sent on this channel: it is only closed.
         let _ = self.stopped.recv().await;
@@ -163,10 +224,10 @@ impl Worker<'_> {
     }
 
     /// Answers calls until the worker is stopped.
-    async fn answer_all(&self, client: &AsyncClient, mut inbox: AsyncInbox) -> Result<(), Error> {
+    async fn answer_all(&self, client: &AsyncClient, mut inbox: Inbox) -> Result<(), Error> {
         loop {
             let next = async { Some(inbox.next().await) };
-            let Some(offered) = or(self.until_stopped(), next).await.transpose()? else {
+            let Some((offered, shard)) = or(self.until_stopped(), next).await.transpose()? else {
                 return Ok(());
             };
             match client.begin_call(offered.id).await {
@@ -175,12 +236,12 @@ impl Worker<'_> {
                 Err(Error::Refused(_)) => continue,
                 Err(error) => return Err(error),
             }
-            let (status, output) = match self.run(client, &offered).await {
+            let (status, output) = match self.run(client, &offered, shard).await {
                 Ok(Some(answer)) => answer,
                 Ok(None) if self.stopped.is_closed() => return Ok(()),
                 Ok(None) => {
                     // Closing the old inbox reports the outcome as unknown.
-                    inbox = client.inbox(&self.args.topic).await?;
+                    inbox = self.open_inbox(client).await?;
                     continue;
                 }
                 Err(problem) => (problem.report().code(), Vec::new()),
@@ -197,13 +258,20 @@ impl Worker<'_> {
         &self,
         client: &AsyncClient,
         call: &Offered,
+        shard: Option<u32>,
     ) -> Result<Option<(u8, Vec<u8>)>, Problem> {
         let pipes = Pipes::open().map_err(|error| self.program.unsupervised(&error))?;
-        let variables = [
+        let shard = shard.map(|shard| shard.to_string());
+        let mut variables = vec![
             ("MUSTER_SOCKET", client.socket().as_os_str()),
             ("MUSTER_CALL_TOPIC", OsStr::new(&call.topic)),
             ("MUSTER_CALL_FROM", OsStr::new(&call.from)),
         ];
+        variables.extend(
+            shard
+                .iter()
+                .map(|shard| ("MUSTER_SHARD", OsStr::new(shard))),
+        );
         let role = Role::Job {
             stdin: pipes.stdin.as_fd(),
             stdout: pipes.stdout.as_fd(),

@@ -33,15 +33,17 @@ const USAGE_PROBLEMS: [&str; 3] = [
 const NOT_ALL: u8 = 1;
 
 const EXAMPLES: &str = "\
-TARGET is a member name, @coordinator, @lock.NAME (the holder of that lock), @any.KEY=VALUE (one
-member with that tag), @all or @all.KEY=VALUE. A consumer of the topic must be running on the
-target: `muster answer`, or your own program.
+TARGET is a member name, @coordinator, @lock.NAME (the holder of that lock), @shard.GROUP.N (the
+worker that owns that shard), @shard.GROUP with --shard-key, @any.KEY=VALUE (one member with that
+tag), @all or @all.KEY=VALUE. A consumer of the topic must be running on the target: `muster
+answer`, or your own program. A call to a shard follows it if it moves before the deadline.
 
 Examples:
   muster call m3 kill 4711 --deadline 5s
   tar c conf | muster call m3 install -        read the body from standard input
   muster call @all.role=worker pause           print one line per member
   muster call @coordinator elect-master
+  muster call @shard.orders --shard-key customer-7 refresh
 
 Exit status: 125 if the call was not executed and is safe to retry, 124 if the outcome is unknown, 2
 for a usage error. An answered call returns the status of the remote command, or 1 if that was 124
@@ -75,6 +77,10 @@ pub(super) struct CallArgs {
     #[arg(long, value_name = "KEY", requires = "instance")]
     key: Option<String>,
 
+    /// With @shard.GROUP, call the owner of this key's shard
+    #[arg(long, value_name = "KEY")]
+    shard_key: Option<String>,
+
     /// Deliver the call again if its consumer dies while handling it
     #[arg(long)]
     redeliver: bool,
@@ -96,6 +102,9 @@ impl CallArgs {
         }
         if let Some(key) = &self.key {
             call = call.with_key(key);
+        }
+        if let Some(key) = &self.shard_key {
+            call = call.with_shard_key(key);
         }
         if self.redeliver {
             call = call.redelivered();
@@ -120,6 +129,17 @@ impl CallArgs {
             return Ok(body);
         };
         Ok(text.as_bytes().to_vec())
+    }
+
+    fn describe_reason<'a>(&self, reason: &'a str) -> &'a str {
+        match (self.target.starts_with("@shard."), reason) {
+            (true, "no-consumer") => {
+                "the shard's owner has no consumer of the topic; run `muster answer TOPIC -- CMD` \
+                 under `muster shard`"
+            }
+            (true, "not-holder") => "it no longer owns the shard; try again",
+            (_, reason) => describe_reason(reason),
+        }
     }
 
     fn is_to_several(&self) -> bool {
@@ -208,11 +228,11 @@ fn print_outcome(called: &Called, args: &CallArgs) -> Result<(), Failure> {
         "told" => {}
         "not-done" => notice!(
             "{member} did not execute the call: {}",
-            describe_reason(reason)
+            args.describe_reason(reason)
         ),
         _ => notice!(
             "{member} may have done the work, but the outcome is unknown: {}",
-            describe_reason(reason)
+            args.describe_reason(reason)
         ),
     }
     Ok(())

@@ -8,6 +8,7 @@ use clap::builder::NonEmptyStringValueParser;
 use muster_client::{AsyncClient, Error, question};
 
 use super::output::{Format, ago, print_json, print_lines, tone_of};
+use super::shards::{self, ShardName};
 use super::table::{Cell, Style, Table, Tone, printable};
 use super::{Failure, OutputArgs, locks};
 use crate::shapes::{Case, Evidence, Hearing, Member, Status, Suspicion, Testimony};
@@ -20,6 +21,7 @@ suspected, ran late or was recently refuted.
 Examples:
   muster explain n3
   muster explain --lock broker
+  muster explain --shard orders/3
   muster explain n3 --output json | jq '.cases[0].testimonies[] | select(.finding == \"reached\")'";
 
 #[derive(Debug, Args)]
@@ -27,18 +29,25 @@ Examples:
 pub(super) struct ExplainArgs {
     /// Name of the member, even if `muster members` no longer lists it
     #[arg(value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    #[arg(required_unless_present = "lock", conflicts_with = "lock")]
+    #[arg(required_unless_present_any = ["lock", "shard"], conflicts_with_all = ["lock", "shard"])]
     name: Option<String>,
 
     /// Explain a lock instead: its current holder, its earlier holders, and why they lost it
     #[arg(long, value_name = "LOCK", value_parser = NonEmptyStringValueParser::new())]
     lock: Option<String>,
 
+    /// Explain a shard instead: its owners, why each lost it, and how long it had none
+    #[arg(long, value_name = "GROUP/N", value_parser = ShardName::parse, conflicts_with = "lock")]
+    shard: Option<ShardName>,
+
     #[command(flatten)]
     output: OutputArgs,
 }
 
 pub(super) async fn run(client: &AsyncClient, args: &ExplainArgs) -> Result<(), Failure> {
+    if let Some(shard) = &args.shard {
+        return shards::explain(client, shard, args.output.output).await;
+    }
     let Some(name) = &args.name else {
         let lock = args.lock.as_deref().unwrap_or_default();
         return locks::explain(client, lock, args.output.output).await;

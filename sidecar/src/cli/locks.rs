@@ -1,12 +1,12 @@
 //! `muster locks` and `muster explain --lock`.
 
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use clap::Args;
 use clap::builder::NonEmptyStringValueParser;
 use muster_client::AsyncClient;
 
-use super::output::{ago, print_json, print_line, print_lines, short_duration};
+use super::output::{ago, between, print_json, print_line, print_lines};
 use super::table::{Cell, Style, Table, Tone, printable};
 use super::{Failure, Format, OutputArgs};
 use crate::shapes::{Lock, PastLock};
@@ -132,14 +132,4 @@ fn past_holder_line(past: &PastLock, next: Option<&str>) -> String {
     let (since, until) = (&past.since, &past.until);
     let member = printable(&past.member);
     format!("  {since} to {until}: held on {member}, until {why}{free}.")
-}
-
-fn between(from: &str, to: &str) -> Option<String> {
-    let time = |text| humantime::parse_rfc3339(text).ok();
-    let gap = time(to)?.duration_since(time(from)?).unwrap_or_default();
-    Some(match gap {
-        gap if gap < Duration::from_secs(1) => format!("{} ms", gap.as_millis()),
-        gap if gap < Duration::from_secs(60) => format!("{:.1} s", gap.as_secs_f64()),
-        gap => short_duration(gap),
-    })
 }

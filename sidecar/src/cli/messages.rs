@@ -8,13 +8,16 @@ use muster_client::{Attempt, Error};
 
 /// Phrases in the API's error messages, and their command-line equivalents. A phrase must match the
 /// text in `api` exactly, and must come before any shorter phrase that it contains.
-const REPLACEMENTS: [(&str, &str); 12] = [
+const REPLACEMENTS: [(&str, &str); 15] = [
     (
         "`GET /v1/coordinator?wait=true`",
         "`muster coordinator --wait`",
     ),
     (" (`force=true` in the API)", ""),
     ("`force=true`", "`--force`"),
+    ("`shard_key`", "`--shard-key`"),
+    ("`release_timeout`", "`--release-timeout`"),
+    ("GET /v1/shards", "`muster shards`"),
     ("`timeout`", "`--timeout`"),
     ("`consistent`", "`--consistent`"),
     ("DELETE /v1/tags/KEY", "`muster tag remove KEY`"),

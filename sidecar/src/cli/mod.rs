@@ -31,6 +31,8 @@ mod remove;
 mod retry;
 mod ring;
 mod services;
+mod shard;
+mod shards;
 mod show_settings;
 mod simulate;
 mod status;
@@ -65,6 +67,7 @@ Examples:
   muster services web                    list the endpoints of a service
   muster call n3 kill 4711               send a request to `muster answer kill` on n3
   muster lock scheduler -- ./scheduler   run the scheduler on only one host at a time
+  muster shard jobs --count 8 -- ./work  split eight shards among all hosts that run this
   muster watch --exec 'notify-send \"$MUSTER_EVENT_TYPE $MUSTER_MEMBER_NAME\"'
   curl --unix-socket /run/muster/muster.sock http://muster/v1/members
 
@@ -133,6 +136,10 @@ enum Command {
     Lock(lock::LockArgs),
     /// List the locks and their holders, or revoke a lock
     Locks(locks::LocksArgs),
+    /// Join a shard group, and run a command for each shard that this worker owns
+    Shard(shard::ShardArgs),
+    /// List the shard groups, or the owners of a group's shards
+    Shards(shards::ShardsArgs),
     /// Join a cluster through one or more of its members
     Join(join::JoinArgs),
     /// Remove a failed member from the cluster
@@ -176,6 +183,7 @@ impl Command {
                 | Command::Attach(_)
                 | Command::Answer(_)
                 | Command::Lock(_)
+                | Command::Shard(_)
         );
         match has_handlers {
             true => Termination::Handled,
@@ -372,6 +380,10 @@ fn run(cli: Cli) -> Result<(), Failure> {
         }
         Command::Lock(args) => lock::run(socket, &args),
         Command::Locks(args) => with_client(socket, async |client| locks::run(client, &args).await),
+        Command::Shard(args) => shard::run(socket, &args),
+        Command::Shards(args) => {
+            with_client(socket, async |client| shards::run(client, &args).await)
+        }
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
         Command::Reload => with_client(socket, reload::run),
         Command::Leave => with_client(socket, async |client| leave(client).await),

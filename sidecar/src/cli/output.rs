@@ -1,6 +1,6 @@
 //! Writes to standard output and standard error, and formats values for them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io::{self, Write};
 use std::time::{Duration, SystemTime};
@@ -111,6 +111,41 @@ pub(super) fn ago(time: &str, now: SystemTime) -> String {
         Ok(then) => short_duration(now.duration_since(then).unwrap_or_default()),
         Err(_) => time.to_owned(),
     }
+}
+
+/// Formats the time between two RFC 3339 timestamps.
+pub(super) fn between(from: &str, to: &str) -> Option<String> {
+    let time = |text| humantime::parse_rfc3339(text).ok();
+    let gap = time(to)?.duration_since(time(from)?).unwrap_or_default();
+    Some(match gap {
+        gap if gap < Duration::from_secs(1) => format!("{} ms", gap.as_millis()),
+        gap if gap < Duration::from_secs(60) => format!("{:.1} s", gap.as_secs_f64()),
+        gap => short_duration(gap),
+    })
+}
+
+/// Formats numbers as sorted ranges: `0-3,7`. `-` if empty.
+pub(super) fn ranges(numbers: impl IntoIterator<Item = u32>) -> String {
+    let sorted = Vec::from_iter(BTreeSet::from_iter(numbers));
+    let runs = sorted.chunk_by(|before, after| before + 1 == *after);
+    let shown = runs.map(|run| match run {
+        [only] => only.to_string(),
+        run => format!("{}-{}", run[0], run[run.len() - 1]),
+    });
+    match sorted.is_empty() {
+        true => "-".to_owned(),
+        false => shown.collect::<Vec<_>>().join(","),
+    }
+}
+
+/// `shard 3` or `shards 0-3,7`.
+pub(super) fn shard_list(numbers: impl ExactSizeIterator<Item = u32>) -> String {
+    let noun = if numbers.len() == 1 {
+        "shard"
+    } else {
+        "shards"
+    };
+    format!("{noun} {}", ranges(numbers))
 }
 
 /// Formats a duration in its two largest units, down to seconds: `4s`, `3m 12s`, `2d 5h`.

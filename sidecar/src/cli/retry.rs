@@ -8,12 +8,27 @@ use smol::Timer;
 /// The interval between attempts to reach the agent.
 pub(super) const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
+/// How long to wait for an agent that has not answered yet. It may be restarting, and systemd gives
+/// up on a unit that fails immediately several times in a row.
+pub(super) const AGENT_START: Duration = Duration::from_secs(5);
+
 /// Whether the error may be caused by an agent that is starting or restarting.
 pub(super) fn is_transient(error: &Error) -> bool {
     matches!(
         error,
         Error::NoAgent(_) | Error::Broken { .. } | Error::Silent { .. }
     )
+}
+
+/// Like [`is_transient`], but also for the refusals of an agent that is stopping or not ready.
+pub(super) fn is_restarting(error: &Error) -> bool {
+    let words = [
+        "stopping",
+        "not-ready",
+        "waits-for-app",
+        "too-many-connections",
+    ];
+    is_transient(error) || matches!(error, Error::Refused(why) if words.contains(&why.word()))
 }
 
 /// Retries `ask` after transient errors, for up to `wait`.

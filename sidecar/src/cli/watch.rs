@@ -6,9 +6,11 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use clap::Args;
+use clap::builder::PossibleValuesParser;
+use muster_client::shapes::{SHARD_EVENT_TYPES, ShardEvent};
 use muster_client::{AsyncClient, AsyncEvents, Error, Message, News};
 
-use super::output::{Format, notice, reader_gone, tone_of};
+use super::output::{Format, notice, ranges, reader_gone, tone_of};
 use super::retry::{is_transient, retry_transient};
 use super::table::{Style, Tone, printable};
 use super::{Failure, messages};
@@ -16,7 +18,8 @@ use crate::shapes::{Details, EVENT_TYPES, Event, RESET, Reset, Word};
 
 const EXAMPLES: &str = "\
 The command reconnects if the agent restarts, and resumes after the last cursor. If events were
-missed, it prints a `reset` event with the current member list.
+missed, it prints a `reset` event with the current member list. The events shard-owned and
+shard-free are shown only if --types names them.
 
 --exec runs its command with `sh -c`, for one event at a time and in order. The event is passed as
 JSON on standard input. The environment has MUSTER_EVENT_TYPE, MUSTER_CURSOR and MUSTER_SOCKET and,
@@ -27,6 +30,7 @@ Examples:
   muster watch
   muster watch --types member-dead,member-left --output json
   muster watch --types member-dead --count 1       wait until a member dies
+  muster watch --types shard-owned,shard-free      follow the moves of shards
   muster watch --since 1767323045678901.42
   muster watch --exec 'echo \"$MUSTER_MEMBER_NAME: $MUSTER_EVENT_TYPE\" >> /var/log/members'";
 
@@ -38,7 +42,7 @@ pub(super) struct WatchArgs {
     since: Option<String>,
 
     /// Show only these event types, separated by commas; `reset` is always shown
-    #[arg(long, value_delimiter = ',', value_parser = EVENT_TYPES)]
+    #[arg(long, value_delimiter = ',', value_parser = event_types())]
     types: Vec<String>,
 
     /// Exit after N events, not counting `reset`
@@ -56,6 +60,10 @@ pub(super) struct WatchArgs {
     /// Output format; JSON is printed as one document per line
     #[arg(long, value_enum, default_value_t, value_name = "FORMAT")]
     output: Format,
+}
+
+fn event_types() -> PossibleValuesParser {
+    PossibleValuesParser::new(EVENT_TYPES.into_iter().chain(SHARD_EVENT_TYPES))
 }
 
 pub(super) fn run(socket: Option<&Path>, args: &WatchArgs) -> Result<(), Failure> {
@@ -159,8 +167,10 @@ fn lines(message: &Message, style: Style) -> Vec<String> {
         if let Ok(reset) = serde_json::from_str::<Reset>(&message.data) {
             return reset_lines(&reset, style);
         }
+    } else if let Ok(shards) = serde_json::from_str::<ShardEvent>(&message.data) {
+        return vec![event_line(&shards.event, &shard_details(&shards), style)];
     } else if let Ok(event) = serde_json::from_str::<Event>(&message.data) {
-        return vec![event_line(&event, style)];
+        return vec![event_line(&event, "", style)];
     }
     // An event from a later release may have no member. Print it raw instead of dropping it.
     vec![format!(
@@ -170,14 +180,21 @@ fn lines(message: &Message, style: Style) -> Vec<String> {
     )]
 }
 
-fn event_line(event: &Event, style: Style) -> String {
+fn shard_details(event: &ShardEvent) -> String {
+    let (group, worker) = (printable(&event.group), printable(&event.worker));
+    let shards = ranges(event.shards.iter().copied());
+    format!(" group={group} shards={shards} worker={worker}")
+}
+
+/// `subject` has the fields that come before those of `event.details`.
+fn event_line(event: &Event, subject: &str, style: Style) -> String {
     let kind = format!("{:<19}", event.kind);
     let agreed = match event.view {
         0 => String::new(),
         view => format!(" view={view} epoch={}", event.epoch),
     };
     format!(
-        "{} {} {} {}{agreed}{} {}",
+        "{} {} {} {}{agreed}{subject}{} {}",
         style.paint(&event.time, Tone::Faint),
         style.paint(&kind, tone_of(event.kind.trim_start_matches("member-"))),
         style.paint(&printable(&event.member.name), Tone::Strong),

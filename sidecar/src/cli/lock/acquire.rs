@@ -9,14 +9,10 @@ use smol::Timer;
 use super::LockArgs;
 use crate::cli::messages;
 use crate::cli::output::notice;
-use crate::cli::retry::{RETRY_INTERVAL, is_transient};
+use crate::cli::retry::{AGENT_START, RETRY_INTERVAL, is_transient};
 use crate::cli::supervisor::Lease;
 use crate::cli::table::printable;
 use crate::shapes::LockLine;
-
-/// How long to wait for an agent that has not answered yet. It may be restarting, and systemd gives
-/// up on a unit that fails immediately several times in a row.
-const AGENT_START: Duration = Duration::from_secs(5);
 
 /// How long `--min-hold` retries while it is unknown whether the lock is free. That covers an
 /// election and the leases of the previous coordinator.

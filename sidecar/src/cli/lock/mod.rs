@@ -16,7 +16,7 @@ use smol::future::{or, pending};
 
 use self::acquire::{Acquired, NotAcquired};
 use super::output::notice;
-use super::supervisor::{Lease, Outcome, Process, Program, Role, Signals, Supervised};
+use super::supervisor::{Lease, Outcome, Process, Program, Role, SharedLease, Signals, Supervised};
 use super::table::printable;
 use super::{Failure, messages};
 
@@ -122,22 +122,21 @@ async fn hold(
         ("MUSTER_LOCK", OsStr::new(&args.name)),
         ("MUSTER_TOKEN", OsStr::new(&token)),
     ];
+    let lease = SharedLease::new(Lease::of(&lock.held), lock.lines.get_mut().connection());
+    let lease = lease.map_err(|error| program.unsupervised(&error))?;
+    lock.lines.get_mut().on_reconnect(lease.connection_keeper());
     let role = Role::Locked {
-        lease: Lease::of(&lock.held),
-        connection: lock.lines.get_mut().connection(),
+        lease: &lease,
         keep_daemons: args.keep_daemons,
     };
     let Some(command) = Supervised::start(program, &variables, role).await? else {
         return Ok(None);
     };
     let started = Instant::now();
-    lock.lines
-        .get_mut()
-        .on_reconnect(command.connection_keeper());
     let name = printable(&args.name);
     let mut is_lost = false;
     let renewals = async {
-        let why = until_lost(&mut lock.lines, |lease| command.renew(lease)).await;
+        let why = until_lost(&mut lock.lines, |renewed| lease.renew(renewed)).await;
         is_lost = true;
         command.abort();
         notice!("the lock {name} is lost: {why}; stopping the command");

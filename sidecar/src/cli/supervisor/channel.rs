@@ -7,6 +7,7 @@ use std::mem::MaybeUninit;
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustix::io::{Errno, retry_on_intr};
 use rustix::net::{
@@ -33,6 +34,8 @@ pub(super) struct Start {
     pub(super) variables: Vec<(OsString, OsString)>,
     pub(super) ignored_signals: u64,
     pub(super) blocked_signals: u64,
+    /// The soft limit on open files, if the wrapper has raised its own.
+    pub(super) file_limit: Option<u64>,
     pub(super) policy: Policy,
     pub(super) lease: Option<Lease>,
 }
@@ -41,6 +44,7 @@ pub(super) struct Start {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum Policy {
     Locked { keep_daemons: bool },
+    Shard,
     Attached,
     Job,
 }
@@ -49,8 +53,10 @@ pub(super) enum Policy {
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum Order {
     Renew(Lease),
-    /// The lock is now held through the connection that this message carries.
+    /// The lease is now held through the connection that this message carries.
     Reconnected,
+    /// Stop the command gracefully, and kill what is left at this time.
+    StopBy(Duration),
     Abort,
     /// The wrapper received this signal.
     Signal {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::Path;
 
-use rustix::process::{Pid, Signal, getpid, kill_process};
+use rustix::process::{Pid, Signal, WaitOptions, getpid, kill_process, waitpid};
 use serde::{Deserialize, Serialize};
 
 use crate::cli::table::printable;
@@ -52,6 +52,15 @@ impl Process {
 /// All live descendants, parents before their children, without the subtrees of `except`.
 pub(super) fn list(except: &[Pid]) -> Vec<Process> {
     merge_scans(|seen| scan(except, seen))
+}
+
+/// Collects the children that have exited, other than `except`.
+pub(super) fn reap(except: &[Pid]) {
+    let mut seen = BTreeSet::new();
+    scan(except, &mut seen);
+    for pid in seen.into_iter().filter_map(Pid::from_raw) {
+        let _ = waitpid(Some(pid), WaitOptions::NOHANG);
+    }
 }
 
 /// A scan misses a process whose parent exits meanwhile, because it moves to a list of children

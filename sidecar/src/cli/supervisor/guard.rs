@@ -26,7 +26,7 @@ use super::descendants::{self, Process};
 use super::lease::Lease;
 use super::program::End;
 use super::signals::{SignalLog, forwarded};
-use super::{RESCAN, UNKILLABLE};
+use super::{RESCAN, UNKILLABLE, open_files};
 use crate::clock::since_boot;
 
 pub(super) const NAME: &str = "command-guard";
@@ -60,6 +60,15 @@ pub(super) fn run() -> io::Result<()> {
     let mut descriptors = std::mem::take(&mut orders.descriptors).into_iter();
     let stdio = descriptors.next().zip(descriptors.next());
     let (stdio, resource) = (stdio.ok_or(ErrorKind::InvalidData)?, descriptors.next());
+    // The next order may have arrived together with the end of this one.
+    orders.descriptors.extend(descriptors);
+    if start.policy == Policy::Shard {
+        // Its command needs no terminal, so it is started in the new session.
+        let _ = setsid();
+    }
+    if let Some(limit) = start.file_limit {
+        open_files::set_soft_limit(limit);
+    }
     let missed = signals.update();
     let command = match spawn(&start, stdio, resource.as_ref()) {
         Ok(command) => command,
@@ -82,13 +91,18 @@ pub(super) fn run() -> io::Result<()> {
         was_running_at_abort: false,
         term_at: None,
         kill_at: None,
+        stop_by: None,
         stopping: Vec::new(),
         stop_deadline: Duration::ZERO,
         got_term: Vec::new(),
         terminated: BTreeMap::new(),
         has_reported_unkillable: false,
     };
-    guard.detach();
+    if start.policy != Policy::Shard {
+        guard.detach();
+    }
+    let pid = command.as_raw_pid();
+    report(&Report::Started { pid });
     for (signal, _) in missed {
         guard.send_to_command(signal);
     }
@@ -111,12 +125,16 @@ fn spawn(
     };
     inherited.apply_to(&mut command);
     // Should the wrapper and the guard both be killed, the command dies too. Its descendants keep
-    // the lock's connection open, so that the lock is at least not released before its lease ends.
+    // the request's connection open, so that at least nothing is released before the lease ends.
     let mut _inheritable = None;
     match start.policy {
         Policy::Locked { keep_daemons } => {
             muster_peer::kill_with_parent(&mut command);
             _inheritable = resource.filter(|_| !keep_daemons).map(rustix::io::dup);
+        }
+        Policy::Shard => {
+            muster_peer::kill_with_parent(command.process_group(0));
+            _inheritable = resource.map(rustix::io::dup);
         }
         Policy::Attached => {}
         // Ctrl-C is for `muster answer`, which lets the job finish.
@@ -146,13 +164,15 @@ struct Guard {
     timer: OwnedFd,
     /// How the command ended, once it has.
     end: Option<End>,
-    /// The lock is lost, or the wrapper gave up on the command.
+    /// The lease is lost, or the wrapper gave up on the command.
     is_aborted: bool,
     was_running_at_abort: bool,
     /// When all descendants get TERM, until that is done.
     term_at: Option<Duration>,
     /// From when on they get KILL.
     kill_at: Option<Duration>,
+    /// The deadline of a graceful stop. They get KILL then at the latest.
+    stop_by: Option<Duration>,
     /// Descendants that somebody else sent TERM, and until when they are left to clean up.
     stopping: Vec<Pid>,
     stop_deadline: Duration,
@@ -176,8 +196,6 @@ impl Guard {
             }
             self.send_to_command(signal);
         }
-        let pid = self.command.as_raw_pid();
-        report(&Report::Started { pid });
     }
 
     fn supervise(&mut self) {
@@ -200,6 +218,7 @@ impl Guard {
     fn may_leave_processes(&self) -> bool {
         let is_done = match self.policy {
             Policy::Locked { keep_daemons } => keep_daemons && self.end.is_some(),
+            Policy::Shard => false,
             Policy::Attached | Policy::Job => self.end.is_some() || self.orders.is_none(),
         };
         is_done && !self.was_running_at_abort
@@ -260,6 +279,7 @@ impl Guard {
                     self.resource = Some(orders.descriptors.remove(0));
                 }
                 Received::Message(Order::Reconnected) => self.abort(),
+                Received::Message(Order::StopBy(kill_at)) => self.stop_by(kill_at),
                 Received::Message(Order::Abort) => self.abort(),
                 Received::Message(Order::Signal {
                     signal,
@@ -321,6 +341,15 @@ impl Guard {
         }
     }
 
+    /// The command decides how to stop its own children, so only it gets TERM now.
+    fn stop_by(&mut self, kill_at: Duration) {
+        self.stop_by = Some(kill_at);
+        if !self.got_term.contains(&self.command) {
+            self.send_to_command(Signal::TERM);
+        }
+        self.send_to_command(Signal::CONT);
+    }
+
     fn abort(&mut self) {
         if std::mem::replace(&mut self.is_aborted, true) {
             return;
@@ -335,13 +364,19 @@ impl Guard {
     /// Sends the signals that are due, and returns when to look again.
     fn terminate(&mut self) -> Option<Duration> {
         let now = since_boot();
-        if self.term_at.is_none() && self.kill_at.is_none() {
-            return self.lease.map(|lease| lease.term_at());
+        let kill_at = self.kill_at.into_iter().chain(self.stop_by).min();
+        if self.term_at.is_none() && kill_at.is_none_or(|at| now < at) {
+            // The last descendant to exit is a child, so SIGCHLD ends this wait.
+            let lease = self.lease.filter(|_| !self.is_aborted);
+            return kill_at
+                .into_iter()
+                .chain(lease.map(|lease| lease.term_at()))
+                .min();
         }
         let alive = descendants::list(&[]);
         let is_stopping = |process: &Process| self.stopping.contains(&process.pid());
         let is_cleaning_up = now < self.stop_deadline && alive.iter().any(is_stopping);
-        match self.kill_at.filter(|at| now >= *at) {
+        match kill_at.filter(|at| now >= *at) {
             Some(kill_at) => {
                 alive.iter().for_each(|one| self.send(one, Signal::KILL));
                 if now >= kill_at + UNKILLABLE && !alive.is_empty() {
@@ -361,7 +396,9 @@ impl Guard {
                     // A stopped process cannot handle TERM.
                     process.signal(Signal::CONT);
                 }
-                self.kill_at.get_or_insert(now + LEFTOVER_GRACE);
+                if self.stop_by.is_none() {
+                    self.kill_at.get_or_insert(now + LEFTOVER_GRACE);
+                }
             }
             None => {}
         }
@@ -405,7 +442,8 @@ impl Guard {
                 let _ = shutdown(connection, Shutdown::Both);
             }
             (Policy::Job, Some(output)) => self.drain(File::from(output)),
-            (Policy::Locked { .. } | Policy::Attached | Policy::Job, _) => {}
+            // Other guards share a worker's connection. It closes when the last of them exits.
+            (Policy::Locked { .. } | Policy::Shard | Policy::Attached | Policy::Job, _) => {}
         }
     }
 

@@ -7,8 +7,8 @@ use serde::{Deserialize, Serialize};
 use crate::clock::since_boot;
 use crate::shapes::LockLine;
 
-/// How long a lock is held unless it is renewed.
-#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+/// How long a lock or a worker's shards are held without a renewal. The default has expired.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 pub(in crate::cli) struct Lease {
     until: Duration,
     length: Duration,
@@ -17,10 +17,15 @@ pub(in crate::cli) struct Lease {
 impl Lease {
     /// The lease in a `held` line.
     pub(in crate::cli) fn of(line: &LockLine) -> Lease {
-        let seconds = Duration::try_from_secs_f64(line.until.unwrap_or_default());
+        Lease::new(line.until, line.lease_ms)
+    }
+
+    /// The lease with these fields of a line.
+    pub(in crate::cli) fn new(until: Option<f64>, lease_ms: Option<u64>) -> Lease {
+        let seconds = Duration::try_from_secs_f64(until.unwrap_or_default());
         Lease {
             until: seconds.unwrap_or_default(),
-            length: Duration::from_millis(line.lease_ms.unwrap_or_default()),
+            length: Duration::from_millis(lease_ms.unwrap_or_default()),
         }
     }
 
@@ -44,7 +49,7 @@ impl Lease {
         self.until.saturating_sub(self.length / 48)
     }
 
-    /// When another process may hold the lock.
+    /// When another process may hold the lock or the shards.
     pub(super) fn until(&self) -> Duration {
         self.until
     }

@@ -1,4 +1,4 @@
-//! Runs the commands that `lock`, `attach` and `answer` wrap.
+//! Runs the commands that `lock`, `shard`, `attach` and `answer` wrap.
 //!
 //! ```text
 //! muster lock          talks to the agent, and receives the caller's signals
@@ -11,36 +11,42 @@
 //! session, name or environment. So the guard knows that all have exited when it has no child left.
 //! Job control and signals to the process group do not reach it, so it also acts when the wrapper
 //! is stopped or killed. If the guard itself fails, the wrapper does its work.
+//!
+//! `muster shard` has one guard for each shard, and all of them enforce the same lease. Its
+//! commands run in process groups of their own, so it needs no witness.
 
 mod channel;
+mod children;
 mod descendants;
 mod guard;
 mod init;
 mod lease;
+mod open_files;
 mod program;
+mod shared_lease;
 mod signals;
 mod witness;
 
 use std::cell::Cell;
 use std::ffi::{OsStr, OsString};
+use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
-use std::os::unix::net::UnixStream;
-use std::os::unix::process::CommandExt;
-use std::process::{self, Stdio};
+use std::os::fd::{AsFd, BorrowedFd};
 use std::time::Duration;
 
 use muster_peer::SignalState;
-use rustix::process::{Pid, Signal, getpid, kill_process, set_child_subreaper};
+use rustix::process::{Pid, Signal, kill_process};
 use smol::Timer;
 use smol::future::{or, pending};
-use smol::process::{Child, Command};
 
 use self::channel::{AsyncChannel, Order, Policy, Report, Start};
+use self::children::Helper;
 pub(super) use self::descendants::Process;
 pub(super) use self::init::{Termination, run_as_init};
 pub(super) use self::lease::Lease;
+pub(super) use self::open_files::raise_file_limit;
 pub(super) use self::program::{End, Problem, Program};
+pub(super) use self::shared_lease::SharedLease;
 pub(super) use self::signals::{Signals, die_by};
 use self::witness::Witness;
 use super::output::notice;
@@ -56,6 +62,9 @@ pub(super) const UNKILLABLE: Duration = Duration::from_secs(2);
 /// forwarded only after this delay, when it is known whether the command received it too.
 const BROADCAST: Duration = Duration::from_millis(50);
 
+/// How long after the deadline of a graceful stop the wrapper stops relying on the guard.
+const GUARD_DELAY: Duration = Duration::from_secs(1);
+
 /// Runs the guard or the witness, if this process was started as one of them.
 pub(super) fn run_helper() -> Option<io::Result<()>> {
     match std::env::args_os().next()?.to_str()? {
@@ -69,12 +78,12 @@ pub(super) fn run_helper() -> Option<io::Result<()>> {
 pub(super) enum Role<'a> {
     /// It runs under a lock, and none of its processes may outlive that.
     Locked {
-        lease: Lease,
-        /// The request that holds the lock. It stays open until the last process has exited.
-        connection: BorrowedFd<'a>,
+        lease: &'a SharedLease,
         /// Processes that are left when the command exits keep running.
         keep_daemons: bool,
     },
+    /// It works on one shard, and none of its processes may outlive the worker's lease.
+    Shard { lease: &'a SharedLease },
     /// It is an app, and keeps running whatever happens to the wrapper.
     Attached,
     /// It answers one call, in a process group of its own.
@@ -104,10 +113,10 @@ pub(super) struct Outcome {
 pub(super) struct Supervised {
     pid: Pid,
     channel: AsyncChannel,
-    helpers: Cell<Option<(Child, Option<Witness>)>>,
-    lease: Cell<Option<Lease>>,
-    /// Children that the wrapper inherited across `exec`, and its witness.
-    unrelated: Vec<Pid>,
+    helpers: Cell<Option<(Helper, Option<Witness>)>>,
+    lease: Option<SharedLease>,
+    /// The deadline of a graceful stop.
+    stop_by: Cell<Option<Duration>>,
     is_job: bool,
 }
 
@@ -133,16 +142,24 @@ impl Supervised {
         role: Role<'_>,
     ) -> io::Result<io::Result<Option<Supervised>>> {
         let (stdin, stdout) = (io::stdin(), io::stdout());
-        let (policy, lease, descriptors) = match role {
+        let null;
+        let (policy, lease, mut descriptors) = match role {
             Role::Locked {
                 lease,
-                connection,
                 keep_daemons,
             } => (
                 Policy::Locked { keep_daemons },
                 Some(lease),
-                vec![stdin.as_fd(), stdout.as_fd(), connection],
+                vec![stdin.as_fd(), stdout.as_fd()],
             ),
+            Role::Shard { lease } => {
+                null = File::open("/dev/null")?;
+                (
+                    Policy::Shard,
+                    Some(lease),
+                    vec![null.as_fd(), stdout.as_fd()],
+                )
+            }
             Role::Attached => (Policy::Attached, None, vec![stdin.as_fd(), stdout.as_fd()]),
             Role::Job {
                 stdin,
@@ -150,16 +167,14 @@ impl Supervised {
                 output,
             } => (Policy::Job, None, vec![stdin, stdout, output]),
         };
-        let mut unrelated = Vec::new();
+        let connection = lease.map(SharedLease::connection);
+        descriptors.extend(connection.as_ref().map(AsFd::as_fd));
         if lease.is_some() {
-            // If the guard is killed, its descendants become ours.
-            set_child_subreaper(Some(getpid()))?;
-            unrelated.extend(descendants::list(&[]).iter().map(Process::pid));
+            children::adopt_orphans()?;
         }
-        let (guard, stream) = spawn_helper(guard::NAME)?;
-        let is_job = policy == Policy::Job;
-        let witness = (!is_job).then(Witness::start).transpose()?;
-        unrelated.extend(witness.as_ref().map(Witness::pid));
+        let (mut guard, stream) = Helper::spawn(guard::NAME)?;
+        let shares_group = matches!(policy, Policy::Locked { .. } | Policy::Attached);
+        let witness = shares_group.then(Witness::start).transpose()?;
         let inherited = SignalState::at_start();
         let variable = |(name, value): &(&str, &OsStr)| (OsString::from(name), value.into());
         let start = Start {
@@ -168,11 +183,15 @@ impl Supervised {
             variables: variables.iter().map(variable).collect(),
             ignored_signals: inherited.ignored,
             blocked_signals: inherited.blocked,
+            file_limit: open_files::original_limit(),
             policy,
-            lease,
+            lease: lease.map(SharedLease::get),
         };
         channel::send(&stream, &start, &descriptors)?;
         let channel = AsyncChannel::new(stream)?;
+        if let Some(lease) = lease {
+            lease.add_guard(&channel.socket());
+        }
         let pid = match channel.receive().await {
             Some(Report::Started { pid }) => Pid::from_raw(pid).ok_or(ErrorKind::InvalidData)?,
             Some(Report::Expired) => return Ok(Ok(None)),
@@ -181,7 +200,7 @@ impl Supervised {
             }
             Some(Report::Unkillable(_) | Report::Finished { .. }) | None => {
                 if lease.is_some() {
-                    kill_descendants(&unrelated).await;
+                    guard.kill_with_descendants().await;
                 }
                 return Err(io::Error::other("the guard process exited"));
             }
@@ -190,26 +209,26 @@ impl Supervised {
             pid,
             channel,
             helpers: Cell::new(Some((guard, witness))),
-            lease: Cell::new(lease),
-            unrelated,
-            is_job,
+            lease: lease.cloned(),
+            stop_by: Cell::new(None),
+            is_job: policy == Policy::Job,
         })))
     }
 
-    /// Extends the lease.
-    pub(super) fn renew(&self, lease: Lease) {
-        self.lease.set(Some(lease));
-        self.channel.send(&Order::Renew(lease));
+    /// Sends TERM to the command, and to its descendants once it has exited. All of them get KILL
+    /// at `kill_at`, a reading of `CLOCK_BOOTTIME`, or sooner if the lease ends.
+    pub(super) fn stop_by(&self, kill_at: Duration) {
+        let kill_at = self.stop_by.get().map_or(kill_at, |at| at.min(kill_at));
+        self.stop_by.set(Some(kill_at));
+        self.channel.send(&Order::StopBy(kill_at));
     }
 
-    /// A function that hands a new connection of the lock to the guard, to keep it open.
-    pub(super) fn connection_keeper(&self) -> impl Fn(BorrowedFd<'_>) -> io::Result<()> + use<> {
-        let socket = self.channel.socket();
-        move |connection| match channel::send(&socket, &Order::Reconnected, &[connection]) {
-            // The command has exited, and `--min-hold` keeps the lock.
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(()),
-            sent => sent,
-        }
+    /// Forwards a signal to a command that is not in the wrapper's process group.
+    pub(super) fn forward(&self, signal: Signal) {
+        self.channel.send(&Order::Signal {
+            signal: signal.as_raw(),
+            sent_to_group: false,
+        });
     }
 
     /// Terminates the command and its descendants: TERM now and KILL before the lease ends, or KILL
@@ -218,7 +237,7 @@ impl Supervised {
         self.channel.send(&Order::Abort);
     }
 
-    /// Waits until the command has exited, and under a lock its descendants too. Forwards
+    /// Waits until the command has exited, and under a lease its descendants too. Forwards
     /// `signals` meanwhile. Call it once.
     pub(super) async fn wait(&self, signals: Option<&mut Signals>) -> Outcome {
         self.wait_with(signals, async {}).await
@@ -271,8 +290,7 @@ impl Supervised {
         }
         outcome.was_asked_to_stop = was_asked_to_stop;
         if !self.is_job {
-            // Left as a zombie, it would burden an init that does not reap.
-            let _ = guard.status().await;
+            guard.reap().await;
         }
         outcome
     }
@@ -292,11 +310,11 @@ impl Supervised {
         }
     }
 
-    /// Returns when the lease is about to end although the guard has not finished, as when the
-    /// guard is stopped.
+    /// Returns when the lease is about to end, or a graceful stop is overdue, although the guard
+    /// has not finished, as when the guard is stopped.
     async fn guard_is_late(&self) -> Option<Outcome> {
-        while let Some(lease) = self.lease.get() {
-            match lease.last_resort_at().checked_sub(since_boot()) {
+        while let Some(at) = self.last_resort_at() {
+            match at.checked_sub(since_boot()) {
                 Some(left) => Timer::after(left).await,
                 None => return None,
             };
@@ -304,16 +322,27 @@ impl Supervised {
         pending().await
     }
 
+    fn last_resort_at(&self) -> Option<Duration> {
+        let lease = self
+            .lease
+            .as_ref()
+            .map(|lease| lease.get().last_resort_at());
+        let stop = self.stop_by.get().map(|at| at + GUARD_DELAY);
+        lease.into_iter().chain(stop).min()
+    }
+
     /// Kills what the guard was responsible for.
-    async fn replace_guard(&self, guard: &mut Child) -> Outcome {
-        let lease = self.lease.get();
-        if !lease.is_some_and(|lease| lease.is_nearly_over()) {
+    async fn replace_guard(&self, guard: &mut Helper) -> Outcome {
+        let lease = self.lease.as_ref().map(SharedLease::get);
+        let is_late = self.last_resort_at().is_some_and(|at| since_boot() >= at);
+        if !is_late && !lease.is_some_and(|lease| lease.is_nearly_over()) {
             notice!("the command's guard process is gone; killing the command");
         }
-        let _ = guard.kill();
-        match lease {
-            Some(_) => kill_descendants(&self.unrelated).await,
-            None => drop(kill_process(self.pid, Signal::KILL)),
+        if lease.is_some() {
+            guard.kill_with_descendants().await;
+        } else {
+            guard.kill();
+            let _ = kill_process(self.pid, Signal::KILL);
         }
         Outcome::new(End::KILLED, true, Vec::new())
     }
@@ -328,35 +357,6 @@ impl Outcome {
             was_asked_to_stop: false,
             was_interrupted: false,
         }
-    }
-}
-
-/// Starts this program under another name, with a socket as its standard input. The name keeps it
-/// out of `pkill muster`, and its signals are blocked from its first instruction.
-fn spawn_helper(name: &str) -> io::Result<(Child, UnixStream)> {
-    let (ours, theirs) = UnixStream::pair()?;
-    let mut helper = process::Command::new("/proc/self/exe");
-    SignalState::ALL_BLOCKED.apply_to(helper.arg0(name));
-    let mut helper = Command::from(helper);
-    helper.stdin(OwnedFd::from(theirs)).stdout(Stdio::null());
-    Ok((helper.spawn()?, ours))
-}
-
-/// Returns when no descendant of this process is left but the `unrelated` ones.
-async fn kill_descendants(unrelated: &[Pid]) {
-    let mut report_at = Some(since_boot() + UNKILLABLE);
-    // A scan can miss a process that is being reparented, so one empty result proves nothing.
-    let mut empty_scans = 0;
-    while empty_scans < 2 {
-        let alive = descendants::list(unrelated);
-        empty_scans = if alive.is_empty() { empty_scans + 1 } else { 0 };
-        for process in &alive {
-            process.signal(Signal::KILL);
-        }
-        if !alive.is_empty() && report_at.take_if(|at| since_boot() >= *at).is_some() {
-            report_unkillable(&alive);
-        }
-        Timer::after(report_at.map_or(RESCAN * 25, |_| RESCAN)).await;
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::env;
 use std::ffi::{OsStr, OsString};
+use std::fmt;
 use std::fs::File;
 use std::io::{self, ErrorKind, Read};
 use std::os::unix::ffi::OsStrExt;
@@ -35,7 +36,7 @@ pub(in crate::cli) enum End {
 }
 
 impl End {
-    pub(super) const KILLED: End = End::by(Signal::KILL);
+    pub(in crate::cli) const KILLED: End = End::by(Signal::KILL);
 
     /// The exit status that a shell reports for Ctrl-C.
     pub(super) const INTERRUPTED: u8 = End::by(Signal::INT).code();
@@ -80,6 +81,12 @@ impl Problem {
     pub(in crate::cli) fn report(self) -> End {
         notice!("{}", self.text);
         End::Exited(self.code)
+    }
+}
+
+impl fmt::Display for Problem {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.text)
     }
 }
 

@@ -10,8 +10,11 @@ use muster_peer::SignalState;
 use nix::sys::signal::SigSet;
 use nix::sys::signalfd::{SfdFlags, SignalFd};
 use rustix::process::{Pid, Signal};
+use smol::Timer;
 use smol::future::{block_on, or, pending, poll_once};
 use smol::stream::StreamExt;
+
+use super::BROADCAST;
 
 /// The signals that a wrapper forwards to its command.
 const FORWARDED: [(Handled, Signal); 8] = [
@@ -60,6 +63,13 @@ impl Signals {
     ) -> Result<T, Signal> {
         let terminated = async { Err(self.terminating().await) };
         or(terminated, async { Ok(work.await) }).await
+    }
+
+    /// Waits until a sender that signals several processes in turn has finished, and drops the
+    /// deliveries of `signal` that have arrived by then.
+    pub(in crate::cli) async fn merge_repeats(&mut self, signal: Signal) {
+        Timer::after(BROADCAST).await;
+        self.discard(signal);
     }
 
     pub(super) async fn next(&mut self) -> Signal {

@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, poll};
 use rustix::io::{read, retry_on_intr, write};
-use rustix::process::{Pid, Signal};
+use rustix::process::Signal;
 use smol::future::or;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
-use smol::process::Child;
 use smol::{Async, Timer};
 
+use super::children::Helper;
 use super::signals::SignalLog;
 
 pub(super) const NAME: &str = "signal-witness";
@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(1);
 /// The wrapper's handle. A question is one byte with a signal number, and its answer is that
 /// number, with the high bit set if the witness received the signal.
 pub(super) struct Witness {
-    process: Child,
+    process: Helper,
     socket: Async<UnixStream>,
 }
 
@@ -35,13 +35,9 @@ const RECEIVED: u8 = 0x80;
 
 impl Witness {
     pub(super) fn start() -> io::Result<Witness> {
-        let (process, socket) = super::spawn_helper(NAME)?;
+        let (process, socket) = Helper::spawn(NAME)?;
         let socket = Async::new(socket)?;
         Ok(Witness { process, socket })
-    }
-
-    pub(super) fn pid(&self) -> Pid {
-        Pid::from_raw(self.process.id().cast_signed()).expect("a child has a positive id")
     }
 
     /// Whether the witness received `signal` since it was last asked about it.
@@ -64,8 +60,8 @@ impl Witness {
     }
 
     pub(super) async fn stop(mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.status().await;
+        self.process.kill();
+        self.process.reap().await;
     }
 }
 
