@@ -3,12 +3,12 @@
 
 use std::fs;
 use std::os::unix::process::{CommandExt, ExitStatusExt};
-use std::path::Path;
 use std::process::{Command, Stdio};
 
-use rustix::process::{Pid, Signal, getsid, kill_process_group};
+use rustix::process::{Pid, Signal, getsid};
 
 use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
+use crate::processes::{family, is_alive, named, signal_group};
 use crate::terminal::Terminal;
 
 /// Prints each signal that it receives, and exits when its input ends. The wakeup descriptor gets
@@ -92,41 +92,12 @@ impl Host {
     }
 }
 
-/// A process and all its descendants, parents first.
-fn family(pid: u32) -> Vec<u32> {
-    let threads = fs::read_dir(format!("/proc/{pid}/task")).into_iter();
-    let lists = threads.flatten().flatten();
-    let lists = lists.filter_map(|thread| fs::read_to_string(thread.path().join("children")).ok());
-    let lists: String = lists.collect();
-    let children = lists.split(' ').filter_map(|child| child.parse().ok());
-    [pid].into_iter().chain(children.flat_map(family)).collect()
-}
-
-fn named(root: u32, name: &str) -> u32 {
-    let comm = |pid: &u32| fs::read_to_string(format!("/proc/{pid}/comm")).unwrap_or_default();
-    let found = || {
-        family(root)
-            .into_iter()
-            .find(|pid| comm(pid).trim() == name)
-    };
-    wait_for(name, || format!("{:?}", family(root)), found)
-}
-
-fn is_alive(pid: u32) -> bool {
-    Path::new(&format!("/proc/{pid}/exe")).exists()
-}
-
 /// A guard leaves the wrapper's process group just after it has started the command. On a busy
 /// machine, the command may print before that.
 fn wait_until_detached(guard: u32) {
     let guard = Pid::from_raw(guard.cast_signed());
     let is_detached = || (getsid(guard).ok() == guard).then_some(());
     wait_for("the guard's own session", String::new, is_detached);
-}
-
-fn signal_group(leader: u32, signal: Signal) {
-    let group = Pid::from_raw(leader.cast_signed()).expect("a process id");
-    kill_process_group(group, signal).expect("the group exists");
 }
 
 /// The signals that [`PRINTS_SIGNALS`] received since it last printed. Signals are forwarded in
