@@ -188,12 +188,9 @@ impl Guard {
     /// same session, the command would change whether its own group counts as orphaned.
     fn detach(&mut self) {
         let _ = setsid();
-        // These may have been sent to the group just before the command was part of it. On a busy
-        // host, the command may also have been running for a while, and have descendants.
-        for (signal, _) in self.signals.update() {
-            if signal == Signal::TERM {
-                self.note_stop(|_| true);
-            }
+        // On a busy host, the command may have been running for a while. But these may also have
+        // been sent to the group just before the command was part of it.
+        for signal in self.take_signals() {
             self.send_to_command(signal);
         }
     }
@@ -256,8 +253,9 @@ impl Guard {
     }
 
     /// Only a signal to all processes of a unit reaches the guard, or one that the command sends to
-    /// its parent. That one is meant for the wrapper.
-    fn take_signals(&mut self) {
+    /// its parent. That one is meant for the wrapper. Returns the others.
+    fn take_signals(&mut self) -> Vec<Signal> {
+        let mut from_outside = Vec::new();
         for (signal, sender) in self.signals.update() {
             let is_sender = |process: &Process| Some(process.pid()) == sender;
             if sender == Some(self.command) || descendants::list(&[]).iter().any(is_sender) {
@@ -265,10 +263,14 @@ impl Guard {
                 if let Some(wrapper) = getppid().filter(|_| self.orders.is_some()) {
                     let _ = kill_process(wrapper, signal);
                 }
-            } else if signal == Signal::TERM {
+                continue;
+            }
+            if signal == Signal::TERM {
                 self.note_stop(|_| true);
             }
+            from_outside.push(signal);
         }
+        from_outside
     }
 
     fn take_orders(&mut self) {
