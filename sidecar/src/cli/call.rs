@@ -226,6 +226,11 @@ fn print_outcome(called: &Called, args: &CallArgs) -> Result<(), Failure> {
     match &*called.outcome {
         "answered" => write(&called.answer_bytes())?,
         "told" => {}
+        // The target was a shard whose owner was not found.
+        "not-done" if member.is_empty() => notice!(
+            "the call was not executed: {}",
+            args.describe_reason(reason)
+        ),
         "not-done" => notice!(
             "{member} did not execute the call: {}",
             args.describe_reason(reason)
@@ -270,6 +275,8 @@ fn describe_reason(reason: &str) -> &str {
         "expired" => "the call could not start before the deadline",
         "other-life" => "it is running as a different instance than the one requested",
         "not-holder" => "it no longer holds the lock; try again",
+        "no-owner" => "the shard had no owner before the deadline; see `muster shards GROUP`",
+        "no-coordinator" => "no coordinator answered before the deadline; see `muster status`",
         "member-gone" => "it has died or left the cluster",
         "unreached" => "it could not be reached before the deadline",
         "leaving" => "an agent was leaving the cluster; try again, or call another member",

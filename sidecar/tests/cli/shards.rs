@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt;
 use std::process::{Command, Output};
 
 use rustix::process::Signal;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 use crate::harness::{Agent, Running, TestDir, muster, output, program, signal, stdout, wait_for};
 use crate::processes::{family, is_alive, named, parent, signal_group};
@@ -108,8 +108,6 @@ fn workers_on_two_members_split_the_shards_and_hand_them_over() {
     assert_eq!(host.stdout("shards"), "No shard groups exist.\n");
     let seed = host.json("members --output json")["members"][0]["addr"].clone();
     let other = Agent::start_with(&host.dir, "n2", &["--join", seed.as_str().unwrap()]);
-    let cursor = host.json("members --output json")["cursor"].clone();
-    let cursor = cursor.as_str().unwrap();
 
     let mut first = host.worker("orders --count 4 --worker a", &obedient());
     let before = started(&first, 4);
@@ -147,15 +145,32 @@ fn workers_on_two_members_split_the_shards_and_hand_them_over() {
     let stayed = before.keys().find(|n| !moved.contains_key(n)).unwrap();
     let history = host.json(&format!("explain --shard orders/{stayed} --output json"));
     assert_eq!(history["shards"][0]["past"][0]["reason"], "left");
+}
 
-    let watch = format!("watch --since {cursor} --count 1 --types");
-    let owned = host.stdout(&format!("{watch} shard-owned"));
+#[test]
+fn watch_prints_shard_events_as_text_and_json() {
+    let host = Host::new();
+    let watch = |options| Running::start(&mut host.muster(&format!("watch --count 1 {options}")));
+    let text = watch("--types shard-owned");
+    let json = watch("--types shard-free --output json");
+    // The agent produces these events only once a stream has asked for them.
+    wait_for("both events", String::new, || {
+        let mut worker = host.worker("jobs --count 3 --worker a", &obedient());
+        started(&worker, 3);
+        signal(worker.pid(), Signal::TERM);
+        assert!(worker.wait().success());
+        (!text.stdout.get().is_empty() && !json.stdout.get().is_empty()).then_some(())
+    });
+    let line = text.stdout.get();
     assert!(
-        owned.contains(" group=orders shards=0-3 worker=a token="),
-        "{owned}"
+        line.contains(" group=jobs shards=0-2 worker=a token="),
+        "{line}"
     );
-    let free = host.json(&format!("{watch} shard-free --output json"));
-    assert_eq!(free["shards"], json!(Vec::from_iter(moved.keys())));
+    let event: Value = serde_json::from_str(&json.stdout.get()).expect("it prints JSON");
+    assert_eq!(
+        [&event["type"], &event["group"], &event["worker"]],
+        ["shard-free", "jobs", "a"]
+    );
 }
 
 #[test]
@@ -305,7 +320,11 @@ fn with_grace_the_shards_wait_for_the_next_worker_of_that_name() {
     let other = host.worker("jobs --count 2 --worker b", &obedient());
     let table = host.wait_for_output("shards jobs", "active");
     assert!(table.ends_with("Reserved for a: 0-1\n"), "{table}");
-    started(&host.worker(options, &obedient()), 1);
+    let call = output(&mut host.muster("call @shard.jobs.0 ping --deadline 1s"));
+    assert_fails(&call, 125, "muster: the call was not executed: ");
+    assert_eq!(other.stdout.get(), "");
+    let successor = host.worker(options, &obedient());
+    started(&successor, 1);
     started(&other, 1);
 }
 
@@ -329,11 +348,11 @@ fn bad_input_gets_a_clear_error_and_disturbs_no_worker() {
             "0s to 1h",
         ),
         ("shard jobs --count 3 -- true", 125, "2 shards"),
-        (&long, 125, "100 bytes"),
+        (&long, 125, "the limit is 100"),
         ("shard jobs --count 2 -- no-such-command", 127, "not found"),
         ("shard jobs --count 2 -- /", 126, "cannot be run"),
         ("shards absent", 1, "absent"),
-        ("explain --shard jobs/2", 1, "2 shards"),
+        ("explain --shard jobs/2", 1, "there is no shard 2"),
         ("call @shard.jobs ping", 2, "--shard-key"),
         ("call n1 ping --shard-key 7", 2, "--shard-key"),
     ] {
