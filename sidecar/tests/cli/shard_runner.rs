@@ -66,7 +66,9 @@ impl Group {
     /// The duration of a worker's lease, which is longer than the coordinator's.
     fn lease(&self) -> Duration {
         let lines = self.client.join_shards(&WantedShards::new("probe", 1));
-        let millis = lines.unwrap().find_map(|line| line.unwrap().lease_ms);
+        let millis = lines
+            .expect("it may join")
+            .find_map(|line| line.ok()?.lease_ms);
         Duration::from_millis(millis.expect("a line has the lease"))
     }
 
@@ -89,7 +91,7 @@ impl Group {
         spawn(self.runner(name), move |shard| {
             let (number, token) = (shard.number(), shard.token());
             {
-                let mut journal = journal.lock().unwrap();
+                let mut journal = journal.lock().expect("no thread has panicked");
                 let other = journal.running.insert(number, (name, token));
                 let last = journal.last_tokens.insert(number, token);
                 if other.is_some() || last >= Some(token) {
@@ -99,12 +101,16 @@ impl Group {
                 journal.starts += 1;
             }
             work(shard);
-            journal.lock().unwrap().running.remove(&number);
+            journal
+                .lock()
+                .expect("no thread has panicked")
+                .running
+                .remove(&number);
         })
     }
 
     fn journal(&self) -> Journal {
-        let journal = self.journal.lock().unwrap().clone();
+        let journal = self.journal.lock().expect("no thread has panicked").clone();
         assert!(journal.violations.is_empty(), "{journal:?}");
         journal
     }
@@ -123,8 +129,11 @@ impl Group {
     }
 
     fn call(&self, call: Call<'_>) -> Called {
-        let mut outcomes = self.client.call(&call.within(TIMEOUT)).unwrap();
-        outcomes.next().expect("an outcome").unwrap()
+        let mut outcomes = self
+            .client
+            .call(&call.within(TIMEOUT))
+            .expect("it is accepted");
+        outcomes.next().expect("an outcome").expect("it is valid")
     }
 
     fn assert_calls_reach_the_owners(&self) {
