@@ -22,8 +22,10 @@ pub const SHARD_EVENT_TYPES: [&str; 2] = ["shard-owned", "shard-free"];
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ShardToken {
     /// The shard's number, from 0.
+    #[cfg_attr(feature = "schema", schemars(range(max = 4095)))]
     pub shard: u32,
     /// The fencing token, which is larger than that of any earlier owner of this shard.
+    #[cfg_attr(feature = "schema", schemars(range(max = u64::MAX)))]
     pub token: u64,
 }
 
