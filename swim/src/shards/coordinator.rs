@@ -168,7 +168,7 @@ impl Shards {
             return changed;
         };
         self.inherited.retain(|(at, _)| now < *at + INHERITED_KEPT);
-        for name in std::mem::take(&mut table.unplanned) {
+        while let Some(name) = table.unplanned.pop_first() {
             let Some(group) = table.groups.get_mut(&name) else {
                 continue;
             };
@@ -193,6 +193,8 @@ impl Shards {
                         changed.entry(member).or_default().push(session.id);
                     }
                     group.apply(orders, version, now);
+                    // A worker may have got more reserved shards back than its present share.
+                    table.unplanned.insert(name.clone());
                 } else {
                     cx.emit(ToReplica::NewEpoch);
                     retry = Some(now + RETRY);

@@ -63,6 +63,21 @@ fn a_rolling_deploy_with_grace_changes_no_shards_worker() {
 }
 
 #[test]
+fn a_worker_that_returns_shares_its_reserved_shards_with_newcomers() {
+    let mut world = World::new(1, 0, 30);
+    world.start_with(0, named(0, 600));
+    world.settle(50);
+    world.kill(0);
+    world.start_with(1, named(1, 600));
+    world.run(1_000);
+    world.start_with(0, named(0, 600));
+    world.run(50);
+    assert_eq!(world.loads(), [0, 15, 15]);
+    assert_eq!(world.workers.acquired, 60, "no work started in vain");
+    world.finish();
+}
+
+#[test]
 fn shards_move_when_the_grace_period_is_over() {
     let mut world = deployed(10);
     let (before, shard) = (world.table(), world.a_shard_of(1));
