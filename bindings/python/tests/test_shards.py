@@ -247,6 +247,8 @@ def test_a_running_handler_keeps_only_its_own_shard(sidecar: Sidecar) -> None:
         assert entered.wait(20) and client.call("@shard.g.1", "t").status == 0
         worker.leave()
         eventually(lambda: [str(one.state) for one in client.shards("g")] == ["moving", "free"])
+        with pytest.raises(muster.NotDone, match="no member executed 't': the shard had no owner"):
+            client.call("@shard.g.1", "t", deadline=0.5)
         may_end.set()
         assert next(slow).outcome is muster.Outcome.ANSWERED
 

@@ -443,6 +443,8 @@ _NOT_DONE = {
     "full": "too many calls are queued on it; retry later",
     "expired": "the deadline passed before the call started; retry with a longer deadline",
     "not-holder": "it no longer holds the lock; retry to call the new holder",
+    "no-owner": "the shard had no owner until the deadline; start a worker, then retry",
+    "no-coordinator": "the cluster had no coordinator until the deadline; retry",
     "other-life": "it is not the requested instance; look up its current instance",
     "member-gone": "it has died or left; call another member",
     "unreached": "it could not be reached before the deadline; retry",
@@ -466,7 +468,9 @@ def unanswered(topic: str, called: model.Called) -> errors.MusterError:
     member, reason = called.member, called.reason or str(called.outcome)
     if called.outcome is model.Outcome.NOT_DONE:
         why = _NOT_DONE.get(reason, reason)
-        return errors.NotDone(f"{member} did not execute {topic!r}: {why}", reason, member)
+        # A call to a shard without an owner has no member.
+        who = f"{member} did not execute" if member else "no member executed"
+        return errors.NotDone(f"{who} {topic!r}: {why}", reason, member)
     return errors.OutcomeUnknown(
         f"{member} may have executed {topic!r}: {_UNKNOWN.get(reason, reason)}; check on that "
         "member before you retry, or use `instance` and `key` to make retries safe",
