@@ -520,8 +520,8 @@ impl Node {
 
 /// Shards.
 impl Node {
-    /// Adds a local worker to a group. [`Node::poll_worker`] reports its shards. `nonce` becomes its
-    /// id, and must be unpredictable.
+    /// Adds a local worker to a group. [`Node::poll_worker`] reports its shards. `nonce` becomes
+    /// its id, and must be unpredictable.
     ///
     /// ```
     /// # use muster_swim::doctest::*;

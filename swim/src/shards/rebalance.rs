@@ -169,8 +169,8 @@ impl Group {
         let mut free = free.into_iter();
         for ((serial, mut load), step) in loads.into_iter().zip(steps) {
             load.returning.extend(free.by_ref().take(step.grant));
-            // The newest go first. In a rolling deploy, a restarted worker thus gets its shards back,
-            // instead of each being passed from one worker that is about to stop to the next.
+            // The newest go first. In a rolling deploy, a restarted worker thus gets its shards
+            // back, and they are not passed from one worker that is about to stop to the next.
             if step.revoke > 0 {
                 load.kept.sort_unstable_by(|one, other| other.cmp(one));
             }

@@ -18,7 +18,7 @@ fn least_revocations(loads: &[usize], total: usize) -> usize {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(47), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(47), ..Default::default() })]
 
     /// The owners release the revoked shards in batches of any size, with a new plan after each.
     #[test]

@@ -79,10 +79,18 @@ impl Churn {
         workers.run(cluster, secs(45), ms(100));
         // Otherwise a later phase brings back the quorum, or resolves a conflict of histories.
         if cluster.is_unanimous() && cluster.has_quorum() {
+            // An agent may still be waiting for its name, which another process has.
+            for number in workers.live() {
+                if !cluster.up().contains(&workers.all[number].pid) {
+                    workers.kill(cluster, number);
+                }
+            }
             workers.run(cluster, secs(40), ms(100));
             for (group, _) in GROUPS {
                 let table = workers.table(group);
-                assert_eq!(table.faults(), [] as [String; 0], "{group}: {table:?}");
+                let live = workers.live().into_iter().map(|at| &workers.all[at]);
+                let waiting: Vec<_> = live.map(|of| (of.pid, of.waiting)).collect();
+                assert_eq!(table.faults(), [] as [String; 0], "{table:?} {waiting:?}");
             }
         }
         workers.finish(cluster);
