@@ -34,15 +34,18 @@ impl Lines {
 
     /// Reads and validates the next line, or returns `None` at the end.
     pub(super) async fn next(&mut self) -> Option<Value> {
-        loop {
-            let chunk = within("a line", self.0.read_chunk()).await?;
-            if chunk.trim_ascii().is_empty() {
-                continue;
+        within("a line", async {
+            loop {
+                let chunk = self.0.read_chunk().await?;
+                if chunk.trim_ascii().is_empty() {
+                    continue;
+                }
+                let line: Value = serde_json::from_slice(&chunk).expect("JSON");
+                check_schema(self.1, &line);
+                return Some(line);
             }
-            let line: Value = serde_json::from_slice(&chunk).expect("JSON");
-            check_schema(self.1, &line);
-            return Some(line);
-        }
+        })
+        .await
     }
 
     /// Reads the next outcome, without its member and instance.

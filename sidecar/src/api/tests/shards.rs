@@ -15,6 +15,8 @@ pub(super) struct Worker<'a> {
     world: &'a World,
     group: String,
     pub(super) session: String,
+    /// The end of the lease, from the last line that had one.
+    until: f64,
     lines: Receiver<Vec<u8>>,
     /// Reads in the background, as the libraries do, so that a slow test keeps its lease.
     _reader: smol::Task<()>,
@@ -62,6 +64,7 @@ impl<'a> Worker<'a> {
             world,
             group: target.split('?').next().unwrap_or_default().to_owned(),
             session: joined.session.expect("a session"),
+            until: 0.0,
             lines,
             _reader: reader,
         }
@@ -72,6 +75,7 @@ impl<'a> Worker<'a> {
         within(state, async {
             loop {
                 let line = parse(&self.lines.recv().await.expect("the request is open"));
+                self.until = line.until.unwrap_or(self.until);
                 if line.state == state {
                     return line;
                 }
@@ -367,7 +371,7 @@ fn after_a_release_timeout_the_response_stays_open_until_the_lease_expires() {
     let world = World::deciding(10);
     world.run_with_timers(async || {
         let mut slow = Worker::join(&world, "orders?count=2&release_timeout=100ms").await;
-        let until = slow.line("acquired").await.until.expect("a lease");
+        slow.line("acquired").await;
         let mut next = Worker::join(&world, "orders?count=2").await;
         let deadline = slow.line("revoke").await.deadline.expect("a deadline");
         assert!(deadline < since_boot().as_secs_f64() + 0.2);
@@ -377,7 +381,7 @@ fn after_a_release_timeout_the_response_stays_open_until_the_lease_expires() {
             drop(next.line("acquired").await)
         })
         .await;
-        assert!(since_boot().as_secs_f64() > until - 0.01);
+        assert!(since_boot().as_secs_f64() > slow.until - 0.01);
     });
 }
 
