@@ -25,6 +25,9 @@ pub(super) struct CallBody {
     is_finished: bool,
 }
 
+/// An offered call, and its shard if it has one.
+type ShardOffer = (Offer, Option<u32>);
+
 enum Progress {
     Outcome(Called),
     /// Every called member has an outcome.
@@ -34,7 +37,7 @@ enum Progress {
 /// Sends one line for each call that is offered to the consumer.
 pub(super) struct InboxBody {
     _attending: Attending,
-    offers: Pin<Box<Receiver<(Offer, Option<u32>)>>>,
+    offers: Pin<Box<Receiver<ShardOffer>>>,
     keep_alive: Timer,
     keep_alive_interval: Duration,
     stopping: Stopping,
