@@ -8,11 +8,15 @@ use super::{KEY_VARIABLES, Settings, TABLE, table};
 const PREFIX: &str = "MUSTER_";
 
 /// Known variables that are not settings: the path of the settings file, and those that `muster
-/// attach`, `muster lock` and `muster watch --exec` pass to their command, which may be an agent.
-const OF_COMMANDS: [&str; 10] = [
+/// attach`, `lock`, `shard` and `watch --exec` pass to their command, which may be an agent.
+const OF_COMMANDS: [&str; 14] = [
     "MUSTER_CONFIG",
     "MUSTER_APP",
     "MUSTER_LOCK",
+    "MUSTER_SHARD",
+    "MUSTER_SHARD_GROUP",
+    "MUSTER_SHARD_COUNT",
+    "MUSTER_SHARD_SESSION",
     "MUSTER_TOKEN",
     "MUSTER_EVENT_TYPE",
     "MUSTER_CURSOR",
