@@ -449,6 +449,7 @@ impl From<ShardError> for Problem {
             ShardError::InvalidCount(_)
             | ShardError::NameTooLong(_)
             | ShardError::InvalidGrace
+            | ShardError::Unnamed
             | ShardError::InvalidReleaseTimeout
             | ShardError::NoSuchShard { .. } => Kind::InvalidRequest,
             ShardError::OtherCount { .. } => Kind::ShardCount,

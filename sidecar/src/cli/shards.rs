@@ -223,7 +223,7 @@ fn past_owner_line(past: &PastShard, next: Option<&str>) -> String {
         "left" => "the worker left the group",
         "drained" => "the member was drained",
         "closed" => "the worker exited or closed its request",
-        "not-renewed" => "its lease expired: the agent or host was down or cut off",
+        "not-renewed" => "its last renewal: the agent or host was then down or cut off",
         "not-read" => "the worker stopped reading its updates, as when it is suspended",
         "release-timeout" => "the worker failed to release a revoked shard in time",
         "not-known" => "the coordinator no longer recognized the worker's lease",

@@ -123,6 +123,7 @@ fn refusal(error: &ShardError) -> &'static str {
         ShardError::InvalidCount(_)
         | ShardError::NameTooLong(_)
         | ShardError::InvalidGrace
+        | ShardError::Unnamed
         | ShardError::InvalidReleaseTimeout
         | ShardError::NoSuchGroup(_)
         | ShardError::NoSuchShard { .. }

@@ -54,8 +54,11 @@ impl NewWorker {
         if self.group.as_str().len() > limits::GROUP_NAME_BYTES {
             return Err(ShardError::NameTooLong(self.group.as_str().len()));
         }
-        if self.grace > limits::SHARD_GRACE || self.name.is_none() && !self.grace.is_zero() {
+        if self.grace > limits::SHARD_GRACE {
             return Err(ShardError::InvalidGrace);
+        }
+        if self.name.is_none() && !self.grace.is_zero() {
+            return Err(ShardError::Unnamed);
         }
         if !(shortest..=longest).contains(&self.release_timeout) {
             return Err(ShardError::InvalidReleaseTimeout);
@@ -191,9 +194,12 @@ pub enum ShardError {
     /// The group's name is too long.
     #[error("the group's name is {0} bytes; the limit is {max}", max = limits::GROUP_NAME_BYTES)]
     NameTooLong(usize),
-    /// The grace period is too long, or the worker has no name.
-    #[error("a grace period must be at most 1h, and requires a worker name")]
+    /// The grace period is too long.
+    #[error("the grace period must be at most 1h")]
     InvalidGrace,
+    /// A worker without a name has a grace period.
+    #[error("a grace period requires a worker name that is stable across restarts")]
+    Unnamed,
     /// The release timeout is out of range.
     #[error("the release timeout must be between 100ms and 1h")]
     InvalidReleaseTimeout,
@@ -220,7 +226,7 @@ pub enum ShardError {
     #[error("{0} runs an earlier release that does not support shards: upgrade it first")]
     TooOld(Name),
     /// The coordinator knows no such group.
-    #[error("group {0:?} has no workers; `muster shards` lists the groups")]
+    #[error("there is no shard group {0:?}; `muster shards` lists the groups")]
     NoSuchGroup(Name),
     /// The shard's number is not below the count.
     #[error("there is no shard {shard}: the group has {count}, numbered from 0")]

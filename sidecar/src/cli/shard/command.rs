@@ -81,6 +81,12 @@ impl<'a> Launcher<'a> {
             let since = Instant::now();
             let event = match started {
                 Ok(Some(command)) => match supervise(&command, &name, instructions).await {
+                    // It restarts only if a late renewal saves the lease.
+                    Some(outcome) if outcome.was_aborted => {
+                        notice!("shard {name}: stopped the command, because the lease was ending");
+                        delay = backoff.after_run_of(since.elapsed());
+                        continue;
+                    }
                     Some(outcome) => describe(&outcome),
                     None => return,
                 },
@@ -143,7 +149,6 @@ async fn supervise(
 
 fn describe(outcome: &Outcome) -> String {
     let end = match outcome.end {
-        _ if outcome.was_aborted => "was stopped by its supervisor".to_owned(),
         End::Exited(status) => format!("exited with status {status}"),
         End::Signalled(signal) => format!("was killed by signal {}", signal_name(signal)),
     };

@@ -194,7 +194,7 @@ impl Worker<'_> {
                 result => return result,
             }
             if !std::mem::replace(&mut has_reported, true) {
-                notice!("no agent answers; waiting for one to join {}", self.group);
+                notice!("no agent answers; will join {} when one does", self.group);
             }
             Timer::after(RETRY_INTERVAL).await;
         }

@@ -71,7 +71,7 @@ fn the_history_has_each_reason_and_each_time_without_an_owner() {
         lines[0],
         "orders/3 has been owned by a on n1 since 2026-01-02T03:04:30.000Z, 5s ago, with token 9."
     );
-    assert!(lines[1].contains("by b\u{fffd} on n2 with token 7, until its lease expired"));
+    assert!(lines[1].contains("by b\u{fffd} on n2 with token 7, until its last renewal"));
     assert!(lines[1].ends_with("had no owner for 3.5 s."), "{lines:?}");
     assert!(lines[2].ends_with("balance the group. It then had no owner for 20 ms."));
 
