@@ -75,6 +75,28 @@ need_python() {
         echo "$*" >"$folder/installed"
 }
 
+# Installs what the scripts in tests/ui need: Chromium, and the npm packages of the lock file. Those are kept in $TOOLS,
+# and tests/ui/node_modules links to them.
+need_browser() {
+    local folder
+    [ -n "${MUSTER_CHROMIUM:-}" ] || need_packages chromium:chromium || return
+    need_packages node:nodejs npm:npm setpriv:util-linux fc-list:fontconfig || return
+    fc-list | grep DejaVuSans >/dev/null || need_packages no-program:fonts-dejavu-core || return
+    if [ "$(node --print 'parseInt(process.versions.node)')" -lt 20 ]; then
+        echo "Playwright needs Node.js 20 or later, but this is $(node --version)"
+        return 1
+    fi
+    folder=$(realpath -m "$TOOLS/npm-ui-$(cksum <tests/ui/package-lock.json | cut -d' ' -f1)")
+    (
+        flock 9
+        [ ! -e "$folder/installed" ] || exit 0
+        echo "installing the packages of tests/ui into $folder"
+        mkdir -p "$folder" && cp tests/ui/package{,-lock}.json "$folder" && cd "$folder" &&
+            npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error && touch installed
+    ) 9>"$TOOLS/npm.lock" || return
+    rm -rf tests/ui/node_modules && ln -s "$folder/node_modules" tests/ui/node_modules
+}
+
 # `need_tool NAME VERSION`: installs a Cargo subcommand. Uses the prebuilt binary from PyPI if there is one for this
 # platform, and builds it otherwise.
 need_tool() {

@@ -1,0 +1,17 @@
+// Chromium, and pages that record everything that must not happen.
+
+import { existsSync } from "node:fs";
+import { delimiter, join } from "node:path";
+
+import { chromium } from "playwright-core";
+
+import { PATIENCE_MS } from "./wait.js";
+
+/** Starts $MUSTER_CHROMIUM, or the `chromium` on the PATH. */
+export function launch() {
+  const candidates = process.env.PATH.split(delimiter).map((folder) => join(folder, "chromium"));
+  const executablePath = process.env.MUSTER_CHROMIUM ?? candidates.find(existsSync);
+  if (!executablePath) throw new Error("chromium is missing: install it, or set MUSTER_CHROMIUM");
+  const args = ["--disable-gpu", "--disable-quic", "--disable-background-networking"];
+  return chromium.launch({ executablePath, args, timeout: PATIENCE_MS });
+}

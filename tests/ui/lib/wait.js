@@ -1,0 +1,24 @@
+// Polling with a deadline.
+
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** Long enough for a machine whose cores are saturated. A passing test never waits this long. */
+export const PATIENCE_MS = Number(process.env.MUSTER_UI_PATIENCE_MS ?? 90_000);
+
+/** Calls `check` until it returns a truthy value without throwing, and returns that value. */
+export async function until(what, check) {
+  const deadline = performance.now() + PATIENCE_MS;
+  for (;;) {
+    let cause;
+    try {
+      const value = await check();
+      if (value) return value;
+    } catch (error) {
+      cause = error;
+    }
+    if (performance.now() > deadline) {
+      throw new Error(`timed out waiting for ${what}${cause ? `: ${cause.message}` : ""}`);
+    }
+    await sleep(25);
+  }
+}
