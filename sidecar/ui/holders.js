@@ -1,0 +1,44 @@
+// The earlier holders of a lock or a shard.
+
+/** @import { PastHolder } from "./types.js" */
+
+import { duration } from "./format.js";
+import { table } from "./table.js";
+import { memberLink, note, quiet, text, time } from "./widgets.js";
+
+const REASONS = new Map([
+  ["freed", "released"],
+  ["taken-away", "revoked"],
+  ["not-renewed", "its lease was not renewed"],
+  ["not-read", "it stopped reading its renewals"],
+  ["not-known", "the coordinator had no record of it"],
+  ["release-timeout", "it did not release the shard in time"],
+  ["closed", "its connection closed"],
+  ["left", "it left the group"],
+  ["leaving", "its member left"],
+  ["drained", "its member was drained"],
+]);
+
+/**
+ * @param {PastHolder[]} past Most recent first.
+ * @param {string | null} currentSince When the current holder began, if there is one.
+ * @param {string} knownSince
+ */
+export function pastHolders(past, currentSince, knownSince) {
+  const headings = ["Holder", "From", ">Held for", "Why it ended", ">Gap after", ">Token"];
+  const rows = table("Earlier holders", headings, [...past.entries()], ([index, holder]) => {
+    const { member, worker = member, since, until, reason, token } = holder;
+    const next = past[index - 1]?.since ?? currentSince;
+    return [
+      token,
+      [memberLink(member), worker !== member && quiet([" ", text(worker)])],
+      time(since),
+      duration(Date.parse(until) - Date.parse(since)),
+      REASONS.get(reason) ?? reason,
+      next && duration(Date.parse(next) - Date.parse(until)),
+      String(token),
+    ];
+  });
+  const none = past.length === 0 && "No earlier holders. ";
+  return [!none && rows, note(none, "The coordinator's records begin at ", time(knownSince), ".")];
+}

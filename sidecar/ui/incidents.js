@@ -1,0 +1,134 @@
+// Groups the event log into incidents: things that happened together, for the same reason.
+
+/** @import { Episode } from "./episodes.js" */
+/** @import { Entry } from "./types.js" */
+
+import { findEpisodes } from "./episodes.js";
+import { eventLog } from "./event-log.js";
+import { Handovers } from "./handovers.js";
+
+/**
+ * @typedef {object} Incident
+ * @property {string} type The type of its events, or how its episodes turned out.
+ * @property {string} kind The filter that selects it.
+ * @property {Entry} first
+ * @property {number} last When its last entry happened.
+ * @property {Entry[]} entries
+ * @property {Episode[]} episodes
+ * @property {Set<string>} from The members that had the role, lock or shards before.
+ * @property {Incident[]} effects
+ * @property {Incident} [cause] The failure or departure that led to it.
+ */
+
+/** Similar events form one incident if they are at most this far apart. */
+const PAUSE_MS = 5000;
+const MAX_LENGTH_MS = 60_000;
+/** How long after a failure a takeover counts as its effect. */
+const EFFECT_MS = 60_000;
+
+const KINDS = new Map([
+  ["member-up", "members"],
+  ["member-updated", "apps"],
+  ["app-up", "apps"],
+  ["app-down", "apps"],
+  ["app-health", "apps"],
+  ["coordinator-changed", "coordinator"],
+  ["quorum-lost", "failures"],
+  ["quorum-regained", "failures"],
+  ["self-removed", "failures"],
+  ["self-readmitted", "failures"],
+  ["lock-held", "locks"],
+  ["lock-free", "locks"],
+  ["shard-owned", "shards"],
+  ["shard-free", "shards"],
+  ["gap", "gap"],
+]);
+
+let cached = { version: -1, list: /** @type {Incident[]} */ ([]) };
+
+/** All incidents, newest first. */
+export function incidents() {
+  if (cached.version !== eventLog.version) {
+    cached = { version: eventLog.version, list: findIncidents(eventLog.entries).reverse() };
+  }
+  return cached.list;
+}
+
+/** @param {Episode} episode */
+function outcome({ verdict, phases, isBack, isOver }) {
+  const states = phases.map((phase) => phase.state);
+  if (verdict?.type === "member-left" || states.at(-1) === "left") return "left";
+  if (verdict?.cause === "replaced" || (isOver && !verdict)) return "restarted";
+  if (verdict) return verdict.grounds?.reason === "operator" ? "removed" : "dead";
+  if (states.includes("degraded")) return "degraded";
+  if (isBack) return "recovered";
+  return states.includes("unreachable") ? "unreachable" : "suspect";
+}
+
+/**
+ * What an event is about, apart from its member.
+ * @param {Entry} entry
+ */
+function subjectOf({ type, lock, group, app }) {
+  return `${type.split("-")[0]} ${lock ?? group ?? app ?? ""}`;
+}
+
+/** @param {Entry[]} entries */
+function findIncidents(entries) {
+  const { episodes, returns } = findEpisodes(entries);
+  const starts = new Map(episodes.map((episode) => [episode.first, episode]));
+  /** @type {Incident[]} */
+  const all = [];
+  /** @type {Map<string, Incident>} The latest incident of each type and subject. */
+  const latest = new Map();
+  /** @type {Map<string, Incident>} The latest failure or departure of each member. */
+  const failures = new Map();
+  const handovers = new Handovers();
+
+  for (const entry of entries) {
+    const episode = starts.get(entry);
+    const type = episode ? outcome(episode) : entry.type;
+    const kind = episode ? (type === "left" ? "members" : "failures") : KINDS.get(type);
+    if (!kind || returns.has(entry) || handovers.isDuplicate(entry)) continue;
+    if (type === "app-down" && entry.cause?.startsWith("member-")) continue;
+
+    const variant = kind === "apps" && [entry.health, entry.cause, entry.status, entry.signal];
+    const key = `${type} ${subjectOf(entry)} ${variant}`;
+    let incident = latest.get(key);
+    const isSeparate = !episode && !["members", "apps", "shards"].includes(kind);
+    if (!incident || isSeparate || !continues(incident, entry)) {
+      const lists = { entries: [], episodes: [], effects: [] };
+      incident = { type, kind, first: entry, last: entry.at, from: new Set(), ...lists };
+      latest.set(key, incident);
+      all.push(incident);
+    }
+    incident.last = entry.at;
+    incident.entries.push(entry);
+    if (episode) incident.episodes.push(episode);
+    if (episode && type !== "recovered") failures.set(entry.name, incident);
+    for (const name of handovers.record(entry)) incident.from.add(name);
+    linkCause(incident, failures);
+  }
+  return all.filter((incident) => !incident.entries.every((entry) => handovers.isPassedOn(entry)));
+}
+
+/**
+ * @param {Incident} incident
+ * @param {Entry} entry
+ */
+function continues({ first, last }, { at }) {
+  return at - last <= PAUSE_MS && at - first.at <= MAX_LENGTH_MS;
+}
+
+/**
+ * @param {Incident} incident
+ * @param {Map<string, Incident>} failures
+ */
+function linkCause(incident, failures) {
+  for (const name of incident.from) {
+    const failure = failures.get(name);
+    if (incident.cause || !failure || incident.last - failure.last > EFFECT_MS) continue;
+    incident.cause = failure;
+    failure.effects.push(incident);
+  }
+}

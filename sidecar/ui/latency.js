@@ -1,0 +1,178 @@
+// Latency: a matrix of round-trip times between zones, which opens into members.
+
+/** @import { Content } from "./dom.js" */
+/** @import { Resource } from "./resources.js" */
+/** @import { Route } from "./route.js" */
+/** @import { Rtt, RttRow } from "./types.js" */
+
+import { median, unique } from "./collections.js";
+import { h } from "./dom.js";
+import { age, compareNames, milliseconds, number, plural, printable } from "./format.js";
+import { analyze, shading } from "./latency-analysis.js";
+import { resource } from "./resources.js";
+import { href } from "./route.js";
+import { scroller } from "./table.js";
+import {
+  card,
+  emptyState,
+  joined,
+  loaded,
+  memberLink,
+  note,
+  notice,
+  pageHeading,
+  text,
+  time,
+  zoneName,
+} from "./widgets.js";
+
+/** @typedef {ReturnType<typeof analyze>} Analysis */
+
+/** The agent caches a measurement for 10 seconds. */
+const INTERVAL_MS = 10_000;
+
+const UNMEASURED = new Map([
+  ["silent", "did not respond"],
+  ["busy", "was busy"],
+  ["earlier-release", "runs an earlier release"],
+]);
+
+/** @param {Route} route */
+export function latencyView({ params }) {
+  const selection = [...params].filter(([key]) => key === "zone" || key === "member");
+  const query = new URLSearchParams(selection).toString();
+  /** @type {Resource<Rtt>} */
+  const found = resource(query ? `rtt?${query}` : "rtt", INTERVAL_MS);
+  const scope = selection.map(([key, value]) => (key === "zone" ? zoneName(value) : text(value)));
+  const back = query && [" ", h("a", { href: href("latency") }, "All zones")];
+  const content = loaded(found, (rtt) => {
+    if (rtt.members.length < 2) {
+      const explanation = "A round trip needs two members. To try a local cluster, run:";
+      return emptyState("Nothing to measure", explanation, "muster dev");
+    }
+    const analysis = analyze(rtt);
+    return [findings(rtt, analysis), zoneMatrix(rtt), memberMatrix(rtt, analysis)];
+  });
+  const title = ["Latency", query && [": ", joined(scope, " and ")]];
+  return [pageHeading(title, found.data && summary(found.data), back), content];
+}
+
+/** @param {Rtt} rtt */
+function summary({ measured, members, total }) {
+  const sample = members.length < total ? `a sample of ${members.length} of ` : "";
+  const count = plural(Math.max(total, members.length), "member");
+  const when = [time(measured), ` (${age(measured)} ago).`];
+  return [`Round-trip times between ${sample}${count}, measured at `, when];
+}
+
+/**
+ * @param {Rtt} rtt
+ * @param {Analysis} analysis
+ */
+function findings({ members, zones }, { times, slowHosts, slowLinks }) {
+  const ms = (/** @type {number} */ us) => `${milliseconds(us)} ms`;
+  const [link] = slowLinks;
+  const lost = zones.reduce((sum, pair) => sum + pair.lost, 0);
+  const silent = members.filter((member) => member.state === "silent");
+  const warnings = [
+    ...slowHosts.slice(0, 3).map(({ member, us }) => {
+      return [memberLink(member.name), ` is slow: its round trips take about ${ms(us)}.`];
+    }),
+    link && [
+      ["The link from ", memberLink(link.from.name), " to ", memberLink(link.to.name)],
+      ` is slow: ${ms(link.us)}.`,
+    ],
+    silent.length > 0 && [joined(silent.map(({ name }) => memberLink(name))), " did not respond."],
+    lost > 0 && `${plural(lost, "probe")} got no reply.`,
+  ].filter(Boolean);
+  if (warnings.length > 0) return warnings.map((warning) => notice("warning", warning));
+  const typical = median(times);
+  if (typical === undefined) return null;
+  return notice("alive", `No host or link stands out. The median is ${ms(typical)}.`);
+}
+
+/**
+ * @param {string} label
+ * @param {string} size
+ * @param {Content[]} columns
+ * @param {Content[]} rows
+ */
+function matrix(label, size, columns, rows) {
+  const head = [
+    h("th", { scope: "col", class: "corner" }, "From ↓ to →"),
+    columns.map((column) => h("th", { scope: "col" }, h("span", {}, column))),
+  ];
+  const content = [h("thead", {}, h("tr", {}, head)), h("tbody", {}, rows)];
+  return scroller(label, h("table", { class: `matrix ${size}`, "aria-label": label }, content));
+}
+
+/** @param {Rtt} rtt */
+function zoneMatrix({ zones }) {
+  const names = unique(zones.flatMap(({ from, to }) => [from ?? "", to ?? ""])).sort(compareNames);
+  if (names.length < 2) return null;
+  const shade = shading(zones.flatMap((pair) => pair.median_us ?? []));
+  /** @type {(from: string, to: string) => import("./types.js").RttZonePair | undefined} */
+  const find = (from, to) => zones.find((p) => (p.from ?? "") === from && (p.to ?? "") === to);
+  const rows = names.map((from) => {
+    const cells = names.map((to) => {
+      const pair = find(from, to) ?? find(to, from);
+      if (!pair || (pair.median_us === null && pair.lost === 0)) return h("td", {}, "–");
+      const { median_us, max_us, lost } = pair;
+      const value = median_us === null ? "no reply" : `${milliseconds(median_us)} ms`;
+      const detail = [max_us !== null && `max ${milliseconds(max_us)}`, lost > 0 && `${lost} lost`];
+      const target = href("latency", "", unique([from, to]).map((zone) => ["zone", zone]));
+      const title = `Members of ${unique([from, to]).map(zoneLabel).join(" and ")}`;
+      const content = [h("b", {}, value), " ", h("small", {}, joined(detail))];
+      const look = median_us === null ? "lost" : `shade-${shade(median_us)}`;
+      return h("td", { class: look }, h("a", { href: target, title }, content));
+    });
+    return h("tr", { key: from }, h("th", { scope: "row" }, zoneName(from)), cells);
+  });
+  const aside = "Median. Select a cell to see its members.";
+  const content = matrix("Latency between zones", "large", names.map(zoneName), rows);
+  return card("Between zones", { aside }, content);
+}
+
+/** @param {string} zone */
+function zoneLabel(zone) {
+  return zone ? `zone ${printable(zone)}` : "no zone";
+}
+
+/**
+ * @param {Rtt} rtt
+ * @param {Analysis} analysis
+ */
+function memberMatrix({ members }, { times, isSlow }) {
+  const shade = shading(times);
+  const order = [...members.entries()].sort(([, a], [, b]) => {
+    return compareNames(a.zone ?? "", b.zone ?? "") || compareNames(a.name, b.name);
+  });
+  /** @param {RttRow} from */
+  const cells = (from) => {
+    if (from.state !== "measured") {
+      const reason = `Not measured: it ${UNMEASURED.get(from.state) ?? `is ${from.state}`}`;
+      return h("td", { colspan: members.length, class: "unmeasured" }, reason);
+    }
+    return order.map(([column, to]) => {
+      const us = from.rtt_us[column] ?? null;
+      if (from === to) return h("td", {}, "–");
+      if (us === null) return h("td", { class: "lost" }, "lost");
+      const value = milliseconds(us);
+      if (!isSlow({ from, to, us })) return h("td", { class: `shade-${shade(us)}` }, value);
+      const word = h("span", { class: "visually-hidden" }, " slow");
+      return h("td", { class: "slow" }, value, word);
+    });
+  };
+  const rows = order.map(([, from]) => {
+    const zone = from.zone && h("small", {}, " ", text(from.zone));
+    const name = h("th", { scope: "row" }, memberLink(from.name), zone);
+    return h("tr", { key: from.name }, name, cells(from));
+  });
+  const columns = order.map(([, { name }]) => text(name));
+  return card(
+    "Between members",
+    { aside: `${number(members.length)} members, in milliseconds` },
+    matrix("Latency between members", members.length > 12 ? "small" : "medium", columns, rows),
+    note("An outlined time is over three times the usual one between the same zones."),
+  );
+}

@@ -1,0 +1,99 @@
+// Locks: their holders and waiters, and the history of one lock.
+
+/** @import { Resource } from "./resources.js" */
+/** @import { Route } from "./route.js" */
+/** @import { Lock } from "./types.js" */
+
+import { cluster } from "./cluster.js";
+import { matcher } from "./collections.js";
+import { searchField } from "./controls.js";
+import { h } from "./dom.js";
+import { age, number, plural } from "./format.js";
+import { pastHolders } from "./holders.js";
+import { resource } from "./resources.js";
+import { href } from "./route.js";
+import { table } from "./table.js";
+import {
+  badge,
+  card,
+  emptyState,
+  facts,
+  loaded,
+  memberLink,
+  nameLink,
+  pageHeading,
+  quiet,
+  text,
+  time,
+} from "./widgets.js";
+
+/** @param {Route} route */
+export function locksView({ name, params }) {
+  if (name) return lockView(name);
+  /** @type {Resource<{ locks: Lock[] }>} */
+  const list = resource("locks");
+  const matches = matcher(params.get("q") ?? "");
+  const content = loaded(list, ({ locks }) => {
+    if (locks.length === 0) {
+      const explanation = "A lock lets one process in the cluster run at a time.";
+      return emptyState("No locks are held", explanation, "muster lock scheduler -- ./scheduler");
+    }
+    const found = locks.filter((lock) => matches(() => [lock.name, lock.holder?.member]));
+    const headings = ["Lock", "Holder", "Held for", ">Waiters", ">Token", "Value"];
+    const rows = table("Locks", headings, found, (lock) => [
+      lock.name,
+      h("strong", {}, nameLink("locks", lock.name)),
+      holder(lock),
+      lock.since && age(lock.since),
+      number(lock.waiting),
+      String(lock.token ?? ""),
+      text(lock.value),
+    ]);
+    return [
+      h("div", { class: "toolbar" }, searchField("Filter locks", "Filter by lock or holder")),
+      found.length === 0
+        ? emptyState("No lock matches", "Try a part of a name.")
+        : h("div", { class: "card" }, rows),
+    ];
+  });
+  return [pageHeading("Locks", list.data && summary(list.data.locks)), content];
+}
+
+/** @param {Lock[]} locks */
+function summary(locks) {
+  const held = locks.filter((lock) => lock.holder).length;
+  const waiting = locks.reduce((sum, lock) => sum + lock.waiting, 0);
+  return `${plural(held, "lock")} held, ${plural(waiting, "waiter")}.`;
+}
+
+/** @param {Lock} lock */
+function holder({ holder }) {
+  if (!holder) return quiet("free");
+  const state = cluster.members.get(holder.member)?.state ?? "alive";
+  return [
+    memberLink(holder.member),
+    holder.app && quiet([" ", text(holder.app)]),
+    state !== "alive" && [" ", badge(state)],
+  ];
+}
+
+/** @param {string} name */
+function lockView(name) {
+  /** @type {Resource<Lock>} */
+  const found = resource(`locks/${encodeURIComponent(name)}`);
+  const content = loaded(found, (lock) => {
+    const current = facts([
+      ["Holder", holder(lock)],
+      ["Since", lock.since && [time(lock.since), `, ${age(lock.since)} ago`]],
+      ["Waiters", number(lock.waiting)],
+      ["Fencing token", String(lock.token ?? "")],
+      ["Value", lock.value && text(lock.value)],
+    ]);
+    return [
+      h("div", { class: "card" }, current),
+      card("Earlier holders", {}, pastHolders(lock.past ?? [], lock.since, lock.known_since)),
+    ];
+  });
+  const back = h("a", { href: href("locks") }, "All locks");
+  return [pageHeading(["Lock ", text(name)], back), content];
+}

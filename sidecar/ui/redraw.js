@@ -1,0 +1,27 @@
+// Batches redraws, so that a burst of events costs one redraw and input stays responsive.
+
+const MIN_PAUSE_MS = 50;
+const MAX_PAUSE_MS = 400;
+
+let draw = () => {};
+let isScheduled = false;
+let earliest = 0;
+
+/** @param {() => void} callback */
+export function onRedraw(callback) {
+  draw = callback;
+}
+
+/** Schedules a redraw. The longer the last one took, the longer the pause before the next. */
+export function redraw() {
+  if (isScheduled) return;
+  isScheduled = true;
+  const run = () => {
+    isScheduled = false;
+    const start = performance.now();
+    draw();
+    const end = performance.now();
+    earliest = end + Math.min(MAX_PAUSE_MS, Math.max(MIN_PAUSE_MS, 3 * (end - start)));
+  };
+  setTimeout(run, Math.max(0, earliest - performance.now()));
+}

@@ -1,0 +1,92 @@
+// A shard group as a strip with one cell for each shard, coloured and lettered by owner.
+
+/** @import { Owners } from "./shard-owners.js" */
+/** @import { Shard, ShardTable } from "./types.js" */
+
+import { now } from "./clock.js";
+import { limited } from "./controls.js";
+import { h } from "./dom.js";
+import { printable } from "./format.js";
+import { href } from "./route.js";
+import { workerKey } from "./shard-owners.js";
+
+/** How long a shard stays marked after it has moved. */
+const RECENT_MS = 60_000;
+/** Larger groups get small cells, which are not tab stops. */
+const MAX_LARGE = 64;
+const INITIAL_CELLS = 1024;
+
+/**
+ * @param {ShardTable} table
+ * @param {Owners} owners
+ * @param {number | null} selected
+ */
+export function shardStrip({ name, shards }, owners, selected) {
+  const isLarge = shards.length <= MAX_LARGE;
+  const { shown, more } = limited(`strip ${name}`, shards, INITIAL_CELLS);
+  const cells = shown.map((shard) => {
+    const from = movedFrom(shard, owners);
+    const key = shard.worker === null ? null : workerKey(owners, shard.worker);
+    const before = from === undefined ? null : workerKey(owners, from);
+    const origin = from === undefined ? "" : `, moved from ${printable(from)}`;
+    const label = `Shard ${shard.shard}: ${describeShard(shard)}${origin}`;
+    const suffix = isLarge && shard.state === "moving" && "→";
+    const link = h(
+      "a",
+      {
+        href: href("shards", name, { shard: String(shard.shard) }),
+        title: label,
+        "aria-label": label,
+        "aria-current": shard.shard === selected && "true",
+        tabindex: isLarge ? null : -1,
+      },
+      isLarge && h("small", {}, String(shard.shard)),
+      h("b", {}, isLarge && before && `${before.letter}→`, key?.letter ?? "–", suffix),
+    );
+    const classes = `cell ${key?.colour ?? ""} ${shard.state} ${before ? "moved" : ""}`;
+    const stripe = before && h("span", { class: `before ${before.colour}` });
+    return h("li", { key: shard.shard, class: classes }, link, stripe);
+  });
+  const label = `Shards of ${printable(name)}`;
+  const props = { class: isLarge ? "strip large" : "strip small", "aria-label": label };
+  return [h("ol", props, cells), more, legend(shards, owners)];
+}
+
+/**
+ * The previous owner of a shard that has moved recently.
+ * @param {Shard} shard
+ * @param {Owners} owners
+ */
+function movedFrom({ shard, token, since }, owners) {
+  const previous = owners.previous.get(shard);
+  const isRecent = previous?.token === token && now() - Date.parse(since) < RECENT_MS;
+  return isRecent ? previous.worker : undefined;
+}
+
+/** @param {Shard} shard */
+export function describeShard({ state, worker }) {
+  const name = printable(worker ?? "");
+  if (state === "owned") return `owned by ${name}`;
+  if (state === "moving") return `moving away from ${name}`;
+  if (state === "reserved") return `reserved for ${name}`;
+  return state === "free" ? "no owner" : "owner unknown";
+}
+
+/**
+ * @param {Shard[]} shards
+ * @param {Owners} owners
+ */
+function legend(shards, owners) {
+  const kinds = new Set(shards.map((shard) => (movedFrom(shard, owners) ? "moved" : shard.state)));
+  const items = Object.entries({
+    moved: "moved in the last minute",
+    moving: "being released",
+    reserved: "reserved for a worker to return",
+    free: "no owner",
+    unknown: "owner unknown",
+  }).filter(([kind]) => kinds.has(kind));
+  const list = items.map(([kind, label]) => {
+    return h("li", {}, h("span", { class: `cell ${kind}` }), label);
+  });
+  return items.length > 0 && h("ul", { class: "legend", "aria-label": "Legend" }, list);
+}

@@ -1,0 +1,163 @@
+// The API documents that the page reads. /v1/openapi.json describes their fields.
+
+/**
+ * @typedef {object} Status
+ * @property {string} name
+ * @property {string} cluster
+ * @property {string} version
+ * @property {number} view
+ * @property {number} epoch
+ * @property {string | null} coordinator
+ * @property {string} quorum
+ * @property {string[]} voters
+ * @property {number} [fault_tolerance]
+ * @property {string | null} conflict
+ * @property {boolean} memory_failed
+ * @property {Record<string, number>} members
+ * @property {string} lifecycle
+ * @property {string | null} awaits
+ * @property {string | null} waits_for
+ * @property {number} uptime_ms
+ */
+
+/**
+ * @typedef {{ status?: number, signal?: string }} Exit
+ * @typedef {Exit & { state: string, ended?: string, health?: string, note?: string }} App
+ * @typedef {{ cursor: string, members: Member[] }} Members
+ * @typedef {{ buddies: string[], links?: { name: string, state: string }[] }} Rings
+ */
+
+/**
+ * @typedef {object} Member
+ * @property {string} name
+ * @property {string} addr
+ * @property {number} instance
+ * @property {string} state
+ * @property {string | null} verdict
+ * @property {number} view
+ * @property {string} since
+ * @property {string | null} zone
+ * @property {Record<string, string>} tags
+ * @property {Record<string, App>} apps
+ * @property {number | null} rtt_us
+ */
+
+/**
+ * @typedef {object} EventDetails
+ * @property {string} type
+ * @property {string} [cause]
+ * @property {string} [silence]
+ * @property {{ reason: string, took_ms: number }} [grounds]
+ * @property {string} [app]
+ * @property {string} [health]
+ * @property {string} [lock]
+ * @property {number} [token]
+ * @property {string} [group]
+ * @property {string} [worker]
+ * @property {number[]} [shards]
+ */
+
+/**
+ * @typedef {EventDetails & Exit & { cursor: string, time: string, member: Member }} StreamEvent
+ * @typedef {Members & { time: string, reason: string }} Reset
+ */
+
+/**
+ * An event as the page stores it: with the member's name and zone instead of its whole record.
+ * @typedef {EventDetails & Exit & { id: string, at: number, name: string, zone: string | null }}
+ *   Entry
+ */
+
+/**
+ * @typedef {object} Testimony
+ * @property {string} by
+ * @property {boolean} asked
+ * @property {string} finding
+ * @property {string | null} [silence]
+ * @property {string} at
+ * @property {number} after_ms
+ * @property {number} weight
+ */
+
+/**
+ * @typedef {object} Case
+ * @property {number} instance
+ * @property {number} view
+ * @property {string} at
+ * @property {boolean} removed
+ * @property {string} reason
+ * @property {string | null} [asked_at]
+ * @property {number} took_ms
+ * @property {Testimony[]} testimonies
+ */
+
+/**
+ * @typedef {{ since: string, testimonies: Testimony[] }} Hearing
+ * @typedef {{ suspicion?: { accusers: string[] } | null, hearing?: Hearing | null, cases: Case[] }}
+ *   Evidence
+ */
+
+/**
+ * @typedef {object} Endpoint
+ * @property {string} member
+ * @property {string} app
+ * @property {string} address
+ * @property {number} port
+ * @property {string[]} tags
+ * @property {string | null} zone
+ * @property {string} health
+ * @property {string} reason
+ * @property {string} note
+ * @property {boolean} retained
+ */
+
+/**
+ * @typedef {{ name: string, endpoints: Endpoint[], stale: boolean }} Service
+ * @typedef {object} PastHolder
+ * @property {string} member
+ * @property {string} [worker]
+ * @property {number} token
+ * @property {string} since
+ * @property {string} until
+ * @property {string} reason
+ */
+
+/**
+ * @typedef {object} Lock
+ * @property {string} name
+ * @property {{ member: string, app: string | null } | null} holder
+ * @property {number | null} token
+ * @property {string | null} since
+ * @property {string} value
+ * @property {number} waiting
+ * @property {string} known_since
+ * @property {PastHolder[]} [past]
+ */
+
+/**
+ * @typedef {object} Shard
+ * @property {number} shard
+ * @property {string} state
+ * @property {string | null} worker
+ * @property {string | null} member
+ * @property {number | null} token
+ * @property {string} since
+ * @property {PastHolder[]} [past]
+ */
+
+/**
+ * @typedef {{ name: string, count: number, workers: number, owned: number, moving: number,
+ *   reserved: number, unowned: number }} ShardGroup
+ * @typedef {{ name: string, member: string, state: string, shards: number }} ShardWorker
+ * @typedef {{ name: string, count: number, workers: ShardWorker[], shards: Shard[],
+ *   known_since: string }} ShardTable
+ */
+
+/**
+ * @typedef {{ name: string, zone: string | null, state: string, rtt_us: (number | null)[] }} RttRow
+ * @typedef {{ from: string | null, to: string | null, median_us: number | null,
+ *   max_us: number | null, pairs: number, lost: number }} RttZonePair
+ * @typedef {{ measured: string, total: number, members: RttRow[], zones: RttZonePair[] }} Rtt
+ */
+
+export {};
