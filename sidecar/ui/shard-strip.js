@@ -15,6 +15,7 @@ const RECENT_MS = 60_000;
 /** Larger groups get small cells, which are not tab stops. */
 const MAX_LARGE = 64;
 const INITIAL_CELLS = 1024;
+const DECORATIVE = { "aria-hidden": "true" };
 
 /**
  * @param {ShardTable} table
@@ -36,12 +37,12 @@ export function shardStrip({ name, shards }, owners, selected) {
       {
         href: href("shards", name, { shard: String(shard.shard) }),
         title: label,
-        "aria-label": label,
         "aria-current": shard.shard === selected && "true",
         tabindex: isLarge ? null : -1,
       },
-      isLarge && h("small", {}, String(shard.shard)),
-      h("b", {}, isLarge && before && `${before.letter}→`, key?.letter ?? "–", suffix),
+      h("span", { class: "visually-hidden" }, label),
+      isLarge && h("small", DECORATIVE, String(shard.shard)),
+      h("b", DECORATIVE, isLarge && before && `${before.letter}→`, key?.letter ?? "–", suffix),
     );
     const classes = `cell ${key?.colour ?? ""} ${shard.state} ${before ? "moved" : ""}`;
     const stripe = before && h("span", { class: `before ${before.colour}` });

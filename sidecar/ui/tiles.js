@@ -137,7 +137,7 @@ function tile(member, role, status, isLarge) {
 
   const roles = [role, name === status.name && "this agent"].filter(Boolean);
   const label = [printable(name), state, ...roles].join(", ");
-  const props = { href: href("members", name), "aria-label": label, title: label };
+  const props = { href: href("members", name), title: label };
   const apps = Object.entries(member.apps).filter(([, app]) => app.state === "up");
   const appLabels = apps.map(([app, { health = "passing" }]) => {
     const problem = health !== "passing" && [" ", health];
@@ -155,7 +155,8 @@ function tile(member, role, status, isLarge) {
         ),
       ]
     : [
-        state !== "alive" && h("span", { class: "state" }, state),
+        h("span", { class: state === "alive" ? "visually-hidden" : "state" }, state),
+        role && h("span", { class: "visually-hidden" }, role),
         role === "coordinator" && icon(role),
       ];
   const link = h("a", props, icon(state), h("span", { class: "name" }, text(name)), details);
