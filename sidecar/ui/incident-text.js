@@ -5,7 +5,7 @@
 /** @import { Incident } from "./incidents.js" */
 
 import { unique } from "./collections.js";
-import { appEnding, duration, number, plural } from "./format.js";
+import { appEnding, compareNames, duration, number, plural } from "./format.js";
 import { joined, memberLink, nameLink, text } from "./widgets.js";
 
 const NUMBERS = ["two", "three", "four", "five", "six", "seven", "eight", "nine"];
@@ -20,12 +20,13 @@ const FAILURES = new Map([
 ]);
 
 /**
- * "n1, n2, n3, n4, 7 more".
+ * "n1, n2, n3, n4 and 7 more".
  * @param {string[]} names
  */
 export function nameList(names) {
+  const links = [...names].sort(compareNames).slice(0, MAX_NAMES).map(memberLink);
   const rest = names.length - MAX_NAMES;
-  return joined([...names.slice(0, MAX_NAMES).map(memberLink), rest > 0 && `${number(rest)} more`]);
+  return [joined(links), rest > 0 && ` and ${number(rest)} more`];
 }
 
 /** @param {Incident} incident */
@@ -43,8 +44,13 @@ function subject(incident, noun = "member") {
   const zones = unique(incident.entries.map((entry) => entry.zone));
   const where = zones.length === 1 ? zones[0] && [" in zone ", text(zones[0])] : null;
   if (count === 1) return [memberLink(incident.first.name), where];
-  const spread = zones.length > 1 && zones.every(Boolean) && ` in ${zones.length} zones`;
-  return [`${NUMBERS[count - 2] ?? number(count)} ${noun}s`, where, spread];
+  const spread = zones.length > 1 && zones.every(Boolean) && ` in ${inWords(zones.length)} zones`;
+  return [`${inWords(count)} ${noun}s`, where, spread];
+}
+
+/** @param {number} count At least 2. */
+function inWords(count) {
+  return NUMBERS[count - 2] ?? number(count);
 }
 
 /**
@@ -83,6 +89,7 @@ export function describe(incident, silence = "") {
   const [who, back] = [subject(incident), comeback(episodes)];
   switch (type) {
     case "dead": {
+      if (!episodes.some(timeToVerdict)) return ["dead", who, " declared dead", back];
       const verdict = `verdict after ${longest(episodes, timeToVerdict)}`;
       return ["dead", subject(incident, noun), ` ${verb}, ${verdict}`, back];
     }
@@ -141,8 +148,12 @@ function describeEvents(incident) {
       return ["lock", lock, from || " acquired by ", member];
     case "lock-free":
       return ["lock", lock, " no longer held by ", member];
-    case "shard-owned":
-      return ["shard", shards, from || " acquired by ", nameList(namesOf(incident))];
+    case "shard-owned": {
+      const to = namesOf(incident);
+      return to.some((name) => incident.from.has(name))
+        ? ["shard", shards, " moved between ", nameList(unique([...incident.from, ...to]))]
+        : ["shard", shards, from || " acquired by ", nameList(to)];
+    }
     case "shard-free":
       return ["shard", shards, " no longer owned by ", nameList(namesOf(incident))];
     default:

@@ -2,7 +2,7 @@
 // watches them, but the coordinator knows who held a lock before the page was opened.
 
 /** @import { Resource } from "./resources.js" */
-/** @import { Lock } from "./types.js" */
+/** @import { Entry, Lock } from "./types.js" */
 
 import { cluster } from "./cluster.js";
 import { eventLog, merge } from "./event-log.js";
@@ -24,20 +24,30 @@ export function loadLockHistory() {
     const { data: lock } = resource(`locks/${encodeURIComponent(name)}`, INTERVAL_MS);
     if (!lock || merged.has(lock)) continue;
     merged.add(lock);
-    merge(grants(lock));
+    merge(missingEntries(lock));
   }
 }
 
-/** @param {Lock} lock */
-function grants({ name, holder, token, since, past = [] }) {
-  const current = holder && token !== null && since ? [{ ...holder, token, since }] : [];
-  return [...past, ...current].map((grant) => ({
-    id: `lock.${grant.token}.${name}`,
-    type: "lock-held",
-    at: Date.parse(grant.since),
-    name: grant.member,
-    zone: cluster.members.get(grant.member)?.zone ?? null,
+/**
+ * The acquisitions and releases of a lock that the event log does not have, oldest first.
+ * @param {Lock} lock
+ */
+function missingEntries({ name, holder, token, since, past = [] }) {
+  /** @type {(type: string, member: string, token: number, time: string) => Entry} */
+  const entry = (type, member, token, time) => ({
+    id: `${type}.${token}.${name}`,
+    type,
+    at: Date.parse(time),
+    name: member,
+    zone: cluster.members.get(member)?.zone ?? null,
     lock: name,
-    token: grant.token,
-  }));
+    token,
+  });
+  const entries = [...past].reverse().flatMap(({ member, token, since, until }) => {
+    return [entry("lock-held", member, token, since), entry("lock-free", member, token, until)];
+  });
+  if (holder && token && since) entries.push(entry("lock-held", holder.member, token, since));
+  const logged = eventLog.entries.filter(({ lock }) => lock === name);
+  const known = new Set(logged.map(({ type, token }) => `${type} ${token}`));
+  return entries.filter(({ type, token }) => !known.has(`${type} ${token}`));
 }

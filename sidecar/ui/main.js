@@ -49,7 +49,10 @@ function draw() {
   const path = `${route.view}/${route.name}`;
   const hasNavigated = shownPath !== "" && path !== shownPath;
   shownPath = path;
-  if (hasNavigated) resetLimits();
+  if (hasNavigated) {
+    resetLimits();
+    dropUnused();
+  }
 
   const { status, connection } = cluster;
   const isStale = status !== null && connection !== "live";

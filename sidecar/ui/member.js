@@ -59,8 +59,8 @@ export function memberView({ name }, status) {
     h(
       "div",
       { class: "split" },
-      h("div", { class: "stack" }, history, apps(member), locks(name), shards(name)),
-      h("div", { class: "stack" }, tags(member), buddies(member, status)),
+      h("div", { class: "stack" }, history, buddies(member, status)),
+      h("div", { class: "stack" }, apps(member), locks(name), shards(name), tags(member)),
     ),
   ];
 }

@@ -25,6 +25,7 @@ const MAX_REQUESTS = 3;
  * @property {unknown} [data]
  * @property {ApiError} [error]
  * @property {number} loadedAt
+ * @property {number} expiresAt
  * @property {number} finishedAt
  * @property {number} intervalMs
  * @property {boolean} isUsed
@@ -45,15 +46,18 @@ const polls = new Map();
 export function resource(path, intervalMs = 2000) {
   const poll = polls.get(path) ?? {
     loadedAt: 0,
+    expiresAt: 0,
     finishedAt: 0,
     intervalMs,
     isUsed: true,
     isOutdated: true,
   };
-  polls.set(path, Object.assign(poll, { intervalMs, isUsed: true }));
-  const { data, error, loadedAt } = poll;
-  const isLate = now() - loadedAt > intervalMs + GRACE_MS;
-  const isStale = data !== undefined && (error !== undefined || isLate);
+  // If several parts of a view use a document, the shortest interval applies.
+  poll.intervalMs = poll.isUsed ? Math.min(poll.intervalMs, intervalMs) : intervalMs;
+  poll.isUsed = true;
+  polls.set(path, poll);
+  const { data, error, loadedAt, expiresAt } = poll;
+  const isStale = data !== undefined && (error !== undefined || now() > expiresAt);
   return { data: /** @type {T | undefined} */ (data), error, loadedAt, isStale };
 }
 
@@ -99,6 +103,7 @@ async function load(path, poll) {
     poll.data = await getJson(path, poll.request.signal, TIMEOUT_MS);
     poll.error = undefined;
     poll.loadedAt = now();
+    poll.expiresAt = poll.loadedAt + poll.intervalMs + GRACE_MS;
   } catch (error) {
     poll.error = toApiError(error);
     if (poll.error.kind.startsWith("no-such-") || poll.error.kind === "no-evidence") {

@@ -2,6 +2,11 @@
 
 /** @import { ShardTable } from "./types.js" */
 
+import { now } from "./clock.js";
+import { eventLog } from "./event-log.js";
+
+/** How long a shard stays marked after it has moved. */
+export const RECENT_MS = 60_000;
 const COLOURS = 8;
 
 /**
@@ -40,13 +45,32 @@ export function trackOwners({ name, workers, shards }) {
   for (const worker of [...workers.map((each) => each.name), ...shards.map((s) => s.worker)]) {
     if (worker !== null && !slots.has(worker)) slots.set(worker, slots.size);
   }
+  const releases = recentReleases(name);
   for (const { shard, worker, token } of shards) {
     if (worker === null || token === null) continue;
-    const before = current.get(shard);
-    if (before !== undefined && before !== worker) previous.set(shard, { worker: before, token });
+    const before = releases.get(shard) ?? current.get(shard);
     current.set(shard, worker);
+    if (before === undefined || before === worker) continue;
+    previous.set(shard, { worker: before, token });
+    if (!slots.has(before)) slots.set(before, slots.size);
   }
   return owners;
+}
+
+/**
+ * The last worker that gave up each shard. This covers moves while another view was open.
+ * @param {string} group
+ */
+function recentReleases(group) {
+  const start = now() - 2 * RECENT_MS;
+  const recent = eventLog.entries.slice(eventLog.entries.findLastIndex(({ at }) => at < start) + 1);
+  /** @type {Map<number, string | undefined>} */
+  const releases = new Map();
+  for (const entry of recent) {
+    if (entry.type !== "shard-free" || entry.group !== group) continue;
+    for (const shard of entry.shards ?? []) releases.set(shard, entry.worker);
+  }
+  return releases;
 }
 
 /**

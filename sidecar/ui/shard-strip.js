@@ -4,17 +4,18 @@
 /** @import { Shard, ShardTable } from "./types.js" */
 
 import { now } from "./clock.js";
+import { unique } from "./collections.js";
 import { limited } from "./controls.js";
 import { h } from "./dom.js";
 import { printable } from "./format.js";
 import { href } from "./route.js";
-import { workerKey } from "./shard-owners.js";
+import { RECENT_MS, workerKey } from "./shard-owners.js";
+import { text } from "./widgets.js";
 
-/** How long a shard stays marked after it has moved. */
-const RECENT_MS = 60_000;
 /** Larger groups get small cells, which are not tab stops. */
 const MAX_LARGE = 64;
 const INITIAL_CELLS = 1024;
+const MAX_ORIGINS = 8;
 const DECORATIVE = { "aria-hidden": "true" };
 
 /**
@@ -89,5 +90,19 @@ function legend(shards, owners) {
   const list = items.map(([kind, label]) => {
     return h("li", {}, h("span", { class: `cell ${kind}` }), label);
   });
-  return items.length > 0 && h("ul", { class: "legend", "aria-label": "Legend" }, list);
+  const origins = unique(shards.flatMap((shard) => movedFrom(shard, owners) ?? []));
+  const keys = origins.slice(0, MAX_ORIGINS).map((worker) => {
+    return h("li", {}, workerBadge(owners, worker), h("span", {}, "from ", text(worker)));
+  });
+  return items.length > 0 && h("ul", { class: "legend", "aria-label": "Legend" }, list, keys);
+}
+
+/**
+ * A worker's letter on its colour.
+ * @param {Owners} owners
+ * @param {string} worker
+ */
+export function workerBadge(owners, worker) {
+  const { letter, colour } = workerKey(owners, worker);
+  return h("b", { class: `key ${colour}` }, letter);
 }

@@ -14,8 +14,8 @@ import { incidentList } from "./incident-list.js";
 import { incidents } from "./incidents.js";
 import { resource } from "./resources.js";
 import { href, setParams } from "./route.js";
-import { trackOwners, workerKey } from "./shard-owners.js";
-import { describeShard, shardStrip } from "./shard-strip.js";
+import { trackOwners } from "./shard-owners.js";
+import { describeShard, shardStrip, workerBadge } from "./shard-strip.js";
 import { table } from "./table.js";
 import {
   badge,
@@ -75,14 +75,14 @@ function groupCard(name, selected) {
     const headings = ["Worker", "Member", "State", ">Owns", "Shards"];
     /** @type {(worker: ShardWorker) => [string, ...Content[]]} */
     const row = (worker) => {
-      const { letter, colour } = workerKey(owners, worker.name);
+      const numbers = owned.get(worker.name)?.map(({ shard }) => shard) ?? [];
       return [
         worker.name,
-        [h("b", { class: `key ${colour}` }, letter), " ", text(worker.name)],
+        [workerBadge(owners, worker.name), " ", text(worker.name)],
         memberLink(worker.member),
         badge(worker.state === "active" ? "alive" : "warning", worker.state),
         number(worker.shards),
-        ranges(owned.get(worker.name)?.map(({ shard }) => shard) ?? []),
+        ranges(numbers),
       ];
     };
     const workers = table(`Workers of ${name}`, headings, group.workers, row, 12);

@@ -103,7 +103,7 @@ function zones(members, status) {
         return [", ", h("strong", { class: toneOf(state) }, `${number(count)} ${state}`)];
       }),
     ];
-    const tiles = list.shown.map((member) => tile(member, roleOf(member, status), status, isLarge));
+    const tiles = list.shown.map((member) => tile(member, roleOf(member, status), isLarge));
     const content = h("ul", { class: isLarge ? "tiles large" : "tiles small" }, tiles);
     return card(zone ? `Zone ${zone}` : "No zone", { title: zoneName(zone), aside }, [
       content,
@@ -125,18 +125,16 @@ export function roleOf({ name }, status) {
 /**
  * @param {Member} member
  * @param {string} role
- * @param {Status} status
  * @param {boolean} isLarge
  */
-function tile(member, role, status, isLarge) {
+function tile(member, role, isLarge) {
   const { name, state } = member;
   const stateText = state === "alive" || !isLarge ? state : `${state} for ${age(member.since)}`;
   const variant = `${role} ${isLarge} ${stateText}`;
   const cached = cache.get(member);
   if (cached?.variant === variant) return cached.view;
 
-  const roles = [role, name === status.name && "this agent"].filter(Boolean);
-  const label = [printable(name), state, ...roles].join(", ");
+  const label = [printable(name), state, role].filter(Boolean).join(", ");
   const props = { href: href("members", name), title: label };
   const apps = Object.entries(member.apps).filter(([, app]) => app.state === "up");
   const appLabels = apps.map(([app, { health = "passing" }]) => {
@@ -150,7 +148,7 @@ function tile(member, role, status, isLarge) {
           "span",
           { class: "details" },
           h("span", { class: "address" }, member.addr),
-          roles.map((word) => h("span", { class: `label ${word === role ? "info" : ""}` }, word)),
+          role && h("span", { class: "label info" }, role),
           appLabels,
         ),
       ]
