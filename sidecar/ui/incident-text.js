@@ -24,7 +24,7 @@ const FAILURES = new Map([
  * @param {string[]} names
  */
 export function nameList(names) {
-  const links = [...names].sort(compareNames).slice(0, MAX_NAMES).map(memberLink);
+  const links = names.slice(0, MAX_NAMES).sort(compareNames).map(memberLink);
   const rest = names.length - MAX_NAMES;
   return [joined(links), rest > 0 && ` and ${number(rest)} more`];
 }

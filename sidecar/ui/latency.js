@@ -85,7 +85,8 @@ function findings({ members, zones }, { times, slowHosts, slowLinks }) {
     silent.length > 0 && [joined(silent.map(({ name }) => memberLink(name))), " did not respond."],
     lost > 0 && `${plural(lost, "probe")} got no reply.`,
   ].filter(Boolean);
-  if (warnings.length > 0) return warnings.map((warning) => notice("warning", warning));
+  const lines = warnings.map((warning) => h("span", { class: "finding" }, warning));
+  if (lines.length > 0) return notice("warning", lines);
   const typical = median(times);
   if (typical === undefined) return null;
   return notice("alive", `No host or link stands out. The median is ${ms(typical)}.`);
@@ -102,8 +103,10 @@ function matrix(label, size, columns, rows) {
     h("th", { scope: "col", class: "corner" }, "From ↓ to →"),
     columns.map((column) => h("th", { scope: "col" }, h("span", {}, column))),
   ];
+  const style = { "--columns": String(columns.length) };
+  const props = { class: `matrix ${size}`, style, "aria-label": label };
   const content = [h("thead", {}, h("tr", {}, head)), h("tbody", {}, rows)];
-  return scroller(label, h("table", { class: `matrix ${size}`, "aria-label": label }, content));
+  return scroller(label, h("table", props, content));
 }
 
 /** @param {Rtt} rtt */

@@ -110,7 +110,7 @@ function warnings({ conflict, memory_failed, awaits, waits_for, name }) {
     memory_failed && notice("dead", disk),
     conflict && notice("dead", twin),
     waits_for && notice("warning", "This agent joins once the app ", text(waits_for), " attaches."),
-    awaits && notice("warning", "This agent is waiting ", text(awaits), "."),
+    awaits && notice("warning", "This agent is waiting ", text(awaits)),
     failing.length > 0 && notice("warning", "An app is failing on ", names, "."),
     isAlone && notice("joined", "To add a member, run ", code(joinCommand(isAlone.addr)), "."),
   ];

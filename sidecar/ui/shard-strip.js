@@ -1,5 +1,6 @@
 // A shard group as a strip with one cell for each shard, coloured and lettered by owner.
 
+/** @import { Content } from "./dom.js" */
 /** @import { Owners } from "./shard-owners.js" */
 /** @import { Shard, ShardTable } from "./types.js" */
 
@@ -14,7 +15,8 @@ import { text } from "./widgets.js";
 
 /** Larger groups get small cells, which are not tab stops. */
 const MAX_LARGE = 64;
-const INITIAL_CELLS = 1024;
+const INITIAL_CELLS = 256;
+const INITIAL_CHANGES = 32;
 const MAX_ORIGINS = 8;
 const DECORATIVE = { "aria-hidden": "true" };
 
@@ -24,34 +26,56 @@ const DECORATIVE = { "aria-hidden": "true" };
  * @param {number | null} selected
  */
 export function shardStrip({ name, shards }, owners, selected) {
+  /** @type {(label: string, list: Shard[], isLarge: boolean, limit: number) => Content} */
+  const strip = (label, list, isLarge, limit) => {
+    const { shown, more } = limited(label, list, limit);
+    const cells = shown.map((shard) => cell(name, shard, owners, isLarge, selected));
+    const size = isLarge ? "large" : "small";
+    return [h("ol", { key: label, class: `strip ${size}`, "aria-label": label }, cells), more];
+  };
   const isLarge = shards.length <= MAX_LARGE;
-  const { shown, more } = limited(`strip ${name}`, shards, INITIAL_CELLS);
-  const cells = shown.map((shard) => {
-    const from = movedFrom(shard, owners);
-    const key = shard.worker === null ? null : workerKey(owners, shard.worker);
-    const before = from === undefined ? null : workerKey(owners, from);
-    const origin = from === undefined ? "" : `, moved from ${printable(from)}`;
-    const label = `Shard ${shard.shard}: ${describeShard(shard)}${origin}`;
-    const suffix = isLarge && shard.state === "moving" && "→";
-    const link = h(
-      "a",
-      {
-        href: href("shards", name, { shard: String(shard.shard) }),
-        title: label,
-        "aria-current": shard.shard === selected && "true",
-        tabindex: isLarge ? null : -1,
-      },
-      h("span", { class: "visually-hidden" }, label),
-      isLarge && h("small", DECORATIVE, String(shard.shard)),
-      h("b", DECORATIVE, isLarge && before && `${before.letter}→`, key?.letter ?? "–", suffix),
-    );
-    const classes = `cell ${key?.colour ?? ""} ${shard.state} ${before ? "moved" : ""}`;
-    const stripe = before && h("span", { class: `before ${before.colour}` });
-    return h("li", { key: shard.shard, class: classes }, link, stripe);
-  });
-  const label = `Shards of ${printable(name)}`;
-  const props = { class: isLarge ? "strip large" : "strip small", "aria-label": label };
-  return [h("ol", props, cells), more, legend(shards, owners)];
+  // A move is easy to miss among small cells, so it is also shown in a large one.
+  const changing = shards.filter((shard) => shard.state !== "owned" || movedFrom(shard, owners));
+  return [
+    strip(`Shards of ${printable(name)}`, shards, isLarge, INITIAL_CELLS),
+    !isLarge &&
+      changing.length > 0 && [
+        h("h3", {}, "Moving, moved or without an owner"),
+        strip(`Changes in ${printable(name)}`, changing, true, INITIAL_CHANGES),
+      ],
+    legend(shards, owners),
+  ];
+}
+
+/**
+ * @param {string} group
+ * @param {Shard} shard
+ * @param {Owners} owners
+ * @param {boolean} isLarge
+ * @param {number | null} selected
+ */
+function cell(group, shard, owners, isLarge, selected) {
+  const from = movedFrom(shard, owners);
+  const key = shard.worker === null ? null : workerKey(owners, shard.worker);
+  const before = from === undefined ? null : workerKey(owners, from);
+  const origin = from === undefined ? "" : `, moved from ${printable(from)}`;
+  const label = `Shard ${shard.shard}: ${describeShard(shard)}${origin}`;
+  const suffix = isLarge && shard.state === "moving" && "→";
+  const link = h(
+    "a",
+    {
+      href: href("shards", group, { shard: String(shard.shard) }),
+      title: label,
+      "aria-current": shard.shard === selected && "true",
+      tabindex: isLarge ? null : -1,
+    },
+    h("span", { class: "visually-hidden" }, label),
+    isLarge && h("small", DECORATIVE, String(shard.shard)),
+    h("b", DECORATIVE, isLarge && before && `${before.letter}→`, key?.letter ?? "–", suffix),
+  );
+  const classes = `cell ${key?.colour ?? ""} ${shard.state} ${before ? "moved" : ""}`;
+  const stripe = before && h("span", { class: `before ${before.colour}` });
+  return h("li", { key: shard.shard, class: classes }, link, stripe);
 }
 
 /**

@@ -93,7 +93,7 @@ function zones(members, status) {
   const share = Math.ceil(INITIAL_TILES / Math.min(groups.length, INITIAL_ZONES));
   const limit = members.length <= MAX_COMPLETE ? MAX_COMPLETE : share;
   const cards = shown.map(([zone, inZone]) => {
-    const problems = inZone.filter(hasProblem);
+    const problems = inZone.filter(hasProblem).sort(newestFirst);
     const ordered = isLarge ? inZone : [...problems, ...inZone.filter((m) => !hasProblem(m))];
     const list = limited(`zone ${zone}`, ordered, limit);
     const counts = [...countStates(problems)].filter(([, count]) => count > 0);
@@ -110,7 +110,15 @@ function zones(members, status) {
       list.more,
     ]);
   });
-  return [h("div", { class: "zones" }, cards), more];
+  return [h("div", { class: isLarge ? "zones" : "stack" }, cards), more];
+}
+
+/**
+ * @param {Member} a
+ * @param {Member} b
+ */
+function newestFirst(a, b) {
+  return Date.parse(b.since) - Date.parse(a.since);
 }
 
 /**
