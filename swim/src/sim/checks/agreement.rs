@@ -60,6 +60,9 @@ impl AgreementCheck {
         };
         if let Some(mark) = node.mark() {
             let me = node.identity();
+            if let Some(before) = self.shown.get(&pid).filter(|of| of.lineage != mark.lineage) {
+                self.logs.leave(pid, before.lineage);
+            }
             let log = node.replica().voter_log();
             let lost = log.and_then(|log| self.logs.see((&me.name, pid), mark.lineage, log));
             if let Some(text) = lost {

@@ -22,6 +22,16 @@ struct Log {
 }
 
 impl Logs {
+    /// A process has switched to another history. As the sole voter of the earlier one it may
+    /// return there, without the entries that it had not committed, and that nobody else has seen.
+    pub(super) fn leave(&mut self, pid: Pid, lineage: Lineage) {
+        let logs = self.0.range_mut((lineage, 0)..=(lineage, u32::MAX));
+        for (_, log) in logs {
+            log.voters
+                .retain(|_, (of, log)| *of != pid || log.voters > 1);
+        }
+    }
+
     /// Checks a voter's log after a step, and returns what is wrong with it, if anything.
     pub(super) fn see(
         &mut self,

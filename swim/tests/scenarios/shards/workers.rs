@@ -101,7 +101,10 @@ impl Worker {
 impl Workers {
     /// Starts a worker, and returns its number.
     pub(crate) fn start(&mut self, cluster: &mut Cluster, pid: Pid, new: NewWorker) -> usize {
-        let id = WorkerId(0x5eed_0000_0000_0000 + self.all.len() as u64);
+        // The ids differ from those of earlier workers in the same cluster.
+        let first = self.all.first().map(|first| first.id.0);
+        let id =
+            WorkerId(first.unwrap_or(1 << 63 | cluster.now().as_nanos()) + self.all.len() as u64);
         let refusal = cluster.join_group(pid, new.clone(), id.0).err();
         self.all.push(Worker {
             pid,
@@ -138,8 +141,12 @@ impl Workers {
     pub(crate) fn step(&mut self, cluster: &mut Cluster) {
         for pid in cluster.processes().collect::<Vec<_>>() {
             for (at, lineage, id, update) in cluster.take_worker_updates(pid) {
-                let worker = &mut self.all[(id.0 & 0xffff_ffff) as usize];
-                if worker.pid == pid {
+                let number = self
+                    .all
+                    .first()
+                    .and_then(|first| id.0.checked_sub(first.id.0));
+                let worker = number.and_then(|number| self.all.get_mut(number as usize));
+                if let Some(worker) = worker.filter(|worker| worker.pid == pid) {
                     let family = lineage.map_or(0, |of| of.family);
                     worker.unread.push((at, family, update));
                 }
