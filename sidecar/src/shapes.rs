@@ -6,6 +6,7 @@ mod apps;
 mod events;
 mod keys;
 mod locks;
+mod rtt;
 mod services;
 mod shards;
 
@@ -28,6 +29,7 @@ pub use muster_client::shapes::{
     Testimony, Word, WrittenLedger,
 };
 pub use muster_swim::{Dropped, Stats};
+pub(crate) use rtt::rtt;
 pub(crate) use services::{endpoint, endpoint_health};
 pub(crate) use shards::{
     joined_line, lost_detail, parse_session, shard_event, shard_groups, shard_line, shard_table,
@@ -76,7 +78,20 @@ pub fn seed(info: &SeedInfo) -> Seed {
 
 /// Describes the node's positions on the rings, its links and its UDP traffic with its buddies.
 pub fn rings(node: &Node, clock: &Clock) -> Rings {
-    let places: Vec<RingPlace> = node.rings();
+    let (links, contacts) = (node.links(), node.contacts());
+    let contact = |info: &ContactInfo| {
+        let member = node.member(info.name.as_str());
+        contact(info, member.map(|member| member.addr), clock)
+    };
+    Rings {
+        links: links.iter().map(|info| link(info, clock)).collect(),
+        contacts: contacts.iter().map(contact).collect(),
+        ..neighbours(node, &node.rings())
+    }
+}
+
+/// Describes any member's positions on the rings.
+pub(crate) fn neighbours(node: &Node, places: &[RingPlace]) -> Rings {
     let rings: Vec<Ring> = places
         .iter()
         .enumerate()
@@ -94,16 +109,11 @@ pub fn rings(node: &Node, clock: &Clock) -> Rings {
         .collect();
     buddies.sort();
     buddies.dedup();
-    let (links, contacts) = (node.links(), node.contacts());
-    let contact = |info: &ContactInfo| {
-        let member = node.member(info.name.as_str());
-        contact(info, member.map(|member| member.addr), clock)
-    };
     Rings {
         rings,
         buddies,
-        links: links.iter().map(|info| link(info, clock)).collect(),
-        contacts: contacts.iter().map(contact).collect(),
+        links: Vec::new(),
+        contacts: Vec::new(),
         period_ms: millis(node.config().period),
     }
 }

@@ -233,6 +233,8 @@ pub(crate) enum ToFeatures {
     Responded(Ticket, CallOutcome),
     /// The answer to a question for the coordinator, from a feature or from the caller.
     Answered(Ticket, Answer),
+    /// An ack that belongs to no probe.
+    Acked(u32),
     /// A message of this member's calls to themselves.
     Loopback(Box<CallMessage>),
 }

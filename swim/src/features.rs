@@ -11,6 +11,7 @@ use crate::calls::{self, CallNews, Calls};
 use crate::context::Context;
 use crate::effect::{ToFeatures, Topic};
 use crate::feature::{self, Feature};
+use crate::latency::Latency;
 use crate::ledgers::Ledgers;
 use crate::locks::Locks;
 use crate::members::{Instance, Name};
@@ -43,6 +44,7 @@ impl Features {
                 Box::new(Locks::default()),
                 Box::new(Services::default()),
                 Box::new(Shards::default()),
+                Box::new(Latency::default()),
             ]),
             pending: BTreeMap::new(),
             last_run: Time::ZERO,
@@ -123,6 +125,9 @@ impl Features {
                         feature.handle_response(ticket, &outcome, cx)
                     });
                 }
+            }
+            ToFeatures::Acked(seq) => {
+                self.command(|of: &mut Latency, cx| of.on_ack(seq, cx), versions, cx)
             }
             ToFeatures::Answered(ticket, answer) if self.pending.contains_key(&ticket) => {
                 let outcome = match answer {

@@ -70,6 +70,7 @@ mod ids;
 mod inbound;
 mod key_change;
 mod keys;
+mod latency;
 mod leases;
 mod ledgers;
 #[cfg(any(feature = "sim", feature = "fuzz"))]
@@ -121,6 +122,7 @@ pub use history::{
     Epoch, Evidence, Finding, Lineage, OpenCase, Reason, Standing, Testimony, Verdict, View,
     VoterId, VoterKey,
 };
+pub use latency::{LatencyRow, LatencyTicket};
 pub use ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerId, LedgerInfo, LedgerPick, LedgerTicket,
     NewLedger,

@@ -425,3 +425,6 @@ pub const SHARD_GRACE: Duration = Duration::from_secs(3600);
 /// The shortest and the longest time that a worker may allow itself to release a revoked shard.
 pub const RELEASE_TIMEOUT: (Duration, Duration) =
     (Duration::from_millis(100), Duration::from_secs(3600));
+
+/// Maximum number of members in one measurement of round-trip times.
+pub const LATENCY_MEMBERS: usize = 32;

@@ -10,8 +10,8 @@ use crate::ledgers::LedgerOf;
 use crate::question;
 use crate::shapes::{
     Apps, Coordinator, Ended, Evidence, Keys, Ledger, LeftLedgers, Lock, Locks, Member, Members,
-    Reloaded, Removed, Rings, Service, Services, ShardGroups, ShardTable, Status, StatusReport,
-    WrittenLedger,
+    Reloaded, Removed, Rings, Rtt, Service, Services, ShardGroups, ShardTable, Status,
+    StatusReport, WrittenLedger,
 };
 use crate::uri::query;
 
@@ -267,6 +267,11 @@ methods! {
     /// An alias of `revoke_lock`. It does not acquire the lock: `lock` does that.
     [r#"client.take_lock("broker", None)"#]
     fn take_lock(name: &str, token: Option<u64>) -> () { question::revoke_lock(name, token) }
+
+    /// Measures the round-trip times between members of these zones, or between these members.
+    /// Empty lists select a sample of the whole cluster.
+    [r#"let rtt = client.rtt(&["a", "b"], &[])"#, r#"println!("{:?}", rtt.zones);"#]
+    fn rtt(zones: &[&str], members: &[&str]) -> Rtt { question::rtt(zones, members) }
 
     /// Lists the shard groups, with their totals.
     [r#"let all = client.shard_groups()"#, r#"println!("{} groups", all.groups.len());"#]

@@ -33,7 +33,7 @@ use crate::ledgers::LedgerOf;
 use crate::pending::Response;
 use crate::shapes::{
     Apps, Attach, Coordinator, Ended, Evidence, Health, Join, Ledger, LeftLedgers, Lock, Locks,
-    Member, Members, Recover, Reloaded, Removed, Rings, Status, StatusReport, WrittenLedger,
+    Member, Members, Recover, Reloaded, Removed, Rings, Rtt, Status, StatusReport, WrittenLedger,
 };
 use crate::uri::{percent_encoded, query, target};
 
@@ -254,6 +254,19 @@ pub fn coordinator(wait: Option<Duration>) -> Question<'static, Coordinator> {
 /// ```
 pub fn ring() -> Question<'static, Rings> {
     Question::new("GET", "/v1/ring".to_owned(), document)
+}
+
+/// `GET /v1/rtt`.
+///
+/// ```
+/// # use muster_client::question;
+/// assert_eq!(question::rtt(&["a"], &["db1"]).request().target(), "/v1/rtt?zone=a&member=db1");
+/// ```
+pub fn rtt(zones: &[&str], members: &[&str]) -> Question<'static, Rtt> {
+    let zones = zones.iter().map(|zone| ("zone", *zone));
+    let members = members.iter().map(|member| ("member", *member));
+    let target = target("/v1/rtt", &query(&zones.chain(members).collect::<Vec<_>>()));
+    Question::new("GET", target, document).with_agent_wait(CLUSTER_WAIT)
 }
 
 /// `PUT /v1/tags/{key}`. Returns the incarnation with that change.

@@ -28,6 +28,7 @@ mod events;
 mod keys;
 mod ledgers;
 mod locks;
+mod rtt;
 #[cfg(feature = "schema")]
 mod schema;
 mod services;
@@ -53,6 +54,7 @@ pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
 pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
+pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 pub use shards::{
     PastShard, SHARD_EVENT_TYPES, Shard, ShardEvent, ShardGroup, ShardGroups, ShardLine,
@@ -306,6 +308,9 @@ pub struct StatusReport<S = Counters> {
     /// Present and true while this member's endpoints are unlisted by `muster drain`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draining: bool,
+    /// The address of the read-only TCP listener and the web page, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<SocketAddr>,
     /// The address of the DNS listener, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dns: Option<SocketAddr>,
@@ -320,6 +325,7 @@ impl<S> From<Status<S>> for StatusReport<S> {
             status,
             fault_tolerance: None,
             draining: false,
+            http: None,
             dns: None,
             consul_http: None,
         }

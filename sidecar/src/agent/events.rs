@@ -123,6 +123,14 @@ impl EventLog {
         }
     }
 
+    /// The cursor before the oldest event that is still stored.
+    pub(crate) fn oldest(&self) -> Cursor {
+        Cursor {
+            origin: self.origin,
+            seq: self.last_seq - self.entries.len() as u64,
+        }
+    }
+
     /// Checks that a stream can resume after `cursor`, and returns its sequence number.
     pub(crate) fn resume(&self, cursor: Cursor) -> Result<u64, Gap> {
         if cursor.origin != self.origin {

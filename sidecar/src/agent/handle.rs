@@ -66,9 +66,10 @@ struct Shared {
     listeners: Cell<Listeners>,
 }
 
-/// The bound addresses of the listeners for service discovery.
+/// The bound addresses of the optional listeners.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Listeners {
+    pub(crate) http: Option<SocketAddr>,
     pub(crate) dns: Option<SocketAddr>,
     pub(crate) consul_http: Option<SocketAddr>,
 }

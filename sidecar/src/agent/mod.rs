@@ -46,7 +46,9 @@ pub use command::{
     LedgerCommand, LockCommand, Locking, Outcome, Request, Watching,
 };
 pub use events::EventLog;
-pub(crate) use features::{AppSnapshot, Resumption, ServiceFailure, Serving, ShardFailure, Worker};
+pub(crate) use features::{
+    AppSnapshot, Resumption, Selection, ServiceFailure, Serving, ShardFailure, Worker,
+};
 pub use handle::Handle;
 pub(crate) use handle::{Listeners, Paths};
 pub use keys::KeyFileError;

@@ -1,4 +1,5 @@
-//! The TCP listener, which serves the API read-only and rejects cross-site requests.
+//! The TCP listener, which serves the web page and the read-only API, and rejects cross-site
+//! requests.
 //!
 //! It has no authentication, so any client that can connect has read access. That includes a
 //! browser on this host, acting for any page that it shows. Three measures keep such pages out. No
@@ -9,10 +10,10 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 
-use hyper::Version;
 use hyper::header::{HOST, HeaderMap, HeaderValue, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::http::uri::Authority;
+use hyper::{Method, Version};
 use muster_peer::fork::ProcessLocal;
 use smol::Async;
 
@@ -69,7 +70,24 @@ pub(super) fn check(head: &Parts, hosts: &[String]) -> Result<(), Problem> {
         check_host(host.host(), hosts)?;
     }
     check_origin(&head.headers, requested.as_ref())?;
-    check_site(&head.headers)
+    match is_link_to_page(head) {
+        true => Ok(()),
+        false => check_site(&head.headers),
+    }
+}
+
+/// Whether the user has followed a link to the web page. The linking site cannot read the response,
+/// which has no data anyway, and the page's own requests are then same-origin.
+fn is_link_to_page(head: &Parts) -> bool {
+    let is = |name, expected| {
+        head.headers
+            .get(name)
+            .is_some_and(|value| value == expected)
+    };
+    head.method == Method::GET
+        && super::ui::is_entry(head.uri.path())
+        && is("sec-fetch-mode", "navigate")
+        && is("sec-fetch-dest", "document")
 }
 
 /// The request's single `Host`. HTTP/1.0 does not require one, and health checks often omit it.

@@ -32,6 +32,7 @@ pub(crate) mod testing;
 #[cfg(test)]
 mod tests;
 mod timer;
+mod ui;
 mod worker_body;
 
 pub(crate) use consul::Consul;

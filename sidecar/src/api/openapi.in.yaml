@@ -198,10 +198,36 @@ paths:
     get:
       operationId: ring
       summary: Get this member's ring neighbours, buddies and links.
+      query:
+        member:
+          description: Get the neighbours and buddies of this member instead. Its links are not known.
+          schema: { type: string }
       responses:
         200:
           description: The rings.
           json: Rings
+      errors: [NoSuchMember]
+
+  /v1/rtt:
+    get:
+      operationId: rtt
+      summary: Measure the round-trip times between members.
+      description: >-
+        The selected members ping each other, which takes up to 3 s. At most 32 are measured: a sample of each zone,
+        including the members that this agent has found slowest. The agent repeats a result for 10 s, and starts at
+        most one measurement per second.
+      query:
+        zone:
+          description: Select the members of this zone, or with an empty value those without a zone. Can be repeated.
+          schema: { type: array, items: { type: string } }
+        member:
+          description: Select this member. Can be repeated. A single one is measured against a sample of the others.
+          schema: { type: array, items: { type: string }, maxItems: 32 }
+      responses:
+        200:
+          description: The round-trip times.
+          json: Rtt
+      errors: [NoSuchMember, TooManyWaiting]
 
   /v1/coordinator:
     get:
@@ -237,8 +263,10 @@ paths:
         and is not an event.
       query:
         since:
-          description: 'Resume after this cursor: the `id` of an event, or the `cursor` from `GET /v1/members`.'
-          schema: { type: string, pattern: '^[0-9]+\.[0-9]+$' }
+          description: >-
+            Resume after this cursor: the `id` of an event, or the `cursor` from `GET /v1/members`. `oldest` starts with
+            the oldest event that the agent still has.
+          schema: { type: string, pattern: '^([0-9]+\.[0-9]+|oldest)$' }
         types:
           description: >-
             Filter by event type, as a comma-separated list. `reset` is always sent. `lock-held`, `lock-free`,
@@ -1233,6 +1261,9 @@ errors:
     NoCoordinator: >-
       There is no coordinator (`no-coordinator`), too many requests are waiting (`too-many-waiting`), or the agent is
       stopping (`stopping`) or has too many connections (`too-many-connections`).
+    TooManyWaiting: >-
+      Too many different selections are waiting to be measured (`too-many-waiting`). The errors of `Unavailable` are
+      also possible.
     CannotJoin: >-
       The agent could not generate a session ID (`no-randomness`). The errors of `Unavailable` are also possible.
     NotWell: >-

@@ -11,6 +11,7 @@ mod leases;
 mod ledgers;
 mod locks;
 mod monitoring;
+mod rtt;
 mod services;
 mod shards;
 mod state;
@@ -47,6 +48,7 @@ pub(super) enum Endpoint {
     Member,
     Evidence,
     Ring,
+    Rtt,
     Coordinator,
     Events,
     Tag,
@@ -93,12 +95,13 @@ impl Endpoint {
 }
 
 /// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 41] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 42] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
     ("/v1/members/{name}/evidence", Endpoint::Evidence, READ),
     ("/v1/ring", Endpoint::Ring, READ),
+    ("/v1/rtt", Endpoint::Rtt, READ),
     ("/v1/coordinator", Endpoint::Coordinator, READ),
     ("/v1/events", Endpoint::Events, READ),
     ("/v1/tags/{key}", Endpoint::Tag, "PUT, DELETE"),
@@ -222,6 +225,11 @@ impl Context {
     {
         let (head, body) = request.into_parts();
         caller.admit(&head, &self.access, &self.hosts)?;
+        if self.listener == ListenerName::Http
+            && let Some(page) = super::ui::serve(&head.method, head.uri.path())
+        {
+            return Ok(page?.map(ResponseBody::Whole));
+        }
         let (endpoint, arguments) = find(head.uri.path(), &head.method)?;
         let mut arguments = arguments.into_iter();
         let argument = arguments.next().unwrap_or_default();
@@ -239,6 +247,8 @@ impl Context {
             Endpoint::Members
             | Endpoint::Member
             | Endpoint::Events
+            | Endpoint::Ring
+            | Endpoint::Rtt
             | Endpoint::Coordinator
             | Endpoint::Call
             | Endpoint::Inbox
@@ -258,7 +268,6 @@ impl Context {
             Endpoint::Lock => !deletes && !posts,
             Endpoint::Status
             | Endpoint::Evidence
-            | Endpoint::Ring
             | Endpoint::Locks
             | Endpoint::ShardGroups
             | Endpoint::Tag
@@ -287,7 +296,8 @@ impl Context {
             Endpoint::Member if deletes => self.remove(argument, &query).await,
             Endpoint::Member => self.member(&argument, &query).await,
             Endpoint::Evidence => self.evidence(&argument),
-            Endpoint::Ring => self.ring(),
+            Endpoint::Ring => self.ring(&query),
+            Endpoint::Rtt => self.rtt(&query).await,
             Endpoint::Coordinator => self.coordinator(&query).await,
             Endpoint::Events => self.events(&query, &head.headers).await,
             Endpoint::Tag if deletes => {

@@ -30,6 +30,7 @@ mod reload;
 mod remove;
 mod retry;
 mod ring;
+mod rtt;
 mod services;
 mod shard;
 mod shards;
@@ -140,6 +141,8 @@ enum Command {
     Shard(shard::ShardArgs),
     /// List the shard groups, or the owners of a group's shards
     Shards(shards::ShardsArgs),
+    /// Measure the round-trip times between zones and members
+    Rtt(rtt::RttArgs),
     /// Join a cluster through one or more of its members
     Join(join::JoinArgs),
     /// Remove a failed member from the cluster
@@ -384,6 +387,7 @@ fn run(cli: Cli) -> Result<(), Failure> {
         Command::Shards(args) => {
             with_client(socket, async |client| shards::run(client, &args).await)
         }
+        Command::Rtt(args) => with_client(socket, async |client| rtt::run(client, &args).await),
         Command::Join(args) => with_client(socket, async |client| join::run(client, &args).await),
         Command::Reload => with_client(socket, reload::run),
         Command::Leave => with_client(socket, async |client| leave(client).await),

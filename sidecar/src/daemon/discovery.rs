@@ -44,6 +44,7 @@ impl Sockets {
         handle.set_listeners(Listeners {
             dns: self.dns.as_ref().map(|listener| listener.addr),
             consul_http: self.consul.as_ref().map(HttpListener::addr),
+            ..handle.listeners()
         });
         let dns = self.dns.map(|listener| {
             tracing::info!(addr = %listener.addr, domain = settings.dns_domain, "dns-started");

@@ -17,8 +17,8 @@ use smol::channel::{Receiver, bounded};
 pub use embedded::{Orders, run_embedded};
 
 use crate::agent::{
-    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Reactor, Signal, Sockets, Store,
-    notify, process, report, required_app, system,
+    self, AgentError, AppWait, End, EventLog, EventLoop, Handle, Listeners, Reactor, Signal,
+    Sockets, Store, notify, process, report, required_app, system,
 };
 use crate::api::{self, HttpError, HttpListener, SocketError};
 use crate::clock::Clock;
@@ -195,6 +195,10 @@ async fn run_instance(
     handle.set_paths(agent::paths(&settings, store.as_ref().map(Store::dir)));
     handle.set_executor(&executor);
     handle.start_services(&settings, drain_file, log.is_none());
+    handle.set_listeners(Listeners {
+        http: http.as_ref().map(HttpListener::addr),
+        ..Listeners::default()
+    });
     let _listeners = discovery.start(&settings, &handle)?;
     let (stop, stopped) = bounded::<()>(1);
     let until_stopped = async move {

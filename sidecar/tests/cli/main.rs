@@ -18,6 +18,7 @@ mod old_kernel;
 mod processes;
 mod release_0_1;
 mod reload;
+mod rtt;
 mod screen;
 mod services;
 mod settings;

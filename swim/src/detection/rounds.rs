@@ -8,7 +8,7 @@ use crate::agreement::Input as ToReplica;
 use crate::config::Tell;
 use crate::context::Context;
 use crate::detector::{Answer, Purpose, Round, Stage, StreamProbe};
-use crate::effect::{ToMembership, ToSync};
+use crate::effect::{ToFeatures, ToMembership, ToSync};
 use crate::event::Silence;
 use crate::history::Finding;
 use crate::members::{Name, NameHash, Record, Status};
@@ -232,9 +232,14 @@ impl Detection {
     }
 
     pub(super) fn on_ack(&mut self, seq: u32, header: &Header<'_>, cx: &mut Context<'_>) {
-        if !self.forward_ack(seq, header.instance, cx)
-            && let Answer::Reached { round, direct } =
-                self.probes.acked(seq, header.from, header.instance)
+        if self.forward_ack(seq, header.instance, cx) {
+            return;
+        }
+        if self.probes.get(seq).is_none() {
+            cx.emit(ToFeatures::Acked(seq));
+        }
+        if let Answer::Reached { round, direct } =
+            self.probes.acked(seq, header.from, header.instance)
         {
             self.on_reached(seq, &round, direct, cx);
         }

@@ -485,12 +485,17 @@ impl Table {
     /// The ring neighbours of `name`, which are the same on every node with the same table. This
     /// scans all members, so use it sparingly.
     pub(crate) fn buddies_of(&self, name: &Name) -> BTreeSet<Name> {
+        self.rings_of(name).buddies()
+    }
+
+    /// The rings from the point of view of another member. It scans the whole table.
+    pub(crate) fn rings_of(&self, name: &Name) -> Rings {
         let mut rings = Rings::new(self.rings.ring_count(), name);
         let others = self.present.iter().map(|id| named(&self.slots, id));
         for other in others.chain([&self.me]).filter(|other| *other != name) {
             rings.insert(other);
         }
-        rings.buddies()
+        rings
     }
 
     /// A random unreachable member or, if `last` is set, the one that was lost most recently.

@@ -369,7 +369,15 @@ impl Node {
 
     /// The neighbours on every ring; see the example of [`RingPlace`].
     pub fn rings(&self) -> Vec<RingPlace> {
-        let rings = self.membership.table().rings();
+        self.places(self.membership.table().rings())
+    }
+
+    /// The neighbours that any member has among the present ones. See the example of [`RingPlace`].
+    pub fn rings_of(&self, member: &Name) -> Vec<RingPlace> {
+        self.places(&self.membership.table().rings_of(member))
+    }
+
+    fn places(&self, rings: &crate::ring::Rings) -> Vec<RingPlace> {
         let info = |name: Option<&Name>| self.member(name?.as_str());
         let place = |ring| RingPlace {
             predecessor: info(rings.predecessor(ring)),

@@ -378,6 +378,9 @@ impl Cluster {
             process.worker_updates.push((now, of, worker, update));
             self.changes += 1;
         }
+        process
+            .latencies
+            .extend(std::iter::from_fn(|| process.node.poll_latency()));
         while let Some(change) = process.node.poll_shard_change() {
             process.shard_changes.push(change);
         }

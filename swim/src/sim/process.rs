@@ -14,6 +14,7 @@ use crate::calls::CallNews;
 use crate::config::Config;
 use crate::event::Event;
 use crate::history::Lineage;
+use crate::latency::{LatencyRow, LatencyTicket};
 use crate::ledgers::{LedgerAnswer, LedgerError, LedgerTicket};
 use crate::locks::{LockAnswer, LockError, LockNews, LockTicket};
 use crate::members::{Instance, Name, Tags};
@@ -250,6 +251,7 @@ pub(super) struct Process {
     pub(super) worker_updates: Vec<(Time, Option<Lineage>, WorkerId, WorkerUpdate)>,
     pub(super) shard_changes: Vec<ShardChange>,
     pub(super) shard_answers: BTreeMap<ShardTicket, Result<ShardAnswer, ShardError>>,
+    pub(super) latencies: BTreeMap<LatencyTicket, Vec<LatencyRow>>,
     /// A real clock, and the time by it that the node has spent on its inputs.
     pub(super) stopwatch: Option<(fn() -> Duration, Duration)>,
     pub(super) traffic: Traffic,
@@ -283,6 +285,7 @@ impl Process {
             worker_updates: Vec::new(),
             shard_changes: Vec::new(),
             shard_answers: BTreeMap::new(),
+            latencies: BTreeMap::new(),
             stopwatch: None,
             traffic: Traffic::default(),
             twin: None,

@@ -19,6 +19,7 @@ mod gossip;
 mod joining;
 mod keys;
 mod kubernetes;
+mod latency;
 mod lateness;
 mod leaving;
 mod ledgers;

@@ -43,7 +43,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             InboxLine, shapes::Probe, shapes::Problem, shapes::Reloaded, shapes::Removed,
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
-            shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable,
+            shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -6,6 +6,7 @@
 
 mod apps;
 mod calls;
+mod latency;
 mod ledgers;
 mod locks;
 mod services;
@@ -17,6 +18,7 @@ use super::command::{Command, Request, reply};
 use super::handle::Handle;
 
 pub(crate) use apps::AppSnapshot;
+pub(crate) use latency::Selection;
 pub(crate) use services::{ServiceFailure, Serving};
 pub(crate) use shards::{ShardFailure, Worker};
 

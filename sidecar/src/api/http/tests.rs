@@ -94,3 +94,33 @@ fn pages_of_other_sites_are_refused() {
     let two = [("origin", "http://localhost:7980"), ("origin", "null")];
     assert_eq!(asked(&two), Some(Kind::CrossSite));
 }
+
+#[test]
+fn a_link_from_another_site_opens_the_page_and_nothing_else() {
+    let from_another_site = |target, host, mode, destination| {
+        let fields = [
+            ("host", host),
+            ("sec-fetch-site", "cross-site"),
+            ("sec-fetch-mode", mode),
+            ("sec-fetch-dest", destination),
+        ];
+        refusal(target, &fields)
+    };
+    for target in ["/", "/ui", "/ui/", "/ui/?orgId=1"] {
+        assert_eq!(
+            from_another_site(target, "10.0.0.5", "navigate", "document"),
+            None
+        );
+    }
+    for (target, mode, destination) in [
+        ("/v1/members", "navigate", "document"),
+        ("/ui/../v1/members", "navigate", "document"),
+        ("/ui/", "navigate", "iframe"),
+        ("/ui/", "no-cors", "script"),
+    ] {
+        let refused = from_another_site(target, "10.0.0.5", mode, destination);
+        assert_eq!(refused, Some(Kind::CrossSite), "{target} {destination}");
+    }
+    let rebound = from_another_site("/ui/", "other.example", "navigate", "document");
+    assert_eq!(rebound, Some(Kind::WrongHost));
+}

@@ -45,15 +45,29 @@ impl Context {
                 let waits_for = self.handle.waits_for();
                 let mut report = status(node, clock, self.started, waits_for, self.handle.paths());
                 let listeners = self.handle.listeners();
+                report.http = listeners.http;
                 (report.dns, report.consul_http) = (listeners.dns, listeners.consul_http);
                 report
             }),
         )
     }
 
-    pub(super) fn ring(&self) -> Result<Response<ResponseBody>> {
+    pub(super) fn ring(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
+        let mut other = None;
+        for (key, value) in query {
+            if key != "member" {
+                return Err(unknown_parameter(key, "member"));
+            }
+            let member = self.handle.read(|node| node.member(value));
+            other = Some(member.ok_or_else(|| no_such_member(value))?.name);
+        }
         let clock = self.handle.clock();
-        let rings = self.handle.read(|node| shapes::rings(node, clock));
+        let rings = self
+            .handle
+            .read(|node| match other.filter(|name| *name != node.me().name) {
+                Some(other) => shapes::neighbours(node, &node.rings_of(&other)),
+                None => shapes::rings(node, clock),
+            });
         json(StatusCode::OK, &rings)
     }
 
@@ -110,6 +124,7 @@ impl Context {
         let mut types = Types::all();
         for (key, value) in query {
             match key.as_str() {
+                "since" if value == "oldest" => since = Some(self.handle.log().borrow().oldest()),
                 "since" => since = Some(cursor("since", value)?),
                 "types" => types = Types::parse(value).map_err(|word| unknown_type(&word))?,
                 _ => return Err(unknown_parameter(key, "since and types")),

@@ -25,6 +25,16 @@ fn without_a_cursor_a_stream_starts_with_what_comes_next() {
 }
 
 #[test]
+fn a_stream_can_start_with_the_oldest_event_that_is_kept() {
+    let world = World::new(3);
+    world.publish(5);
+    world.run(async |_| {
+        let mut stream = Stream::open(&world.path, "?since=oldest", "").await;
+        assert_eq!(stream.next().await.expect("an event").id, cursor(3));
+    });
+}
+
+#[test]
 fn a_cursor_replays_what_came_after_it() {
     let world = World::new(100);
     world.publish(5);

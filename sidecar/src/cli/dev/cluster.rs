@@ -445,6 +445,14 @@ impl Cluster {
         table
     }
 
+    /// The web page of the first agent that answers.
+    fn page_hint(&self) -> String {
+        let sidecars = self.sidecars.iter();
+        let mut running = sidecars.filter(|sidecar| sidecar.child.state == ProcessState::Running);
+        let http = running.find_map(|sidecar| sidecar.last_snapshot.as_ref()?.http);
+        http.map_or("-".to_owned(), |addr| format!("http://{addr}/ui/"))
+    }
+
     /// A query for the demo service, and how to change its answer.
     fn dig_hint(&self) -> String {
         let mut snapshots = self
@@ -495,6 +503,7 @@ impl Cluster {
             .map_or_else(|| "muster".to_owned(), |path| shell_quote(&path));
         let pid = last.pid().unwrap_or_default();
         vec![
+            hint("page", self.page_hint()),
             hint("list", format!("{program} members --socket {socket}")),
             hint(
                 "",

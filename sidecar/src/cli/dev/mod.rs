@@ -56,6 +56,7 @@ table shows each agent's PID and socket, so you can also kill or query it from a
 
 The first three agents have an endpoint of the demo service `web`, and all agents serve DNS. Copy
 the `dig` command from the screen, type `kill web2`, and run it again. `restart web2` undoes that.
+Open the address of the web page in a browser to watch the cluster.
 
 Examples:
   muster dev
@@ -279,12 +280,11 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
         format!("--cluster={}", args.cluster),
         format!("--preset={}", args.preset),
     ];
-    if !args
-        .agent_arguments
-        .iter()
-        .any(|given| given.split('=').next() == Some("--dns"))
-    {
-        arguments.push("--dns=127.0.0.1:0".to_owned());
+    for listener in ["--dns", "--http"] {
+        let mut given = args.agent_arguments.iter();
+        if !given.any(|given| given.split('=').next() == Some(listener)) {
+            arguments.push(format!("{listener}=127.0.0.1:0"));
+        }
     }
     arguments.extend(args.agent_arguments.iter().cloned());
     arguments

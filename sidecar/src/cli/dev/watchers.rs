@@ -57,6 +57,8 @@ pub(super) struct Snapshot {
     pub(super) coordinator: Option<String>,
     /// The address of its DNS listener.
     pub(super) dns: Option<SocketAddr>,
+    /// The address of its web page.
+    pub(super) http: Option<SocketAddr>,
 }
 
 /// Watches one instance of an agent until the returned tasks are dropped.
@@ -118,6 +120,7 @@ async fn fetch_snapshot(client: &AsyncClient) -> Option<Snapshot> {
         members,
         coordinator: coordinator.ok().map(|coordinator| coordinator.name),
         dns: status.dns,
+        http: status.http,
     })
 }
 

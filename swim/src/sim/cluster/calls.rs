@@ -2,6 +2,7 @@
 
 use super::Cluster;
 use crate::calls::{CallError, CallId, CallNews, ConsumerId, NewCall, OfferError, OfferId};
+use crate::latency::{LatencyRow, LatencyTicket};
 use crate::members::Name;
 use crate::sim::Pid;
 
@@ -42,5 +43,15 @@ impl Cluster {
     /// Takes the pending notifications for a process's callers and consumers.
     pub fn take_calls(&mut self, pid: Pid) -> Vec<CallNews> {
         std::mem::take(&mut self.process_mut(pid).calls)
+    }
+
+    /// Has these members measure their round-trip times to each other.
+    pub fn measure_latency(&mut self, pid: Pid, members: &[Name]) -> LatencyTicket {
+        self.command(pid, |node, now| node.measure_latency(members, now))
+    }
+
+    /// Takes the result of a measurement, if it is complete.
+    pub fn take_latency(&mut self, pid: Pid, ticket: LatencyTicket) -> Option<Vec<LatencyRow>> {
+        self.process_mut(pid).latencies.remove(&ticket)
     }
 }

@@ -89,6 +89,10 @@ fn vectors() -> Vec<Vector> {
         let file = format!("lock-{file}");
         vectors.push(Vector { file, about, bytes });
     }
+    for (file, about, bytes) in crate::latency::samples() {
+        let file = format!("latency-{file}");
+        vectors.push(Vector { file, about, bytes });
+    }
     for (file, about, bytes) in crate::shards::samples() {
         let file = format!("shard-{file}");
         vectors.push(Vector { file, about, bytes });

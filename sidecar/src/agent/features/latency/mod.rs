@@ -1,0 +1,123 @@
+//! Collects round-trip times for local clients: one collection at a time, with a cache, so that
+//! readers cannot cause a flood.
+
+mod selection;
+
+use std::collections::BTreeMap;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use muster_client::shapes::Rtt;
+use muster_swim::{LatencyRow, LatencyTicket, Name, Node, State, Time};
+use smol::Timer;
+use smol::channel::{Sender, bounded};
+use smol::lock::Mutex;
+
+use crate::agent::command::CommandError;
+use crate::agent::handle::{Feature, Handle};
+use crate::shapes;
+use selection::Candidate;
+
+pub(crate) use selection::Selection;
+
+/// How long a result is served.
+const CACHED: Duration = Duration::from_secs(10);
+
+/// The least time between the starts of two collections.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Maximum number of different selections that wait for a collection.
+const QUEUED: usize = 4;
+
+#[derive(Default)]
+struct Latency {
+    pending: BTreeMap<LatencyTicket, Sender<Vec<LatencyRow>>>,
+    cache: BTreeMap<Selection, (Time, Rc<Rtt>)>,
+    /// The requests that wait for a selection keep its entry alive.
+    queued: BTreeMap<Selection, Weak<()>>,
+    /// Held during a collection. It guards the earliest time of the next one.
+    turn: Rc<Mutex<Time>>,
+}
+
+impl Feature for Latency {
+    fn deliver(&mut self, handle: &Handle) {
+        while let Some((ticket, rows)) = handle.change(Node::poll_latency) {
+            if let Some(client) = self.pending.remove(&ticket) {
+                let _ = client.try_send(rows);
+            }
+        }
+    }
+}
+
+impl Latency {
+    fn cached(&mut self, selection: &Selection, now: Time) -> Option<Rc<Rtt>> {
+        self.cache.retain(|_, (at, _)| now < *at + CACHED);
+        self.cache.get(selection).map(|(_, rtt)| Rc::clone(rtt))
+    }
+
+    /// A place in the queue, which lasts until it is dropped.
+    fn enqueue(&mut self, selection: &Selection) -> Result<Rc<()>, CommandError> {
+        self.queued.retain(|_, place| place.strong_count() > 0);
+        if let Some(place) = self.queued.get(selection).and_then(Weak::upgrade) {
+            return Ok(place);
+        }
+        if self.queued.len() >= QUEUED {
+            return Err(CommandError::Busy);
+        }
+        let place = Rc::new(());
+        self.queued.insert(selection.clone(), Rc::downgrade(&place));
+        Ok(place)
+    }
+}
+
+impl Handle {
+    /// The round-trip times between the selected members, measured now or a moment ago.
+    pub(crate) async fn rtt(&self, selection: Selection) -> Result<Rc<Rtt>, CommandError> {
+        let cached = || {
+            self.feature::<Latency>()
+                .cached(&selection, self.clock().now())
+        };
+        if let Some(rtt) = cached() {
+            return Ok(rtt);
+        }
+        let _place = self.feature::<Latency>().enqueue(&selection)?;
+        let turn = Rc::clone(&self.feature::<Latency>().turn);
+        let mut earliest = turn.lock().await;
+        if let Some(rtt) = cached() {
+            return Ok(rtt);
+        }
+        Timer::after(earliest.since(self.clock().now())).await;
+        *earliest = self.clock().now() + INTERVAL;
+        let (total, members) = selection.sample(self.read(candidates));
+        let rows = self.collect(members.iter().map(|(name, _)| name.clone()).collect());
+        let rows = rows.await?;
+        let (mut rtt, now) = (shapes::rtt(members, rows), self.clock().now());
+        (rtt.total, rtt.measured) = (total as u64, shapes::rfc3339(self.clock().wall(now)));
+        let rtt = Rc::new(rtt);
+        let entry = (now, Rc::clone(&rtt));
+        self.feature::<Latency>().cache.insert(selection, entry);
+        Ok(rtt)
+    }
+
+    async fn collect(&self, members: Vec<Name>) -> Result<Vec<LatencyRow>, CommandError> {
+        let (sender, rows) = bounded(1);
+        let start = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| node.measure_latency(&members, now));
+            handle.feature::<Latency>().pending.insert(ticket, sender);
+            Ok(())
+        };
+        self.run_in_loop(start).await?;
+        rows.recv().await.map_err(|_| CommandError::Stopping)
+    }
+}
+
+fn candidates(node: &Node) -> Vec<Candidate> {
+    let candidates = node.members().map(|member| Candidate {
+        zone: member.tags.value("zone").map(str::to_owned),
+        rtt: member.rtt,
+        is_running: !matches!(member.state, State::Dead | State::Left),
+        name: member.name,
+    });
+    candidates.collect()
+}

@@ -1,0 +1,36 @@
+//! The route for round-trip times.
+
+use hyper::{Response, StatusCode};
+use muster_swim::limits;
+
+use super::calls::name;
+use super::context::{Context, Result, json, unknown_parameter};
+use super::state::no_such_member;
+use crate::agent::Selection;
+use crate::api::problem::Problem;
+use crate::api::stream::ResponseBody;
+
+impl Context {
+    pub(super) async fn rtt(&self, query: &[(String, String)]) -> Result<Response<ResponseBody>> {
+        let mut selection = Selection::default();
+        for (key, value) in query {
+            match key.as_str() {
+                "zone" => {
+                    let zone = Some(value.clone()).filter(|zone| !zone.is_empty());
+                    selection.zones.insert(zone);
+                }
+                "member" if self.handle.read(|node| node.member(value).is_none()) => {
+                    return Err(no_such_member(value));
+                }
+                "member" => drop(selection.members.insert(name("member", value)?)),
+                _ => return Err(unknown_parameter(key, "zone and member")),
+            }
+        }
+        let (named, most) = (selection.members.len(), limits::LATENCY_MEMBERS);
+        if named > most {
+            let detail = format!("at most {most} members can be measured at once, not {named}");
+            return Err(Problem::invalid(detail));
+        }
+        json(StatusCode::OK, &*self.handle.rtt(selection).await?)
+    }
+}
