@@ -31,6 +31,7 @@ readonly STEPS=(
     "peers:timed:short runs of the comparison with other programs and of the failover benchmark (needs root)"
     "ffi:waits:C and C++ programs with an installed libmuster, both compilers, AddressSanitizer, valgrind"
     "python:waits:lint, type-check and test the wheel; run the Python, Rust and shell examples with real agents, Redis and PostgreSQL"
+    "ui:waits:type-check and lint the web page; test it in Chromium against real agents and 5,000 simulated members"
     "install:waits:cargo install from a Git repository, and a dry run of cargo publish"
     "container:waits:the image, the compose file, and the packages in a clean Debian, on a private Docker daemon (needs root)"
 )
@@ -169,6 +170,11 @@ step_python() {
 install_wheel() {
     "$MUSTER_PYTHON/pip" uninstall --quiet --yes muster-cluster &&
         "$MUSTER_PYTHON/pip" install --quiet --disable-pip-version-check "$1"/muster_cluster-*.whl
+}
+
+step_ui() {
+    # The tests must get the page from the binary.
+    tests/ui/lint && env -u MUSTER_UI_DIR timeout --foreground --verbose 1h tests/ui/run
 }
 
 # `install_lines HEADING [N]`: prints the Nth code block (default: the first) under a heading of docs/install.md.

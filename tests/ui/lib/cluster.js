@@ -46,7 +46,8 @@ export class Agent {
     this.name = name;
     this.socket = `${path}.sock`;
     this.addr = this.http = `${ip}:0`;
-    this.#flags = ["--name", name, "--socket", this.socket, "--data-dir", path, ...flags];
+    const storage = flags.includes("--non-voting") ? [] : ["--data-dir", path];
+    this.#flags = ["--name", name, "--socket", this.socket, ...storage, ...flags];
   }
 
   /** The origin of the agent's TCP listener. */
@@ -142,6 +143,9 @@ export class Agent {
 
 /** A cluster on a loopback address of its own, so that no other test takes a port that it frees. */
 export class Cluster {
+  /** The clusters that have not been stopped. */
+  static running = new Set();
+
   /** By name, in the order in which they joined. */
   agents = new Map();
   #folder = mkdtempSync(join(tmpdir(), "muster-ui-"));
@@ -151,6 +155,7 @@ export class Cluster {
   /** The long stall timeout keeps an agent that is starved of CPU from being declared dead. */
   constructor(flags = []) {
     this.#flags = ["--cluster", "shop", "--stall-timeout", "5m", ...flags];
+    Cluster.running.add(this);
   }
 
   /** The first agent, which is the seed of the others. */
@@ -196,6 +201,7 @@ export class Cluster {
   }
 
   async stop() {
+    Cluster.running.delete(this);
     await Promise.all([...this.agents.values()].map((agent) => agent.kill()));
     rmSync(this.#folder, { recursive: true, force: true });
   }

@@ -50,7 +50,7 @@ async function sendFile(name, response) {
   response.writeHead(200, headers).end(content);
 }
 
-/** Serves an agent under `prefix`. `requests` has the path and headers of each one forwarded. */
+/** Serves an agent under `prefix`. `requests` has the path and the response of each request. */
 export async function startProxy(agent, prefix = "") {
   const requests = [];
   let broken = false;
@@ -58,7 +58,7 @@ export async function startProxy(agent, prefix = "") {
     if (broken) return response.destroy();
     if (!request.url.startsWith(`${prefix}/`)) return response.writeHead(404).end();
     const path = request.url.slice(prefix.length);
-    requests.push({ path, headers: request.headers });
+    requests.push({ path, response });
     forward(agent.url, path, request, response);
   });
   return {

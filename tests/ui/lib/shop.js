@@ -10,8 +10,8 @@ export const SHARDS = 12;
  * `web-2` holds the lock `scheduler`, and `web-1` waits for it. The first three web members are
  * the workers of the shard group `orders`.
  */
-export async function startShop(webs = 3) {
-  const cluster = new Cluster(["--voters", "3"]);
+export async function startShop(webs = 3, flags = []) {
+  const cluster = new Cluster(["--voters", "3", ...flags]);
   const zone = (number) => "abc"[(number - 1) % 3];
   for (const number of [1, 2, 3]) {
     const agent = await cluster.add(`db-${number}`, zone(number), "--tag", "role=db");
@@ -19,8 +19,8 @@ export async function startShop(webs = 3) {
   }
   await cluster.settled(3);
   for (let number = 1; number <= webs; number++) {
-    const flags = ["--tag", "role=web", "--tag", "version=2.4.1"];
-    const agent = await cluster.add(`web-${number}`, zone(number), ...flags);
+    const tags = ["--tag", "role=web", "--tag", "version=2.4.1"];
+    const agent = await cluster.add(`web-${number}`, zone(number), ...tags);
     await agent.serve("web", 8080, "--tag", "v2");
     if (number <= 3) agent.work("orders", SHARDS);
   }
@@ -40,4 +40,18 @@ export function balanced(cluster, workers) {
     const group = await cluster.first.get("/v1/shards/orders");
     return group.workers.filter((worker) => worker.shards === SHARDS / workers).length === workers;
   });
+}
+
+/** Kills the hosts of the zone `b`, which has a voter, the lock's holder and a worker. */
+export async function failZone(cluster) {
+  const { members } = await cluster.first.get("/v1/members?tag.zone=b");
+  const names = members.map((member) => member.name);
+  for (const name of names) await cluster.monitored(name);
+  await Promise.all(names.map((name) => cluster.agent(name).kill()));
+  for (const name of names) await cluster.first.sees(name, "dead");
+  await until("the lock to move", async () => {
+    const { holder } = await cluster.first.get("/v1/locks/scheduler");
+    return holder.member === "web-1";
+  });
+  await balanced(cluster, 2);
 }

@@ -62,8 +62,9 @@ class Simulation {
   }
 
   /** Fails this many members that are not voters, with two events each, and returns them. */
-  fail(count) {
-    const alive = this.members.filter((member) => member.state === "alive" && !member.voter);
+  fail(count, zone) {
+    const inZone = this.members.filter((member) => !zone || member.zone === zone);
+    const alive = inZone.filter((member) => member.state === "alive" && !member.voter);
     const failed = Array.from({ length: count }, () => alive.splice(this.random(alive.length), 1));
     const unreached = this.members.slice(0, 2).map((member) => member.name);
     for (const member of failed.flat()) {

@@ -1,0 +1,139 @@
+// The page follows the cluster, and never shows old data as current.
+
+import assert from "node:assert/strict";
+
+import { Cluster } from "./lib/cluster.js";
+import { browserTest } from "./lib/harness.js";
+import { assertAccessible, banner, heading, section, shows, tile, visit } from "./lib/page.js";
+import { startProxy } from "./lib/proxy.js";
+
+/** Three voters, `n1` to `n3`, and other members from `n4` on. */
+async function startCluster(session, size, flags = []) {
+  const cluster = session.own(new Cluster(["--voters", "3", ...flags]));
+  for (let number = 1; number <= size; number++) {
+    await cluster.add(`n${number}`, "a", ...(number > 3 ? ["--non-voting"] : []));
+  }
+  await cluster.settled(3);
+  return cluster;
+}
+
+async function assertLive(page) {
+  await shows(banner(page), /^$/);
+  await shows(heading(page), /^Cluster is healthy$/);
+}
+
+async function assertDisconnected(page) {
+  await shows(banner(page), /^Connection lost\. This is the last known state, from .*\d:\d\d/);
+  await shows(heading(page), /^Cluster state unknown$/);
+}
+
+browserTest("a killed member shows within a second", async (session) => {
+  const cluster = await startCluster(session, 6);
+  const page = await session.open(cluster.first);
+  await assertLive(page);
+  await page.evaluate(() => {
+    window.shownDead = {};
+    const record = () => {
+      for (const name of document.querySelectorAll("[data-state=dead] .name")) {
+        window.shownDead[name.textContent] ??= Date.now();
+      }
+    };
+    const changes = { subtree: true, childList: true, attributes: true };
+    new MutationObserver(record).observe(document, changes);
+  });
+  // The time counts from the agent's event, and a loaded machine gets three attempts.
+  const delays = [];
+  for (const name of ["n4", "n5", "n6"]) {
+    await cluster.monitored(name);
+    const killed = Date.now();
+    await cluster.agent(name).kill();
+    await tile(page, name, "dead").waitFor();
+    const shown = await page.evaluate((name) => window.shownDead[name], name);
+    const { since } = await cluster.first.get(`/v1/members/${name}`);
+    delays.push(shown - Date.parse(since));
+    console.log(`shown ${shown - killed} ms after the kill, ${delays.at(-1)} ms after the event`);
+    if (delays.at(-1) < 1000) break;
+  }
+  assert.ok(delays.at(-1) < 1000, `the delays were ${delays} ms`);
+  await shows(page.getByRole("status"), /dead/);
+});
+
+browserTest("the page resumes from its cursor after a broken connection", async (session) => {
+  const cluster = await startCluster(session, 4);
+  const proxy = session.own(await startProxy(cluster.first, "/muster"));
+  const page = await session.open(proxy);
+  await visit(page, "timeline");
+  await visit(page, "", /Cluster is healthy/);
+  await cluster.monitored("n4");
+
+  proxy.cut();
+  await assertDisconnected(page);
+  await assertAccessible(page);
+  const { cursor } = await cluster.first.get("/v1/members");
+  // The member list will not reveal this failure. Only the events have it.
+  await cluster.agent("n4").kill();
+  await cluster.first.sees("n4", "dead");
+  await cluster.agent("n4").start();
+  await cluster.first.sees("n4", "alive");
+  proxy.requests.length = 0;
+  proxy.restore();
+
+  await assertLive(page);
+  const { path } = proxy.requests.find(({ path }) => path.startsWith("/v1/events"));
+  const since = new URL(path, proxy.url).searchParams.get("since").split(".");
+  assert.equal(since[0], cursor.split(".")[0]);
+  assert.ok(Number(since[1]) <= Number(cursor.split(".")[1]), `${path} skips events`);
+  await visit(page, "timeline?kind=failures&q=n4", /n4 in zone a \w+, verdict .*, back after/);
+  assert.equal(await section(page, "Incidents").getByText("verdict after").count(), 1);
+});
+
+browserTest("a paused agent is reported, although its connections stay open", async (session) => {
+  const cluster = session.own(new Cluster());
+  const agent = await cluster.add("n1");
+  const page = await session.open(agent);
+  await assertLive(page);
+  agent.pause();
+  await assertDisconnected(page);
+  agent.resume();
+  await assertLive(page);
+});
+
+browserTest("the page says when the quorum is lost, and when it is back", async (session) => {
+  const cluster = await startCluster(session, 3);
+  const page = await session.open(cluster.first);
+  await assertLive(page);
+  const others = [cluster.agent("n2"), cluster.agent("n3")];
+  for (const { name } of others) await cluster.monitored(name);
+  await Promise.all(others.map((agent) => agent.kill()));
+  await shows(banner(page), /^Quorum lost\./);
+  await shows(section(page, "Cluster health"), /^Quorum lost/, /Coordinator None/i);
+  await assertAccessible(page);
+  await visit(page, "locks", /Not available/);
+  await shows(banner(page), /^Quorum lost\./);
+
+  for (const agent of others) await agent.start();
+  await visit(page, "", /Cluster is healthy/);
+  await assertLive(page);
+});
+
+browserTest("the page follows a restarted agent, and marks the gap", async (session) => {
+  const cluster = await startCluster(session, 4);
+  const agent = cluster.agent("n4");
+  const page = await session.open(agent);
+  await assertLive(page);
+  await agent.kill();
+  await assertDisconnected(page);
+  await cluster.add("n5", "b");
+  await agent.start();
+  await tile(page, "n5", "alive").waitFor();
+  await assertLive(page);
+  await visit(page, "timeline?kind=failures", /this agent restarted, so events may be missing/);
+});
+
+browserTest("the timeline says when older events were dropped", async (session) => {
+  const cluster = session.own(new Cluster(["--event-buffer", "16"]));
+  const agent = await cluster.add("n1");
+  for (let number = 0; number < 20; number++) await agent.tag("build", `${number}`);
+  const page = await session.open(agent, "timeline");
+  await shows(page.getByRole("main"), /history goes back to .* Older events were dropped/);
+});

@@ -1,0 +1,99 @@
+// A simulated cluster of 5,000 members. The limits are on the size of the document and on CPU
+// time, because elapsed time depends on the machine's load.
+
+import assert from "node:assert/strict";
+import { test } from "node:test";
+
+import Ajv from "ajv/dist/2020.js";
+
+import { Cluster } from "./lib/cluster.js";
+import { browserTest, lazy } from "./lib/harness.js";
+import { section, shows, tile, visit } from "./lib/page.js";
+import { startSimulated } from "./lib/simulated.js";
+
+const MAX_ELEMENTS = 6000;
+const MAX_CPU_MS = 1500;
+
+const real = lazy(async () => {
+  const cluster = new Cluster();
+  await cluster.add("n1");
+  return cluster;
+});
+
+/** Returns a function that runs an action, and checks what it cost the page's main thread. */
+async function meter(page) {
+  const devtools = await page.context().newCDPSession(page);
+  await devtools.send("Performance.enable", { timeDomain: "threadTicks" });
+  const cpuMs = async () => {
+    const { metrics } = await devtools.send("Performance.getMetrics");
+    return 1000 * metrics.find(({ name }) => name === "TaskDuration").value;
+  };
+  return async (what, action) => {
+    const before = await cpuMs();
+    await action();
+    const used = Math.round((await cpuMs()) - before);
+    const elements = await page.evaluate(() => document.querySelectorAll("*").length);
+    console.log(`${what}: ${used} ms of CPU, ${elements} elements`);
+    assert.ok(used < MAX_CPU_MS, `${what} took ${used} ms of CPU`);
+    assert.ok(elements < MAX_ELEMENTS, `${what} left ${elements} elements`);
+  };
+}
+
+test("the simulation follows the API's schemas", async (context) => {
+  const { first } = await real();
+  const { simulation, stop } = await startSimulated(first, 50);
+  context.after(stop);
+  const { components } = await first.get("/v1/openapi.json");
+  const ajv = new Ajv({ strict: false, validateFormats: false }).addSchema({ components }, "api");
+  const check = (schema, document) => {
+    const isValid = ajv.validate(`api#/components/schemas/${schema}`, document);
+    assert.ok(isValid, `${schema}: ${ajv.errorsText()}`);
+  };
+  simulation.fail(5);
+  simulation.recover();
+  const [{ name }] = simulation.fail(5);
+  const lists = ["status", "members", "ring", "services", "locks", "shards"];
+  for (const path of [...lists, `members/${name}`, "shards/jobs"]) {
+    check(...simulation.answer(new URL(`/v1/${path}`, first.url)));
+  }
+  for (const event of simulation.events) check("Event", event);
+});
+
+browserTest("5,000 members and bursts of events stay responsive", async (session) => {
+  const server = session.own(await startSimulated((await real()).first, 5000));
+  const { simulation } = server;
+  const page = await session.open(server, "nothing");
+  const measure = await meter(page);
+  await measure("loading", async () => {
+    await page.reload();
+    await visit(page, "", /All 5,000 members are alive/);
+  });
+  let failed;
+  await measure("1,000 failures", async () => {
+    failed = simulation.fail(1000);
+    await shows(page.locator("h1"), /^1,000 members dead$/);
+  });
+  await measure("filtering", async () => {
+    await page.locator("input").pressSequentially(failed[999].name);
+    await shows(page.locator("h2"), /1 of 5,000/);
+  });
+  await tile(page, failed[999].name, "dead").waitFor();
+  await measure("the timeline", () => visit(page, "timeline"));
+  await measure("1,000 restarts", async () => {
+    simulation.recover();
+    await shows(page.locator("main"), /1,000 members in five zones failed, verdict .*, back after/);
+  });
+  await measure("5,000 endpoints", () => visit(page, "services", /5,000 endpoints/));
+  await measure("4,096 shards", () => visit(page, "shards", /1,024 workers/));
+  await visit(page, "", /Cluster is healthy/);
+});
+
+browserTest("failures at the same time read as one line", async (session) => {
+  const server = session.own(await startSimulated((await real()).first, 500));
+  const page = await session.open(server, "timeline?kind=failures");
+  await shows(page.getByRole("main"), /No events/);
+  const failed = server.simulation.fail(2, "b").map(({ name }) => new RegExp(name));
+  const lines = section(page, "Incidents").getByRole("listitem");
+  await shows(lines, /\d\d:\d\d, two members in zone b failed, verdict after \d/, ...failed);
+  assert.equal(await lines.count(), 1);
+});
