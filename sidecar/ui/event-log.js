@@ -2,6 +2,8 @@
 
 /** @import { Entry, StreamEvent } from "./types.js" */
 
+import { parseCursor } from "./stream.js";
+
 /** A little more than the agent keeps by default. */
 const CAPACITY = 70_000;
 
@@ -21,7 +23,9 @@ export const eventLog = {
  * @returns {Entry}
  */
 export function toEntry({ cursor, time, member, ...details }) {
-  return { ...details, id: cursor, at: Date.parse(time), name: member.name, zone: member.zone };
+  const { name, zone, instance, view } = member;
+  const earlierView = instance < Number(parseCursor(cursor).origin) ? view : undefined;
+  return { ...details, id: cursor, at: Date.parse(time), name, zone, earlierView };
 }
 
 /** @param {Entry} entry */

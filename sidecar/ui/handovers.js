@@ -14,11 +14,15 @@ export class Handovers {
   #passedOn = new Map();
 
   /**
-   * Whether this grant of a lock was seen before. Both the event stream and the coordinator's
-   * records can report it.
+   * Whether this was reported before. A coordinator reports its term again after it has changed
+   * the voters, and a lock's grant can come from both the stream and the coordinator's records.
    * @param {Entry} entry
    */
   isDuplicate(entry) {
+    if (entry.type === "coordinator-changed") {
+      const before = this.#latest.get("coordinator");
+      return before?.name === entry.name && before.epoch === entry.epoch;
+    }
     return entry.type === "lock-held" && this.#grants.has(`${entry.token} ${entry.lock}`);
   }
 

@@ -122,20 +122,23 @@ function describeEvents(incident) {
   const lock = ["lock ", nameLink("locks", first.lock ?? "")];
   const count = unique(entries.flatMap((entry) => entry.shards ?? [])).length;
   const shards = [plural(count, "shard"), " of ", nameLink("shards", first.group ?? "")];
-  const app = ["app ", text(first.app ?? ""), " on ", subject(incident)];
+  /** @param {string} change */
+  const app = (change) => ["app ", text(first.app ?? ""), ` ${change} on `, subject(incident)];
   switch (incident.type) {
     case "member-up":
       return ["joined", subject(incident), " joined"];
+    case "member-found":
+      return ["alive", "this agent found ", subject(incident), " already in the cluster"];
     case "member-updated":
       return ["tag", "tags changed on ", subject(incident)];
     case "app-up":
-      return ["app", app, " started"];
+      return ["app", app("started")];
     case "app-down":
-      return ["app", app, ` ${appEnding(first.cause, first)}`];
+      return ["app", app(appEnding(first.cause, first))];
     case "app-health":
-      return [first.health ?? "app", app, ` changed to ${first.health}`];
+      return [first.health ?? "app", app(`changed to ${first.health}`)];
     case "coordinator-changed":
-      return ["coordinator", member, " became the coordinator"];
+      return ["coordinator", member, from ? " became the coordinator" : " is the coordinator"];
     case "quorum-lost":
       return ["dead", "quorum lost, as seen by ", member];
     case "quorum-regained":

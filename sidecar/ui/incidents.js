@@ -6,6 +6,7 @@
 import { findEpisodes } from "./episodes.js";
 import { eventLog } from "./event-log.js";
 import { Handovers } from "./handovers.js";
+import { parseCursor } from "./stream.js";
 
 /**
  * @typedef {object} Incident
@@ -25,9 +26,12 @@ const PAUSE_MS = 5000;
 const MAX_LENGTH_MS = 60_000;
 /** How long after a failure a takeover counts as its effect. */
 const EFFECT_MS = 60_000;
+/** An app that is reported this close to the discovery of its member was already running. */
+const FOUND_MS = 1000;
 
 const KINDS = new Map([
   ["member-up", "members"],
+  ["member-found", "members"],
   ["member-updated", "apps"],
   ["app-up", "apps"],
   ["app-down", "apps"],
@@ -73,6 +77,27 @@ function subjectOf({ type, lock, group, app }) {
   return `${type.split("-")[0]} ${lock ?? group ?? app ?? ""}`;
 }
 
+/**
+ * Identifies a member within one run of this agent.
+ * @param {Entry} entry
+ */
+function memberKey({ id, name }) {
+  return `${parseCursor(id).origin} ${name}`;
+}
+
+/**
+ * An agent that starts reports `member-up` for all members of the first view that it receives.
+ * Returns when it found each member that was in the cluster before it.
+ * @param {Entry[]} entries
+ */
+function alreadyPresent(entries) {
+  const older = entries.filter((entry) => entry.type === "member-up" && entry.earlierView);
+  const late = older.filter(({ view = 0, earlierView = view }) => earlierView < view);
+  const firstViews = new Set(late.map(({ view }) => view));
+  const present = older.filter(({ view }) => firstViews.has(view));
+  return new Map(present.map((entry) => [memberKey(entry), entry.at]));
+}
+
 /** @param {Entry[]} entries */
 function findIncidents(entries) {
   const { episodes, returns } = findEpisodes(entries);
@@ -84,13 +109,17 @@ function findIncidents(entries) {
   /** @type {Map<string, Incident>} The latest failure or departure of each member. */
   const failures = new Map();
   const handovers = new Handovers();
+  const found = alreadyPresent(entries);
 
   for (const entry of entries) {
     const episode = starts.get(entry);
-    const type = episode ? outcome(episode) : entry.type;
+    const isFound = Math.abs((found.get(memberKey(entry)) ?? Infinity) - entry.at) < FOUND_MS;
+    const eventType = isFound && entry.type === "member-up" ? "member-found" : entry.type;
+    const type = episode ? outcome(episode) : eventType;
     const kind = episode ? (type === "left" ? "members" : "failures") : KINDS.get(type);
     if (!kind || returns.has(entry) || handovers.isDuplicate(entry)) continue;
     if (type === "app-down" && entry.cause?.startsWith("member-")) continue;
+    if (type === "app-up" && isFound) continue;
 
     const variant = kind === "apps" && [entry.health, entry.cause, entry.status, entry.signal];
     const key = `${type} ${subjectOf(entry)} ${variant}`;

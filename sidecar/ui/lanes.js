@@ -73,6 +73,8 @@ export function lanes(incidents, isSelected, from, to) {
   });
   const known = Math.max(from, Math.min(to, eventLog.since, eventLog.entries[0]?.at ?? to));
   const style = { "--from": percent(known), "--to": percent(Math.min(to, knownUntil())) };
+  /** @type {Set<string>} */
+  const icons = new Set();
   const rows = shown.map(({ name, zone, bars, marks }) => {
     const shapes = [
       bars.slice(0, MAX_SHAPES).map((bar) => {
@@ -82,6 +84,7 @@ export function lanes(incidents, isSelected, from, to) {
       }),
       withoutOverlap(marks.slice(0, MAX_SHAPES), position).map((mark) => {
         const props = { class: "mark", style: { left: percent(mark.at) }, title: markLabel(mark) };
+        icons.add(mark.icon);
         return h("span", props, icon(mark.icon));
       }),
     ];
@@ -94,6 +97,7 @@ export function lanes(incidents, isSelected, from, to) {
       h("span", { class: "track", role: "img", "aria-label": label }, shapes),
     );
   });
+  if (all.length === 0) return null;
   return card(
     "Lanes",
     { aside: plural(all.length, "member") },
@@ -104,7 +108,7 @@ export function lanes(incidents, isSelected, from, to) {
       h("ul", {}, rows),
     ),
     more,
-    legend(shown),
+    legend(shown, icons, ((to - from) * MARK_WIDTH) / 200),
   );
 }
 
@@ -140,7 +144,7 @@ function collect(incidents, isSelected, from, to) {
     if (mark.at >= from && mark.at <= to) laneOf(entry, rank).marks.push(mark);
   };
   const until = knownUntil();
-  for (const { episodes, entries } of incidents) {
+  for (const { type, episodes, entries } of incidents) {
     for (const { first, phases, verdict, end = until, isBack } of episodes) {
       if (!isSelected(first) || first.at > to || end < from) continue;
       const { bars } = laneOf(first, 0);
@@ -153,7 +157,7 @@ function collect(incidents, isSelected, from, to) {
       addMark(first, 0, { icon: "dead", label: "declared dead", at: verdict.at });
     }
     for (const entry of entries) {
-      const [icon, label] = MARKS.get(entry.type) ?? [];
+      const [icon, label] = MARKS.get(type) ?? [];
       if (!icon || !label || !isSelected(entry)) continue;
       addMark(entry, icon === "joined" ? 2 : 1, { icon, label, at: entry.at });
     }
@@ -193,10 +197,15 @@ function axisTicks(from, to) {
   return ticks;
 }
 
-/** @param {Lane[]} shown */
-function legend(shown) {
-  const states = new Set(shown.flatMap((lane) => lane.bars.map((bar) => bar.state)));
-  const icons = new Set(shown.flatMap((lane) => lane.marks.map((mark) => mark.icon)));
+/**
+ * Explains the shapes that are visible.
+ * @param {Lane[]} shown
+ * @param {Set<string>} icons
+ * @param {number} shortestMs A shorter bar is covered by the mark at its end.
+ */
+function legend(shown, icons, shortestMs) {
+  const bars = shown.flatMap((lane) => lane.bars).filter(({ from, to }) => to - from > shortestMs);
+  const states = new Set(bars.map((bar) => bar.state));
   return h(
     "ul",
     { class: "legend", "aria-label": "Legend" },

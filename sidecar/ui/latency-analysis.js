@@ -34,7 +34,9 @@ export function analyze({ members }) {
   /** @param {Link} link */
   const isSlow = ({ from, to, us }) => {
     const expected = usual.get(zonesOf(from, to)) ?? us;
-    return us > SLOW_FACTOR * expected && us > expected + SLOW_MARGIN_US;
+    // A round trip crosses a link both ways, so a delay that only one end measures is noise.
+    const least = Math.min(us, to.rtt_us[members.indexOf(from)] ?? us);
+    return least > SLOW_FACTOR * expected && least > expected + SLOW_MARGIN_US;
   };
   const slowHosts = members.flatMap((member) => {
     const own = links.filter(({ from, to }) => from === member || to === member);

@@ -79,7 +79,7 @@ function findings({ members, zones }, { times, slowHosts, slowLinks }) {
       return [memberLink(member.name), ` is slow: its round trips take about ${ms(us)}.`];
     }),
     link && [
-      ["The link from ", memberLink(link.from.name), " to ", memberLink(link.to.name)],
+      ["The link between ", memberLink(link.from.name), " and ", memberLink(link.to.name)],
       ` is slow: ${ms(link.us)}.`,
     ],
     silent.length > 0 && [joined(silent.map(({ name }) => memberLink(name))), " did not respond."],
@@ -176,6 +176,6 @@ function memberMatrix({ members }, { times, isSlow }) {
     "Between members",
     { aside: `${number(members.length)} members, in milliseconds` },
     matrix("Latency between members", members.length > 12 ? "small" : "medium", columns, rows),
-    note("An outlined time is over three times the usual one between the same zones."),
+    note("Outlined: both ends measure over three times the usual time between their zones."),
   );
 }

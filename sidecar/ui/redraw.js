@@ -1,7 +1,7 @@
 // Batches redraws, so that a burst of events costs one redraw and input stays responsive.
 
 const MIN_PAUSE_MS = 50;
-const MAX_PAUSE_MS = 400;
+const MAX_PAUSE_MS = 250;
 
 let draw = () => {};
 let isScheduled = false;

@@ -4,11 +4,11 @@
 /** @import { View } from "./dom.js" */
 /** @import { Member, Status } from "./types.js" */
 
-import { countStates, hasProblem, sortedMembers } from "./cluster.js";
+import { countStates, hasProblem, knownUntil, sortedMembers } from "./cluster.js";
 import { groupBy, matcher } from "./collections.js";
 import { limited, searchField } from "./controls.js";
 import { h } from "./dom.js";
-import { age, compareNames, number, plural, printable } from "./format.js";
+import { compareNames, number, plural, printable, roughDuration } from "./format.js";
 import { icon, toneOf } from "./icons.js";
 import { href, setParams } from "./route.js";
 import { card, emptyState, text, zoneName } from "./widgets.js";
@@ -137,7 +137,8 @@ export function roleOf({ name }, status) {
  */
 function tile(member, role, isLarge) {
   const { name, state } = member;
-  const stateText = state === "alive" || !isLarge ? state : `${state} for ${age(member.since)}`;
+  const length = () => roughDuration(knownUntil() - Date.parse(member.since));
+  const stateText = state === "alive" || !isLarge ? state : `${state} for ${length()}`;
   const variant = `${role} ${isLarge} ${stateText}`;
   const cached = cache.get(member);
   if (cached?.variant === variant) return cached.view;

@@ -45,6 +45,8 @@
 /**
  * @typedef {object} EventDetails
  * @property {string} type
+ * @property {number} [view]
+ * @property {number} [epoch]
  * @property {string} [cause]
  * @property {string} [silence]
  * @property {{ reason: string, took_ms: number }} [grounds]
@@ -64,8 +66,9 @@
 
 /**
  * An event as the page stores it: with the member's name and zone instead of its whole record.
- * @typedef {EventDetails & Exit & { id: string, at: number, name: string, zone: string | null }}
- *   Entry
+ * `earlierView` is the view of the verdict on a member that started before this agent.
+ * @typedef {EventDetails & Exit & { id: string, at: number, name: string, zone: string | null,
+ *   earlierView?: number }} Entry
  */
 
 /**
