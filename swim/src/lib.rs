@@ -129,7 +129,7 @@ pub use ledgers::{
 };
 pub use locks::{
     InvalidLockSecret, LockAnswer, LockChange, LockError, LockHolder, LockId, LockInfo, LockNews,
-    LockSecret, LockTicket, LostCause, NewLock, PastHolder, Token,
+    LockSecret, LockTicket, LockWaiter, LostCause, NewLock, PastHolder, Token,
 };
 pub use members::{
     App, AppError, AppHealth, AppState, Apps, Attachment, Ending, EndpointState, Incarnation,

@@ -395,6 +395,9 @@ pub const LOCKS: usize = 1024;
 /// Maximum number of waiters per lock.
 pub const LOCK_WAITERS: usize = 2048;
 
+/// Maximum number of a lock's waiters that are listed by name.
+pub const LISTED_WAITERS: usize = 64;
+
 /// Maximum size of the value that a lock's holder publishes.
 pub const LOCK_VALUE_BYTES: usize = 256;
 

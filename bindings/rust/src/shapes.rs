@@ -53,7 +53,7 @@ pub use keys::{KEY_STATES, Key, KeyMember, Keys, PLAINTEXTS};
 pub use ledgers::{Ledger, LeftLedger, LeftLedgers, WrittenLedger};
 #[doc(hidden)]
 pub use locks::ResumableLockLine;
-pub use locks::{Lock, LockHolder, LockLine, Locks, PastLock};
+pub use locks::{Lock, LockHolder, LockLine, LockWaiter, LockWaiters, Locks, PastLock};
 pub use rtt::{MemberRtt, Rtt, ZoneRtt};
 pub use services::{Check, Endpoint, InvalidCheck, Registration, Service, Services};
 pub use shards::{

@@ -214,7 +214,7 @@ paths:
       summary: Measure the round-trip times between members.
       description: >-
         The selected members ping each other, which takes up to 3 s. At most 32 are measured: a sample of each zone,
-        including the members that this agent has found slowest. The agent repeats a result for 10 s, and starts at
+        including the members that this agent has found slowest. The agent caches a result for 10 s, and starts at
         most one measurement per second.
       query:
         zone:
@@ -829,6 +829,18 @@ paths:
         204:
           description: The lock was revoked.
       errors: [LockFree, StaleToken, EarlierRelease, NoCoordinator]
+
+  /v1/locks/{name}/waiters:
+    path: { name: *lock_name }
+    get:
+      operationId: lock_waiters
+      summary: List the first 64 waiters of a lock.
+      description: It fails with `no-coordinator` while the coordinator runs release 0.2.
+      responses:
+        200:
+          description: The waiters, in the order of the queue.
+          json: LockWaiters
+      errors: [EarlierRelease, NoCoordinator]
 
   /v1/locks/{name}/value:
     path: { name: *lock_name }

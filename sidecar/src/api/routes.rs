@@ -70,6 +70,7 @@ pub(super) enum Endpoint {
     Locks,
     Lock,
     LockValue,
+    LockWaiters,
     ShardGroups,
     ShardGroup,
     ReleaseShards,
@@ -95,7 +96,7 @@ impl Endpoint {
 }
 
 /// The path, endpoint and methods of every route. `{name}` matches one path segment.
-pub(super) const ROUTES: [(&str, Endpoint, &str); 42] = [
+pub(super) const ROUTES: [(&str, Endpoint, &str); 43] = [
     ("/v1/status", Endpoint::Status, READ),
     ("/v1/members", Endpoint::Members, READ),
     ("/v1/members/{name}", Endpoint::Member, "GET, HEAD, DELETE"),
@@ -131,6 +132,7 @@ pub(super) const ROUTES: [(&str, Endpoint, &str); 42] = [
         "GET, HEAD, POST, DELETE",
     ),
     ("/v1/locks/{name}/value", Endpoint::LockValue, "PUT"),
+    ("/v1/locks/{name}/waiters", Endpoint::LockWaiters, READ),
     ("/v1/shards", Endpoint::ShardGroups, READ),
     (
         "/v1/shards/{group}",
@@ -269,6 +271,7 @@ impl Context {
             Endpoint::Status
             | Endpoint::Evidence
             | Endpoint::Locks
+            | Endpoint::LockWaiters
             | Endpoint::ShardGroups
             | Endpoint::Tag
             | Endpoint::App
@@ -340,6 +343,7 @@ impl Context {
             Endpoint::Lock if posts => self.acquire_lock(&argument, &query, &head).await,
             Endpoint::Lock if deletes => self.revoke_lock(&argument, &query).await,
             Endpoint::Lock => self.show_lock(&argument).await,
+            Endpoint::LockWaiters => self.lock_waiters(&argument).await,
             Endpoint::LockValue => self.publish_lock(&argument, &query, body).await,
             Endpoint::ShardGroups => self.shard_groups().await,
             Endpoint::ShardGroup if posts => self.join_group(&argument, &query, &head, body).await,

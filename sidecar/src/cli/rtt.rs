@@ -13,7 +13,7 @@ use super::{Failure, Format, OutputArgs};
 const EXAMPLES: &str = "\
 The members ping each other now, and each time is the shortest of three round trips. At most 32
 members are measured: a sample of each zone, including those that this agent has found slowest.
-The agent repeats a result for 10 seconds.
+The agent caches a result for 10 seconds. The exit status is 1 if no time could be measured.
 
 Examples:
   muster rtt                       between the zones, and the slowest pair of each member
@@ -40,10 +40,26 @@ pub(super) async fn run(client: &AsyncClient, args: &RttArgs) -> Result<(), Fail
     let zones: Vec<&str> = args.zone.iter().map(String::as_str).collect();
     let members: Vec<&str> = args.members.iter().map(String::as_str).collect();
     let rtt = client.rtt(&zones, &members).await?;
-    match args.output.output == Format::Json {
-        true => print_json(&rtt),
-        false => print_lines(&lines(&rtt, &members, Style::of_stdout())),
+    let is_missing = |wanted: &&&str| {
+        rtt.members
+            .iter()
+            .all(|of| of.zone.as_deref().unwrap_or_default() != **wanted)
+    };
+    if let Some(zone) = zones.iter().find(is_missing).filter(|_| members.len() < 2) {
+        let problem = format!("no running member is in zone {zone:?}; see `muster members`");
+        return Err(Failure::Message(problem));
     }
+    match args.output.output == Format::Json {
+        true => print_json(&rtt)?,
+        false => print_lines(&lines(&rtt, &members, Style::of_stdout()))?,
+    }
+    let is_wanted = |of: &&MemberRtt| members.is_empty() || members.contains(&of.name.as_str());
+    let mut times = rtt
+        .members
+        .iter()
+        .filter(is_wanted)
+        .flat_map(|of| &of.rtt_us);
+    Failure::unless_zero(u8::from(times.all(Option::is_none)))
 }
 
 fn lines(rtt: &Rtt, named: &[&str], style: Style) -> Vec<String> {
@@ -160,7 +176,7 @@ fn time(micros: Option<u64>) -> Cell {
 
 fn problem(member: &MemberRtt) -> Cell {
     let why = match &*member.state {
-        "silent" => "it did not answer",
+        "silent" => "no reply",
         "busy" => "it is busy; try again",
         "earlier-release" => "its release cannot measure",
         other => other,

@@ -304,8 +304,8 @@ pub static TABLE: &[Setting] = &[
     },
     Setting {
         name: "http",
-        doc: "TCP address that serves the read-only API routes, /metrics, /healthz and /readyz, \
-            without authentication",
+        doc: "TCP address that serves the web page, the read-only API routes, /metrics, /healthz \
+            and /readyz, without authentication",
         value_name: "IP:PORT",
         form: Form::Text,
         allowed: Allowed::Words(

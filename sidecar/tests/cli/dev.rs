@@ -101,6 +101,30 @@ fn killed_agent_is_detected_and_restarted_and_quit_cleans_up() {
 }
 
 #[test]
+fn the_printed_web_page_keeps_its_address_when_its_agent_restarts() {
+    let mut dev = Dev::start(2);
+    let listeners = |dev: &Dev| {
+        let json = stdout(&mut muster(&[
+            "status",
+            "--output",
+            "json",
+            "--socket",
+            &dev.socket("n1"),
+        ]));
+        let status: serde_json::Value = serde_json::from_str(&json).expect("valid JSON");
+        ["http", "dns"].map(|field| status[field].as_str().expect("an address").to_owned())
+    };
+    let before = listeners(&dev);
+    let page = format!("http://{}/ui/", before[0]);
+    assert!(dev.running.stdout.get().contains(&page));
+    dev.running.type_line("kill n1");
+    dev.wait_for_row("n2", "the updated count", "1 of 2");
+    dev.running.type_line("restart n1");
+    dev.wait_for_row("n1", "a restarted agent", "running alive 2 of 2");
+    assert_eq!(listeners(&dev), before);
+}
+
+#[test]
 fn each_agent_answers_at_the_socket_in_the_table() {
     let dev = Dev::start(2);
     let json = stdout(&mut muster(&[

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 
 use serde_json::Value;
 
-use crate::harness::{Agent, TestDir, output, stdout, wait_for};
+use crate::harness::{Agent, Running, TestDir, muster, output, stdout, wait_for};
 
 fn json(agent: &Agent, arguments: &[&str]) -> Value {
     let text = stdout(agent.ask(arguments).args(["--output", "json"]));
@@ -55,6 +55,8 @@ fn two_members_measure_each_other() {
     let unknown = output(&mut first.ask(&["rtt", "n9"]));
     assert!(!unknown.status.success());
     assert!(String::from_utf8_lossy(&unknown.stderr).contains("n9"));
+    let unknown = output(&mut first.ask(&["rtt", "--zone", "a", "--zone", "x"]));
+    assert!(String::from_utf8_lossy(&unknown.stderr).contains("in zone \"x\""));
 }
 
 #[test]
@@ -89,4 +91,27 @@ fn the_tcp_listener_serves_the_page_and_the_buddies_of_any_member() {
     );
     let (_, ring) = get(&addr, "/v1/ring?member=n2");
     assert_eq!(ring["buddies"], serde_json::json!(["n1"]));
+}
+
+#[test]
+fn the_waiters_of_a_lock_are_named_in_order() {
+    let dir = TestDir::new();
+    let [first, second] = two_zones(&dir);
+    let addr = json(&first, &["status"])["http"]
+        .as_str()
+        .unwrap()
+        .to_owned();
+    let mut clients = Vec::new();
+    for (ahead, agent) in [&first, &second, &first].into_iter().enumerate() {
+        let mut lock = muster(&["lock", "--socket", &agent.socket, "job", "--", "cat"]);
+        clients.push(Running::start(&mut lock));
+        let lock = || get(&addr, "/v1/locks/job").1;
+        let is_queued = |lock: &Value| lock["state"] == "held" && lock["waiting"] == ahead;
+        wait_for("the request", String::new, || {
+            Some(lock()).filter(is_queued)
+        });
+    }
+    let (_, list) = get(&addr, "/v1/locks/job/waiters");
+    let members = [0, 1].map(|at| list["waiters"][at]["member"].clone());
+    assert_eq!(members, ["n2", "n1"]);
 }

@@ -92,6 +92,11 @@ impl LeaseContext<'_> {
         Some(barrier)
     }
 
+    /// This member, if it is set to use an earlier protocol version than this one.
+    pub(crate) fn too_old_for(&self, version: u8) -> Option<Name> {
+        (crate::versions::own(self.config) < version).then(|| self.me.name.clone())
+    }
+
     /// The coordinator, if a request failed because its release lacks the feature.
     pub(crate) fn old_coordinator(&self, outcome: &CallOutcome) -> Option<Name> {
         let is_old = matches!(

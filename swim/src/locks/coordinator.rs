@@ -5,16 +5,13 @@ use std::time::Duration;
 
 use super::message::{Held, Refusal, Request, Requester, Response, Stand, Value, Want};
 use super::table::{Holder, Inherited, Table, Waiter};
-use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, Timer, Token};
+use super::{Locks, LostCause, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE, Timer, Token};
 use crate::calls::CallOutcome;
 use crate::leases::{Barrier, LeaseContext, millis};
 use crate::limits;
 use crate::members::Name;
 
-/// The first protocol version that has locks.
-const SINCE: u8 = 4;
-
-/// The first one whose coordinators check the secret of a resumed lock.
+/// The first protocol version whose coordinators check the secret of a resumed lock.
 const RESUME_SINCE: u8 = 5;
 
 /// A waiter that is offered a lock acquires it by renewing it. If it does not within this time, the
@@ -130,6 +127,7 @@ impl Locks {
             }
             Request::Publish { name, token, value } => self.on_publish(&name, token, value, cx),
             Request::Take { name, token } => self.on_take(&name, token),
+            Request::Waiters { name } => self.table().waiters(&name, cx),
             Request::List { name, after } => self.on_list(name.as_ref(), after.as_ref(), cx),
             Request::Offer { .. }
             | Request::Published { .. }

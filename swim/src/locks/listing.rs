@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use super::message::{Listed, Response, Value};
 use super::table::{Holder, Lock, Past, Table};
-use super::{LockHolder, Locks, PastHolder};
+use super::{LockHolder, LockWaiter, Locks, PastHolder};
 use crate::leases::LeaseContext;
+use crate::limits;
 use crate::members::Name;
 
 /// Maximum number of locks in one response.
@@ -46,6 +47,20 @@ impl Locks {
 }
 
 impl Table {
+    /// The first waiters of a lock, in the order of its queue.
+    pub(super) fn waiters(&mut self, name: &Name, cx: &LeaseContext<'_>) -> Response {
+        let mut waiters = Vec::new();
+        if let Some(lock) = self.locks.get_mut(name) {
+            lock.forget_silent(cx.now);
+            let first = lock.waiting.values().take(limits::LISTED_WAITERS);
+            waiters.extend(first.map(|waiter| LockWaiter {
+                member: waiter.requester.name.clone(),
+                app: waiter.app.clone(),
+            }));
+        }
+        Response::Waiters { waiters }
+    }
+
     fn describe(&self, name: &Name, lock: Option<&Lock>, cx: &LeaseContext<'_>) -> Listed {
         let holder = lock.and_then(|lock| lock.holder.as_ref());
         let holder = holder.filter(|holder| !holder.is_offered);

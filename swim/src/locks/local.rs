@@ -8,7 +8,7 @@ use super::request::{Freed, Hold, LocalRequest, Reported, Sent, Stage, WAITS};
 use super::resume::RESUMABLE;
 use super::{
     LockError, LockId, LockNews, Locks, LostCause, NewLock, Purpose, RESPONSE_TIMEOUT, RETRY,
-    Timer, Token,
+    SINCE, Timer, Token,
 };
 use crate::agreement::{LOCK_RENEWAL, longest_lock_lease};
 use crate::calls::CallOutcome;
@@ -57,6 +57,9 @@ impl Local {
 impl Locks {
     /// Whether one more lock may be requested here.
     pub(super) fn check_room(&self, cx: &LeaseContext<'_>) -> Result<(), LockError> {
+        if let Some(me) = cx.too_old_for(SINCE) {
+            return Err(LockError::TooOld(me));
+        }
         if !cx.local.lifecycle.stays() {
             return Err(LockError::Stopped);
         }

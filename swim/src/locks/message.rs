@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{LockHolder, LostCause, PastHolder, Token};
+use super::{LockHolder, LockWaiter, LostCause, PastHolder, Token};
 use crate::bounded::at_most;
 pub(super) use crate::feature::{decode, encode};
 use crate::history::Epoch;
@@ -72,6 +72,8 @@ pub(super) enum Request {
         #[serde(deserialize_with = "at_most::<{ WANTS }, _, _>")]
         wants: Vec<Want>,
     },
+    /// Lists the first waiters of a lock. Requires protocol 5.
+    Waiters { name: Name },
 }
 
 impl Request {
@@ -87,6 +89,7 @@ impl Request {
             | Request::Published { .. }
             | Request::Take { .. }
             | Request::List { .. }
+            | Request::Waiters { .. }
             | Request::HandOver { .. }
             | Request::Watch { .. } => None,
         }
@@ -169,6 +172,10 @@ pub(super) enum Response {
         whole: bool,
         #[serde(deserialize_with = "at_most::<{ limits::LOCKS }, _, _>")]
         changes: Vec<Change>,
+    },
+    Waiters {
+        #[serde(deserialize_with = "at_most::<{ limits::LISTED_WAITERS }, _, _>")]
+        waiters: Vec<LockWaiter>,
     },
 }
 

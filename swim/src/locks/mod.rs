@@ -177,6 +177,17 @@ pub struct LockHolder {
     pub held_ms: u64,
 }
 
+/// A program that waits for a lock; see the example of
+/// [`Node::list_waiters`](crate::Node::list_waiters).
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct LockWaiter {
+    /// The member on which it runs.
+    pub member: Name,
+    /// Its app, if it named one.
+    pub app: Option<Name>,
+}
+
 /// A lock, as the coordinator knows it.
 ///
 /// ```
@@ -349,7 +360,11 @@ pub(crate) struct Locks {
     last: u64,
     news: VecDeque<LockNews>,
     answers: VecDeque<(LockTicket, Result<LockAnswer, LockError>)>,
+    waiters: VecDeque<(LockTicket, Result<Vec<LockWaiter>, LockError>)>,
 }
+
+/// The first protocol version that has locks.
+const SINCE: u8 = 4;
 
 impl Feature for Locks {
     fn topic(&self) -> Topic {
@@ -446,6 +461,12 @@ impl Locks {
 
     pub(crate) fn poll_answer(&mut self) -> Option<(LockTicket, Result<LockAnswer, LockError>)> {
         self.answers.pop_front()
+    }
+
+    pub(crate) fn poll_waiters(
+        &mut self,
+    ) -> Option<(LockTicket, Result<Vec<LockWaiter>, LockError>)> {
+        self.waiters.pop_front()
     }
 
     /// Handles a request from a member. Returns the response, or `None` if it is deferred.

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::message::{Listed, Refusal, Request, Response, Value};
 use super::{
-    LockAnswer, LockError, LockInfo, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT, RETRY, Timer,
-    Token,
+    LockAnswer, LockError, LockInfo, LockTicket, Locks, Purpose, RESPONSE_TIMEOUT, RETRY, SINCE,
+    Timer, Token,
 };
 use crate::calls::{CallOutcome, NotDone};
 use crate::leases::{COORDINATOR_TIMEOUT, LeaseContext};
@@ -25,6 +25,10 @@ impl Locks {
     /// Lists all locks, or the one with this name.
     pub(crate) fn list(&mut self, name: Option<Name>, cx: &mut LeaseContext<'_>) -> LockTicket {
         self.ask(Request::List { name, after: None }, cx)
+    }
+
+    pub(crate) fn list_waiters(&mut self, name: Name, cx: &mut LeaseContext<'_>) -> LockTicket {
+        self.ask(Request::Waiters { name }, cx)
     }
 
     /// Changes the value that a lock's holder publishes.
@@ -68,6 +72,9 @@ impl Locks {
         let Some(operation) = self.operations.get(&ticket) else {
             return;
         };
+        if let Some(me) = cx.too_old_for(SINCE) {
+            return self.answer(ticket, Err(LockError::TooOld(me)));
+        }
         let request = operation.request.clone();
         match &cx.leader.clone() {
             Some((to, ..)) => self.call(
@@ -90,8 +97,13 @@ impl Locks {
     }
 
     fn answer(&mut self, ticket: LockTicket, result: Result<LockAnswer, LockError>) {
-        self.operations.remove(&ticket);
-        self.answers.push_back((ticket, result));
+        let request = self.operations.remove(&ticket).map(|of| of.request);
+        match (request, result) {
+            (Some(Request::Waiters { .. }), result) => {
+                self.waiters.push_back((ticket, result.map(|_| Vec::new())));
+            }
+            (_, result) => self.answers.push_back((ticket, result)),
+        }
     }
 
     pub(super) fn on_operation_response(
@@ -109,6 +121,7 @@ impl Locks {
             Request::Want { .. }
             | Request::Resume { .. }
             | Request::Renew { .. }
+            | Request::Waiters { .. }
             | Request::Free { .. }
             | Request::Offer { .. }
             | Request::Published { .. }
@@ -121,6 +134,10 @@ impl Locks {
         };
         let result = match response {
             Ok(Response::Done) => Ok(LockAnswer::Done),
+            Ok(Response::Waiters { waiters }) => {
+                self.operations.remove(&ticket);
+                return self.waiters.push_back((ticket, Ok(waiters)));
+            }
             Ok(Response::Listed { locks, more }) => {
                 operation.found.extend(locks.into_iter().map(info));
                 let last = operation.found.last().map(|lock| lock.name.clone());

@@ -4,7 +4,7 @@ use super::message::{
     Change, Held, Listed, Refusal, Request, Requester, Response, Stand, Value, WANTS, Want, decode,
     encode,
 };
-use super::{LockHolder, LostCause, PastHolder, Token};
+use super::{LockHolder, LockWaiter, LostCause, PastHolder, Token};
 use crate::history::Epoch;
 use crate::limits;
 use crate::members::{Instance, Name};
@@ -98,7 +98,10 @@ fn request_after(request: &Request) -> Option<Request> {
             };
             Request::Resume { from, wants }
         }
-        Request::Resume { .. } => return None,
+        Request::Resume { .. } => Request::Waiters {
+            name: name("broker"),
+        },
+        Request::Waiters { .. } => return None,
     })
 }
 
@@ -156,7 +159,13 @@ fn response_after(response: &Response) -> Option<Response> {
                 is_held: true,
             }],
         },
-        Response::Changed { .. } => return None,
+        Response::Changed { .. } => Response::Waiters {
+            waiters: vec![LockWaiter {
+                member: name("m3"),
+                app: Some(name("rabbit")),
+            }],
+        },
+        Response::Waiters { .. } => return None,
     })
 }
 

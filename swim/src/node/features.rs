@@ -12,7 +12,7 @@ use crate::ledgers::{
     LedgerAnswer, LedgerError, LedgerHistory, LedgerPick, LedgerTicket, Ledgers, NewLedger,
 };
 use crate::locks::{
-    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, Locks, NewLock,
+    LockAnswer, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Locks, NewLock,
 };
 use crate::members::{AppError, AppHealth, Attachment, Name, ServiceError};
 use crate::membership::{CheckResult, Registration};
@@ -464,6 +464,26 @@ impl Node {
     /// ```
     pub fn list_locks(&mut self, name: Option<Name>, now: Time) -> LockTicket {
         self.on_leases(now, |locks: &mut Locks, cx| locks.list(name, cx))
+    }
+
+    /// Lists the first waiters of a lock, in order. Answered by [`Node::poll_waiters`].
+    ///
+    /// ```
+    /// # use muster_swim::doctest::*;
+    /// # let (mut node, mut now) = founder()?;
+    /// let ticket = node.list_waiters(Name::new("scheduler")?, now);
+    /// drain(&mut node);
+    /// assert_eq!(node.poll_waiters(), Some((ticket, Ok(vec![]))));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn list_waiters(&mut self, name: Name, now: Time) -> LockTicket {
+        self.on_leases(now, |locks: &mut Locks, cx| locks.list_waiters(name, cx))
+    }
+
+    /// The next list of waiters. See the example of [`Node::list_waiters`].
+    #[must_use]
+    pub fn poll_waiters(&mut self) -> Option<(LockTicket, Result<Vec<LockWaiter>, LockError>)> {
+        self.features.get_mut::<Locks>().poll_waiters()
     }
 
     /// Sets the value that the holder of a lock publishes. See the example of [`Node::list_locks`].

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::message::Owned;
 use super::worker::{Stage, Worker};
 use super::{
-    NewWorker, ShardCause, ShardError, ShardLimit, Shards, Timer, WaitReason, WorkerId,
+    NewWorker, SINCE, ShardCause, ShardError, ShardLimit, Shards, Timer, WaitReason, WorkerId,
     WorkerSecret, WorkerUpdate,
 };
 use crate::history::Epoch;
@@ -66,6 +66,9 @@ impl Shards {
         cx: &LeaseContext<'_>,
     ) -> Result<(), ShardError> {
         new.check()?;
+        if let Some(me) = cx.too_old_for(SINCE) {
+            return Err(ShardError::TooOld(me));
+        }
         if !cx.local.lifecycle.stays() {
             return Err(ShardError::Stopped);
         }

@@ -105,6 +105,26 @@ fn coordinator(cluster: &Cluster, pids: &[Pid]) -> Pid {
 }
 
 #[test]
+fn a_member_that_is_set_to_an_earlier_protocol_names_itself() {
+    let (mut cluster, pids) = crate::verdicts::agreed_with(1, 4, |at| {
+        let mut launch = Launch::numbered(at);
+        if at > 0 {
+            launch.config.protocol = at;
+        }
+        launch
+    });
+    for &pid in &pids[1..] {
+        let name = cluster.launched(pid).name.clone();
+        let error = LockError::TooOld(name.clone());
+        assert_eq!(cluster.lock(pid, new(None)), Err(error.clone()));
+        let asked = cluster.list_locks(pid, None);
+        assert_eq!(cluster.take_lock_answer(pid, asked), Some(Err(error)));
+        let joined = cluster.join_group(pid, crate::shards::worker("orders", 4), 7);
+        assert_eq!(joined, Err(muster_swim::ShardError::TooOld(name)));
+    }
+}
+
+#[test]
 fn the_next_waiter_gets_a_released_lock_immediately() {
     for seed in seeds(0..10) {
         let (mut cluster, pids) = agreed(seed, 9);

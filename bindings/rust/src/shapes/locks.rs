@@ -137,3 +137,38 @@ pub struct Locks {
     /// The locks that have a holder or waiters, sorted by name.
     pub locks: Vec<Lock>,
 }
+
+/// The first 64 waiters of a lock, in the order of its queue.
+///
+/// `GET /v1/locks/{name}/waiters` returns this.
+///
+/// ```
+/// let list: muster_client::shapes::LockWaiters =
+///     serde_json::from_str(r#"{"waiters":[{"member":"n2","app":null}]}"#)?;
+/// assert_eq!(list.waiters[0].member, "n2");
+/// # Ok::<(), serde_json::Error>(())
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct LockWaiters {
+    /// The waiters. The first one acquires the lock next.
+    pub waiters: Vec<LockWaiter>,
+}
+
+/// A client that waits for a lock.
+///
+/// ```
+/// fn label(waiter: &muster_client::shapes::LockWaiter) -> &str {
+///     waiter.app.as_deref().unwrap_or(&waiter.member)
+/// }
+/// ```
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[non_exhaustive]
+pub struct LockWaiter {
+    /// The member on which it runs.
+    pub member: String,
+    /// Its app, if it named one.
+    pub app: Option<String>,
+}

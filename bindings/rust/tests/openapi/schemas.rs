@@ -44,6 +44,7 @@ pub(crate) fn all() -> BTreeMap<String, Value> {
             shapes::Reset, shapes::Rings, shapes::Services, shapes::StatusReport<Stats>,
             shapes::WrittenLedger, ResumableAppLine, ResumableLockLine, shapes::ShardEvent,
             shapes::ShardGroups, shapes::ShardLine, shapes::ShardTable, shapes::Rtt,
+            shapes::LockWaiters,
         ]
     );
     requests.into_iter().chain(responses).collect()

@@ -2,8 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use muster_swim::{LockChange, LockId, LockNews, LockSecret, LockTicket, NewLock, Node, Time};
-use smol::channel::{Sender, unbounded};
+use muster_swim::{
+    LockChange, LockError, LockId, LockNews, LockSecret, LockTicket, LockWaiter, Name, NewLock,
+    Node, Time,
+};
+use smol::channel::{Sender, bounded, unbounded};
 
 use super::Resumption;
 use crate::agent::command::{Answer, CommandError, LockCommand, Locking, Outcome, Watching, reply};
@@ -16,6 +19,7 @@ use crate::shapes;
 pub(super) struct Locks {
     requests: BTreeMap<LockId, Sender<LockNews>>,
     operations: BTreeMap<LockTicket, Answer>,
+    waiter_lists: BTreeMap<LockTicket, Sender<Result<Vec<LockWaiter>, LockError>>>,
     watchers: usize,
 }
 
@@ -90,6 +94,11 @@ impl Feature for Locks {
                 LockNews::Changed(change) => publish(change, handle),
             }
         }
+        while let Some((ticket, result)) = handle.change(Node::poll_waiters) {
+            if let Some(client) = self.waiter_lists.remove(&ticket) {
+                let _ = client.try_send(result);
+            }
+        }
         while let Some((ticket, result)) = handle.change(Node::poll_lock_answer) {
             if let Some(answer) = self.operations.remove(&ticket) {
                 reply(
@@ -102,6 +111,22 @@ impl Feature for Locks {
 }
 
 impl Handle {
+    /// The first waiters of a lock.
+    pub(crate) async fn lock_waiters(&self, name: Name) -> Result<Vec<LockWaiter>, CommandError> {
+        let (sender, list) = bounded(1);
+        let ask = move |handle: &Handle, now| {
+            handle.check_running()?;
+            let ticket = handle.change(|node| node.list_waiters(name, now));
+            handle
+                .feature::<Locks>()
+                .waiter_lists
+                .insert(ticket, sender);
+            Ok(())
+        };
+        self.run_in_loop(ask).await?;
+        Ok(list.recv().await.map_err(|_| CommandError::Stopping)??)
+    }
+
     /// Requests a lock that stays held while the agent restarts.
     pub(crate) async fn lock_resumably(
         &self,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use hyper::body::{Body, Bytes};
 use hyper::http::request::Parts;
 use hyper::{Response, StatusCode};
+use muster_client::shapes::{LockWaiter, LockWaiters};
 use muster_swim::{LockAnswer, LockError, LockInfo, LockNews, NewLock, Target, Token, limits};
 
 use super::calls::{lines, name, number};
@@ -98,6 +99,17 @@ impl Context {
             .first()
             .expect("a lock that is requested by name is always listed");
         json(StatusCode::OK, &shapes::lock(lock, self.handle.clock()))
+    }
+
+    pub(super) async fn lock_waiters(&self, of: &str) -> Result<Response<ResponseBody>> {
+        let mut list = LockWaiters::default();
+        for found in self.handle.lock_waiters(name("lock name", of)?).await? {
+            let mut waiter = LockWaiter::default();
+            waiter.member = found.member.to_string();
+            waiter.app = found.app.as_ref().map(ToString::to_string);
+            list.waiters.push(waiter);
+        }
+        json(StatusCode::OK, &list)
     }
 
     /// Publishes the holder's value.

@@ -5,9 +5,8 @@ use muster_swim::limits;
 
 use super::calls::name;
 use super::context::{Context, Result, json, unknown_parameter};
-use super::state::no_such_member;
 use crate::agent::Selection;
-use crate::api::problem::Problem;
+use crate::api::problem::{Kind, Problem};
 use crate::api::stream::ResponseBody;
 
 impl Context {
@@ -20,7 +19,9 @@ impl Context {
                     selection.zones.insert(zone);
                 }
                 "member" if self.handle.read(|node| node.member(value).is_none()) => {
-                    return Err(no_such_member(value));
+                    let detail =
+                        format!("no member {value:?} is known to this agent; see `muster members`");
+                    return Err(Problem::new(Kind::NoSuchMember, detail));
                 }
                 "member" => drop(selection.members.insert(name("member", value)?)),
                 _ => return Err(unknown_parameter(key, "zone and member")),

@@ -104,6 +104,7 @@ fn try_locks() {
         check_schema("LockLine", &line);
         get(path, "/v1/locks").await;
         get(path, "/v1/locks/broker").await;
+        get(path, "/v1/locks/broker/waiters").await;
         let value = format!("/v1/locks/broker/value?token={}", line["token"]);
         ask(path, "PUT", &value, "", b"there").await;
         ask(path, "DELETE", "/v1/locks/broker", "", b"").await;

@@ -24,6 +24,15 @@ pub(super) struct Setup {
     pub(super) arguments: Vec<String>,
 }
 
+impl Setup {
+    /// The flag for a listener at its earlier address or any port, unless the user has given one.
+    fn listener(&self, flag: &str, earlier: Option<SocketAddr>) -> Option<String> {
+        let is_given = |given: &String| given.split('=').next() == Some(flag);
+        let addr = earlier.unwrap_or(([127, 0, 0, 1], 0).into());
+        (!self.arguments.iter().any(is_given)).then(|| format!("{flag}={addr}"))
+    }
+}
+
 /// One agent, across its restarts.
 #[derive(Debug)]
 pub(super) struct Child {
@@ -36,6 +45,9 @@ pub(super) struct Child {
     data: PathBuf,
     /// The listen address, once the agent has reported it. A restart binds the same address.
     pub(super) addr: Option<SocketAddr>,
+    /// The same for its DNS listener and its web page.
+    pub(super) dns: Option<SocketAddr>,
+    pub(super) http: Option<SocketAddr>,
     /// How many times the agent has been started.
     pub(super) start_count: u32,
     pub(super) state: ProcessState,
@@ -88,6 +100,8 @@ impl Child {
             data: folder.join(format!("{name}.data")),
             name,
             addr: None,
+            dns: None,
+            http: None,
             start_count: 0,
             state: ProcessState::Waiting,
             process: None,
@@ -110,6 +124,8 @@ impl Child {
             .arg(&self.socket)
             .arg(format!("--exit-with-parent={}", std::process::id()))
             .args(self.data_dir_flag(setup))
+            .args(setup.listener("--dns", self.dns))
+            .args(setup.listener("--http", self.http))
             .args(&setup.arguments)
             .args(
                 seeds

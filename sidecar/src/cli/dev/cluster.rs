@@ -151,6 +151,7 @@ impl Cluster {
                     let mut members = snapshot.members.members.iter();
                     let own = members.find(|member| member.is_self);
                     sidecar.child.addr = own.map(|member| member.addr);
+                    (sidecar.child.dns, sidecar.child.http) = (snapshot.dns, snapshot.http);
                     if sidecar.child.state == ProcessState::Starting {
                         sidecar.child.state = ProcessState::Running;
                         starts_web = source.start_count == 1 && source.child < demo::ENDPOINTS;

@@ -280,12 +280,6 @@ fn agent_arguments(args: &DevArgs) -> Vec<String> {
         format!("--cluster={}", args.cluster),
         format!("--preset={}", args.preset),
     ];
-    for listener in ["--dns", "--http"] {
-        let mut given = args.agent_arguments.iter();
-        if !given.any(|given| given.split('=').next() == Some(listener)) {
-            arguments.push(format!("{listener}=127.0.0.1:0"));
-        }
-    }
     arguments.extend(args.agent_arguments.iter().cloned());
     arguments
 }
