@@ -103,8 +103,8 @@ fn the_waiters_of_a_lock_are_named_in_order() {
         .to_owned();
     let mut clients = Vec::new();
     for (ahead, agent) in [&first, &second, &first].into_iter().enumerate() {
-        let mut lock = muster(&["lock", "--socket", &agent.socket, "job", "--", "cat"]);
-        clients.push(Running::start(&mut lock));
+        let mut lock = muster(&["lock", "job", "--", "cat"]);
+        clients.push(Running::start(lock.env("MUSTER_SOCKET", &agent.socket)));
         let lock = || get(&addr, "/v1/locks/job").1;
         let is_queued = |lock: &Value| lock["state"] == "held" && lock["waiting"] == ahead;
         wait_for("the request", String::new, || {
