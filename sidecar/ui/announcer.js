@@ -14,8 +14,9 @@ export function announce(region, summary) {
   const isFirst = latest === "";
   latest = summary;
   clearTimeout(timer);
+  region.textContent = "";
   if (isFirst) return;
   timer = window.setTimeout(() => {
-    if (region.textContent !== summary) region.textContent = summary;
+    region.textContent = summary;
   }, SETTLE_MS);
 }

@@ -64,3 +64,13 @@ export function hasProblem(member) {
 export function knownUntil() {
   return cluster.connection === "live" ? now() : cluster.confirmedAt;
 }
+
+/** Whether the serving agent is outside the agreed view: removed, or not yet admitted. */
+export function isExcluded() {
+  const { status, members } = cluster;
+  if (!status) return false;
+  if (status.lifecycle === "removed" || status.lifecycle === "left") return true;
+  if (status.quorum !== "held" || status.awaits === null) return false;
+  // The status can report a removal before the member list does.
+  return status.awaits.startsWith("for admission") || members.get(status.name)?.verdict !== "up";
+}

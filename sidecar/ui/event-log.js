@@ -25,7 +25,9 @@ export const eventLog = {
 export function toEntry({ cursor, time, member, ...details }) {
   const { name, zone, instance, view } = member;
   const earlierView = instance < Number(parseCursor(cursor).origin) ? view : undefined;
-  return { ...details, id: cursor, at: Date.parse(time), name, zone, earlierView };
+  const hasTags = details.type.startsWith("member-");
+  const tags = hasTags ? JSON.stringify(Object.entries(member.tags).sort()) : undefined;
+  return { ...details, id: cursor, at: Date.parse(time), name, zone, earlierView, tags };
 }
 
 /** @param {Entry} entry */

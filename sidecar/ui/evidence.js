@@ -24,8 +24,8 @@ import {
 } from "./widgets.js";
 
 const SILENCES = new Map([
-  ["stalled", "stalled: host up, process silent"],
-  ["cut-off", "cut off: no response from the host"],
+  ["stalled", "stalled: host up, no reply from the process"],
+  ["cut-off", "cut off: no reply from the host"],
   ["refused", "refused: host up, process gone"],
   ["replaced", "replaced: another process answers"],
 ]);
@@ -104,7 +104,7 @@ function accusers(names, member) {
  */
 function whyNoCase(member, { quorum, coordinator, name }) {
   const isGone = member?.state === "unreachable";
-  const known = "This agent has no record of a decision about it";
+  const known = "This agent has no evidence against it";
   if (member?.state === "alive") return `It is not suspected. ${known}.`;
   if (isGone && quorum === "lost") return "No verdict: quorum is lost.";
   if (coordinator !== null && coordinator === member?.name) {
@@ -144,19 +144,21 @@ function decidedCase({ removed, view, at, reason, asked_at, took_ms, instance, t
     : (REASONS.get(reason) ?? text(reason));
   const verdict = h("strong", {}, `${removed ? "verdict: dead" : "degraded"}, view ${view}`);
   const last = [timeOfDay(at, "milliseconds"), `${took_ms} ms`, "coordinator", verdict, ""];
-  const took = `${took_ms} ms from the first report to the verdict; instance ${instance}`;
+  const took = [
+    `The coordinator decided ${took_ms} ms after the first report. `,
+    `"Verdict after" in the events counts from this agent's first suspicion, so it can be longer.`,
+  ];
   return h(
     "div",
     { key: `${view} ${instance}`, class: "case" },
     h("h3", {}, title, ` in view ${view}, received at `, time(at), `, ${age(at)} ago`),
     h("p", { class: "why" }, "Why: ", why),
-    reason === "operator"
-      ? h("p", {}, `Instance ${instance}`)
-      : [
-          h("p", {}, tally(testimonies)),
-          h("p", {}, took),
-          reportTable(`Reports for view ${view}`, [...testimonies.map(reportRow), last]),
-        ],
+    h("p", {}, `Instance ${instance}`),
+    reason !== "operator" && [
+      h("p", {}, tally(testimonies)),
+      h("p", {}, took),
+      reportTable(`Reports for view ${view}`, [...testimonies.map(reportRow), last]),
+    ],
   );
 }
 
@@ -165,7 +167,7 @@ function decidedCase({ removed, view, at, reason, asked_at, took_ms, instance, t
  * @param {Content[][]} rows
  */
 function reportTable(label, rows) {
-  const headings = ["Time", ">After", "Who", "Found", ">Weight"];
+  const headings = ["Time", ">After", "Who", "Probe result", ">Weight"];
   return table(label, headings, [...rows.entries()], ([index, cells]) => [index, ...cells]);
 }
 

@@ -113,8 +113,8 @@ export function ranges(numbers) {
  */
 export function appEnding(cause, exit) {
   if (cause === "exited") return `exited with status ${exit.status}`;
-  if (cause === "signalled") return `was terminated by ${exit.signal}`;
+  if (cause === "signalled") return `was killed by ${exit.signal}`;
   if (cause === "detached") return "detached";
-  if (cause === "lost") return "ended without an exit status";
-  return cause?.startsWith("member-") ? "ended with its member" : "ended";
+  if (cause === "lost") return "disconnected";
+  return cause?.startsWith("member-") ? "went down with its member" : "stopped";
 }

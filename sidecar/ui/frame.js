@@ -2,7 +2,7 @@
 
 /** @import { Content } from "./dom.js" */
 
-import { cluster } from "./cluster.js";
+import { cluster, isExcluded } from "./cluster.js";
 import { h } from "./dom.js";
 import { roughDuration } from "./format.js";
 import { icon, toneOf } from "./icons.js";
@@ -27,7 +27,7 @@ export function navigationBar(current) {
     return h("a", { href: href(view), "aria-current": view === current && "page" }, title);
   });
   const connection = {
-    live: badge("alive", "Live"),
+    live: liveBadge(),
     connecting: badge("unknown", "Connecting"),
     broken: badge("unreachable", "Disconnected"),
   }[cluster.connection];
@@ -44,6 +44,12 @@ export function navigationBar(current) {
   ];
 }
 
+/** A working connection is not enough: the agent itself may be out of date. */
+function liveBadge() {
+  if (isExcluded()) return badge("warning", "Not a member");
+  return cluster.status?.quorum === "lost" ? badge("warning", "No quorum") : badge("alive", "Live");
+}
+
 /** The banner is a live region, so its text must not change while its cause lasts. */
 export function banner() {
   const { connection, status, confirmedAt } = cluster;
@@ -56,16 +62,19 @@ export function banner() {
   if (connection === "connecting") {
     return message("unknown", "Updating.", "This is the state from ", time(confirmedAt), ".");
   }
-  if (status.lifecycle === "removed") {
-    const effect = "What it shows may be out of date until it rejoins.";
-    return message("dead", "This member was removed from the cluster.", effect);
+  if (isExcluded()) {
+    const isWaiting = status.lifecycle === "joining" || status.lifecycle === "member";
+    const title = `This agent ${isWaiting ? "is waiting for admission to" : "is no longer in"}`;
+    const effect = "What it shows may be out of date. Open this page on another member.";
+    return message("warning", `${title} the cluster.`, effect);
   }
   if (status.quorum !== "lost") return null;
   return message(
     "dead",
     "Quorum lost.",
-    "This agent cannot reach a majority of the voters, so what it shows may be out of date. ",
-    ["Restart the voters, or see ", code("muster recover --help"), "."],
+    "This agent cannot reach a majority of the voters. It may be the one that is cut off, so ",
+    "check this page on another member first. If the voters are down, restart them, or see ",
+    [code("muster recover --help"), "."],
   );
 }
 

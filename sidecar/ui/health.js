@@ -2,7 +2,7 @@
 
 /** @import { Status } from "./types.js" */
 
-import { cluster, countStates, STATES } from "./cluster.js";
+import { cluster, countStates, isExcluded, STATES } from "./cluster.js";
 import { number, plural } from "./format.js";
 
 /**
@@ -22,8 +22,8 @@ export function health(status) {
   if (cluster.connection !== "live") {
     return answer("unknown", "Cluster state unknown", `Last known: ${alive}.`);
   }
-  if (status.lifecycle === "removed") {
-    return answer("dead", "This member was removed", "Open this page on another member.");
+  if (isExcluded()) {
+    return answer("unknown", "Cluster state unknown", "This agent is not a member at the moment.");
   }
   if (status.quorum === "lost") {
     return answer("dead", "Quorum lost", `${alive}, as far as this agent can see.`);

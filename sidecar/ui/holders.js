@@ -4,7 +4,7 @@
 
 import { duration } from "./format.js";
 import { table } from "./table.js";
-import { memberLink, note, quiet, text, time } from "./widgets.js";
+import { memberLink, note, quiet, text, time, tokenCell } from "./widgets.js";
 
 const REASONS = new Map([
   ["freed", "released"],
@@ -25,7 +25,7 @@ const REASONS = new Map([
  * @param {string} knownSince
  */
 export function pastHolders(past, currentSince, knownSince) {
-  const headings = ["Holder", "From", ">Held for", "Why it ended", ">Gap after", ">Token"];
+  const headings = ["Holder", "From", ">Held for", "Why it ended", ">Then free for", ">Token"];
   const rows = table("Earlier holders", headings, [...past.entries()], ([index, holder]) => {
     const { member, worker = member, since, until, reason, token } = holder;
     const next = past[index - 1]?.since ?? currentSince;
@@ -36,7 +36,7 @@ export function pastHolders(past, currentSince, knownSince) {
       duration(Date.parse(until) - Date.parse(since)),
       REASONS.get(reason) ?? reason,
       next && duration(Date.parse(next) - Date.parse(until)),
-      String(token),
+      tokenCell(token),
     ];
   });
   const none = past.length === 0 && "No earlier holders. ";

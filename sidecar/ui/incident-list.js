@@ -25,17 +25,17 @@ export function incidentList(incidents) {
   const items = incidents.map((incident, index) => {
     const silence = incident.type === "dead" ? silenceOf(incident, index < MAX_LOOKUPS) : "";
     const [state, ...sentence] = describe(incident, silence);
-    const { first, effects, episodes } = incident;
+    const { first, effects, kind } = incident;
     const names = namesOf(incident);
     const details = [
-      names.length > 1 && incident.kind !== "shards" && nameList(names),
-      ...effects.slice(0, MAX_EFFECTS).map((effect) => describe(effect).slice(1)),
+      names.length > 1 && kind !== "shards" && nameList(names),
+      ...effects.slice(0, MAX_EFFECTS).map(describeEffect),
       effects.length > MAX_EFFECTS && `${number(effects.length - MAX_EFFECTS)} more changes`,
     ].filter(Boolean);
     const zoom = { href: zoomHref(incident), "aria-label": `Zoom to ${dayAndTime(first.at)}` };
     return h(
       "li",
-      { key: first.id, class: episodes.length > 0 && state === "dead" && "major" },
+      { key: first.id, class: kind === "failures" && state === "dead" && "major" },
       h("span", { class: `emblem ${toneOf(state)}` }, icon(state)),
       h(
         "div",
@@ -48,6 +48,12 @@ export function incidentList(incidents) {
     );
   });
   return h("ol", { class: "incidents" }, items);
+}
+
+/** @param {Incident} effect */
+function describeEffect(effect) {
+  const names = effect.episodes.length > 1 ? namesOf(effect) : [];
+  return [describe(effect).slice(1), names.length > 1 && [" (", nameList(names), ")"]];
 }
 
 /**

@@ -124,6 +124,7 @@ function describeEvents(incident) {
   const shards = [plural(count, "shard"), " of ", nameLink("shards", first.group ?? "")];
   /** @param {string} change */
   const app = (change) => ["app ", text(first.app ?? ""), ` ${change} on `, subject(incident)];
+  const length = entries.length > 1 && duration(incident.last - first.at);
   switch (incident.type) {
     case "member-up":
       return ["joined", subject(incident), " joined"];
@@ -140,11 +141,11 @@ function describeEvents(incident) {
     case "coordinator-changed":
       return ["coordinator", member, from ? " became the coordinator" : " is the coordinator"];
     case "quorum-lost":
-      return ["dead", "quorum lost, as seen by ", member];
+      return ["dead", "quorum lost, as seen by ", member, length && `, regained after ${length}`];
     case "quorum-regained":
       return ["back", "quorum regained"];
     case "self-removed":
-      return ["dead", member, " (this agent) was removed from the cluster"];
+      return ["dead", member, " (this agent) was removed", length && `, back after ${length}`];
     case "self-readmitted":
       return ["back", member, " (this agent) rejoined"];
     case "lock-held":

@@ -18,7 +18,7 @@ import { parseCursor } from "./stream.js";
  * @property {Episode[]} episodes
  * @property {Set<string>} from The members that had the role, lock or shards before.
  * @property {Incident[]} effects
- * @property {Incident} [cause] The failure or departure that led to it.
+ * @property {Incident} [cause] The failure or departure that led to it, or that it is part of.
  */
 
 /** Similar events form one incident if they are at most this far apart. */
@@ -28,6 +28,14 @@ const MAX_LENGTH_MS = 60_000;
 const EFFECT_MS = 60_000;
 /** An app that is reported this close to the discovery of its member was already running. */
 const FOUND_MS = 1000;
+/** An app that comes up this soon after its member is part of the member's return. */
+const RETURN_MS = 10_000;
+
+/** Events that end an incident, and the type of that incident. */
+const ENDINGS = new Map([
+  ["quorum-regained", "quorum-lost"],
+  ["self-readmitted", "self-removed"],
+]);
 
 const KINDS = new Map([
   ["member-up", "members"],
@@ -56,6 +64,17 @@ export function incidents() {
     cached = { version: eventLog.version, list: findIncidents(eventLog.entries).reverse() };
   }
   return cached.list;
+}
+
+/**
+ * Whether something went wrong, as opposed to a routine change.
+ * @param {Incident} incident
+ */
+export function isFailure({ kind, type, first }) {
+  if (type === "app-health") return first.health === "failing";
+  if (type !== "app-down") return kind === "failures" || kind === "gap";
+  if (first.cause === "signalled") return !/^(SIG)?(TERM|INT)$/.test(first.signal ?? "");
+  return first.cause === "lost" || (first.cause === "exited" && first.status !== 0);
 }
 
 /** @param {Episode} episode */
@@ -98,6 +117,47 @@ function alreadyPresent(entries) {
   return new Map(present.map((entry) => [memberKey(entry), entry.at]));
 }
 
+/**
+ * A member that returns publishes its tags and apps again. Finds the events that only repeat them.
+ * @param {Entry[]} entries
+ */
+function findRepeats(entries) {
+  /** @type {Set<Entry>} */
+  const repeats = new Set();
+  /** @type {Map<string, string | undefined>} */
+  const tags = new Map();
+  /** @type {Map<string, Entry>} The latest event about each app of each member. */
+  const apps = new Map();
+  /** @type {Map<string, number>} Until when each member counts as returning. */
+  const returning = new Map();
+  for (const entry of entries) {
+    const { type, name, at } = entry;
+    if (type === "gap") for (const map of [tags, apps, returning]) map.clear();
+    if (type === "member-updated" && tags.get(name) === entry.tags) repeats.add(entry);
+    if (type === "member-updated" || type === "member-up" || !tags.get(name)) {
+      tags.set(name, entry.tags);
+    }
+    if (type === "member-up" || type === "self-readmitted") returning.set(name, at + RETURN_MS);
+    if (!type.startsWith("app-")) continue;
+
+    const key = JSON.stringify([name, entry.app]);
+    const before = apps.get(key);
+    apps.set(key, entry);
+    if (endedWithMember(entry)) returning.set(name, Infinity);
+    if (!before) continue;
+    const isReturning = at <= (returning.get(name) ?? 0);
+    const resumes = before.type !== "app-down" || (isReturning && endedWithMember(before));
+    const isReady = entry.health === "passing" && before.type === "app-up" && repeats.has(before);
+    if (type === "app-up" ? resumes : isReturning && isReady) repeats.add(entry);
+  }
+  return repeats;
+}
+
+/** @param {Entry} entry */
+function endedWithMember({ type, cause }) {
+  return type === "app-down" && cause?.startsWith("member-");
+}
+
 /** @param {Entry[]} entries */
 function findIncidents(entries) {
   const { episodes, returns } = findEpisodes(entries);
@@ -110,15 +170,26 @@ function findIncidents(entries) {
   const failures = new Map();
   const handovers = new Handovers();
   const found = alreadyPresent(entries);
+  const repeats = findRepeats(entries);
+  /** @type {Map<string, Incident>} The incidents that wait for one of the `ENDINGS`, by type. */
+  const open = new Map();
 
   for (const entry of entries) {
+    if (entry.type === "gap") open.clear();
+    const ended = open.get(ENDINGS.get(entry.type) ?? "");
+    if (ended) {
+      ended.last = entry.at;
+      ended.entries.push(entry);
+      open.delete(ended.type);
+      continue;
+    }
     const episode = starts.get(entry);
     const isFound = Math.abs((found.get(memberKey(entry)) ?? Infinity) - entry.at) < FOUND_MS;
     const eventType = isFound && entry.type === "member-up" ? "member-found" : entry.type;
     const type = episode ? outcome(episode) : eventType;
     const kind = episode ? (type === "left" ? "members" : "failures") : KINDS.get(type);
     if (!kind || returns.has(entry) || handovers.isDuplicate(entry)) continue;
-    if (type === "app-down" && entry.cause?.startsWith("member-")) continue;
+    if (endedWithMember(entry) || repeats.has(entry)) continue;
     if (type === "app-up" && isFound) continue;
 
     const variant = kind === "apps" && [entry.health, entry.cause, entry.status, entry.signal];
@@ -131,6 +202,7 @@ function findIncidents(entries) {
       latest.set(key, incident);
       all.push(incident);
     }
+    if (type === "quorum-lost" || type === "self-removed") open.set(type, incident);
     incident.last = entry.at;
     incident.entries.push(entry);
     if (episode) incident.episodes.push(episode);
@@ -138,6 +210,7 @@ function findIncidents(entries) {
     for (const name of handovers.record(entry)) incident.from.add(name);
     linkCause(incident, failures);
   }
+  linkSuspicions(all);
   return all.filter((incident) => !incident.entries.every((entry) => handovers.isPassedOn(entry)));
 }
 
@@ -159,5 +232,22 @@ function linkCause(incident, failures) {
     if (incident.cause || !failure || incident.last - failure.last > EFFECT_MS) continue;
     incident.cause = failure;
     failure.effects.push(incident);
+  }
+}
+
+/**
+ * Makes the suspicions that overlap a loss of the quorum, and led to no verdict, a part of it.
+ * @param {Incident[]} all
+ */
+function linkSuspicions(all) {
+  const suspicions = all.filter(({ type }) => /^(suspect|unreachable|recovered)$/.test(type));
+  for (const loss of all.filter(({ type }) => type === "quorum-lost")) {
+    const until = loss.entries.length > 1 ? loss.last : loss.first.at + EFFECT_MS;
+    for (const suspicion of suspicions) {
+      if (suspicion.cause || suspicion.first.at > until) continue;
+      if (suspicion.episodes.every(({ end = Infinity }) => end < loss.first.at)) continue;
+      suspicion.cause = loss;
+      loss.effects.push(suspicion);
+    }
   }
 }

@@ -18,9 +18,11 @@ import { card, memberLink, quiet, text } from "./widgets.js";
  */
 
 const INITIAL_LANES = 24;
-/** The most bars, and the most marks, that a lane draws. It keeps the newest. */
-const MAX_SHAPES = 120;
-/** Marks that are closer than this percentage of the axis would cover each other. */
+/** The most bars that a lane draws. It keeps the newest. */
+const MAX_BARS = 120;
+/** The most marks that a lane draws. It merges similar ones until they fit. */
+const MAX_MARKS = 16;
+/** The approximate width of a mark, as a percentage of the axis. */
 const MARK_WIDTH = 1.6;
 const DAY_S = 86_400;
 const TICK_STEPS_S = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 10_800, 21_600];
@@ -43,7 +45,6 @@ const MARKS = new Map([
   ["app-health", ["app", "app health changed"]],
 ]);
 
-/** Icons, the most important first. Of marks that overlap, only the most important is drawn. */
 const LEGEND = new Map([
   ["dead", "declared dead"],
   ["unreachable", "quorum lost"],
@@ -55,7 +56,6 @@ const LEGEND = new Map([
   ["app", "app"],
   ["tag", "tags"],
 ]);
-const PRIORITY = [...LEGEND.keys()];
 
 /**
  * @param {Incident[]} incidents Newest first.
@@ -76,16 +76,19 @@ export function lanes(incidents, isSelected, from, to) {
   /** @type {Set<string>} */
   const icons = new Set();
   const rows = shown.map(({ name, zone, bars, marks }) => {
+    const groups = mergeMarks(marks, position);
+    const offsets = sideBySide(groups.map(({ first }) => position(first.at)));
     const shapes = [
-      bars.slice(0, MAX_SHAPES).map((bar) => {
+      bars.slice(0, MAX_BARS).map((bar) => {
         const [start, end] = [Math.max(from, bar.from), Math.min(to, bar.to)];
         const style = { left: percent(start), width: percent(from + end - start) };
         return h("span", { class: `bar ${bar.state}`, style, title: barLabel(bar) });
       }),
-      withoutOverlap(marks.slice(0, MAX_SHAPES), position).map((mark) => {
-        const props = { class: "mark", style: { left: percent(mark.at) }, title: markLabel(mark) };
-        icons.add(mark.icon);
-        return h("span", props, icon(mark.icon));
+      groups.map(({ first, count }, index) => {
+        const title = markLabel(first) + (count > 1 ? `, and ${count - 1} more` : "");
+        const props = { class: "mark", style: { left: offsets[index] ?? "" }, title };
+        icons.add(first.icon);
+        return h("span", props, icon(first.icon), count > 1 && h("small", {}, String(count)));
       }),
     ];
     const summary = [...bars.slice(0, 5).map(barLabel), ...marks.slice(0, 5).map(markLabel)];
@@ -156,8 +159,9 @@ function collect(incidents, isSelected, from, to) {
       if (verdict?.type !== "member-dead") continue;
       addMark(first, 0, { icon: "dead", label: "declared dead", at: verdict.at });
     }
+    if (type === "member-found") continue;
     for (const entry of entries) {
-      const [icon, label] = MARKS.get(type) ?? [];
+      const [icon, label] = MARKS.get(entry.type) ?? [];
       if (!icon || !label || !isSelected(entry)) continue;
       addMark(entry, icon === "joined" ? 2 : 1, { icon, label, at: entry.at });
     }
@@ -166,17 +170,36 @@ function collect(incidents, isSelected, from, to) {
 }
 
 /**
+ * Merges marks that have the same icon and are close together. Returns them oldest first.
  * @param {Mark[]} marks
  * @param {(at: number) => number} position
  */
-function withoutOverlap(marks, position) {
-  /** @type {Mark[]} */
-  const kept = [];
-  for (const mark of marks.sort((a, b) => PRIORITY.indexOf(a.icon) - PRIORITY.indexOf(b.icon))) {
-    const isClear = kept.every(({ at }) => Math.abs(position(at) - position(mark.at)) > MARK_WIDTH);
-    if (isClear) kept.push(mark);
+function mergeMarks(marks, position) {
+  const sorted = [...marks].sort((a, b) => a.at - b.at);
+  for (let distance = MARK_WIDTH; ; distance *= 2) {
+    /** @type {{ first: Mark, count: number }[]} */
+    const groups = [];
+    for (const mark of sorted) {
+      const group = groups.findLast(({ first }) => first.icon === mark.icon);
+      if (group && position(mark.at) - position(group.first.at) <= distance) group.count += 1;
+      else groups.push({ first: mark, count: 1 });
+    }
+    if (groups.length <= MAX_MARKS) return groups;
   }
-  return kept.reverse();
+}
+
+/**
+ * CSS offsets that move each mark just clear of the earlier ones, at any width of the lane.
+ * @param {number[]} positions Ascending percentages.
+ */
+function sideBySide(positions) {
+  const step = `min(1.35rem, ${(100 / positions.length).toFixed(2)}%)`;
+  return positions.map((_, index) => {
+    const earlier = positions.slice(0, index + 1).map((position, other) => {
+      return `${position.toFixed(2)}% + ${index - other} * ${step}`;
+    });
+    return `min(max(${earlier.join(", ")}), 100% - ${positions.length - 1 - index} * ${step})`;
+  });
 }
 
 /**

@@ -5,6 +5,7 @@
 /** @import { Route } from "./route.js" */
 /** @import { Rtt, RttRow } from "./types.js" */
 
+import { cluster } from "./cluster.js";
 import { median, unique } from "./collections.js";
 import { h } from "./dom.js";
 import { age, compareNames, milliseconds, number, plural, printable } from "./format.js";
@@ -32,9 +33,9 @@ import {
 const INTERVAL_MS = 10_000;
 
 const UNMEASURED = new Map([
-  ["silent", "did not respond"],
-  ["busy", "was busy"],
-  ["earlier-release", "runs an earlier release"],
+  ["silent", "no reply"],
+  ["busy", "it was busy"],
+  ["earlier-release", "it runs an earlier release"],
 ]);
 
 /** @param {Route} route */
@@ -46,10 +47,7 @@ export function latencyView({ params }) {
   const scope = selection.map(([key, value]) => (key === "zone" ? zoneName(value) : text(value)));
   const back = query && [" ", h("a", { href: href("latency") }, "All zones")];
   const content = loaded(found, (rtt) => {
-    if (rtt.members.length < 2) {
-      const explanation = "A round trip needs two members. To try a local cluster, run:";
-      return emptyState("Nothing to measure", explanation, "muster dev");
-    }
+    if (rtt.members.length < 2) return nothingToMeasure(params);
     const analysis = analyze(rtt);
     return [findings(rtt, analysis), zoneMatrix(rtt), memberMatrix(rtt, analysis)];
   });
@@ -57,8 +55,25 @@ export function latencyView({ params }) {
   return [pageHeading(title, found.data && summary(found.data), back), content];
 }
 
+/** @param {URLSearchParams} params */
+function nothingToMeasure(params) {
+  const title = "Nothing to measure";
+  const zones = new Set([...cluster.members.values()].map((member) => member.zone ?? ""));
+  const unknown = params.getAll("zone").filter((zone) => !zones.has(zone));
+  if (unknown.length > 0) {
+    const names = unknown.map((zone) => (zone ? ["zone ", text(zone)] : "the unnamed zone"));
+    return emptyState(title, ["No member is in ", joined(names, " or "), "."]);
+  }
+  if (params.has("zone") || params.has("member") || cluster.members.size > 1) {
+    return emptyState(title, "A round trip needs two running members, and fewer match.");
+  }
+  const explanation = "A round trip needs two members. To try a local cluster, run:";
+  return emptyState(title, explanation, "muster dev");
+}
+
 /** @param {Rtt} rtt */
 function summary({ measured, members, total }) {
+  if (members.length < 2) return null;
   const sample = members.length < total ? `a sample of ${members.length} of ` : "";
   const count = plural(Math.max(total, members.length), "member");
   const when = [time(measured), ` (${age(measured)} ago).`];
@@ -74,6 +89,7 @@ function findings({ members, zones }, { times, slowHosts, slowLinks }) {
   const [link] = slowLinks;
   const lost = zones.reduce((sum, pair) => sum + pair.lost, 0);
   const silent = members.filter((member) => member.state === "silent");
+  const silentNames = joined(silent.map(({ name }) => memberLink(name)));
   const warnings = [
     ...slowHosts.slice(0, 3).map(({ member, us }) => {
       return [memberLink(member.name), ` is slow: its round trips take about ${ms(us)}.`];
@@ -82,7 +98,7 @@ function findings({ members, zones }, { times, slowHosts, slowLinks }) {
       ["The link between ", memberLink(link.from.name), " and ", memberLink(link.to.name)],
       ` is slow: ${ms(link.us)}.`,
     ],
-    silent.length > 0 && [joined(silent.map(({ name }) => memberLink(name))), " did not respond."],
+    silent.length > 0 && ["No reply from ", silentNames, "."],
     lost > 0 && `${plural(lost, "probe")} got no reply.`,
   ].filter(Boolean);
   const lines = warnings.map((warning) => h("span", { class: "finding" }, warning));
@@ -122,7 +138,8 @@ function zoneMatrix({ zones }) {
       if (!pair || (pair.median_us === null && pair.lost === 0)) return h("td", {}, "–");
       const { median_us, max_us, lost } = pair;
       const value = median_us === null ? "no reply" : `${milliseconds(median_us)} ms`;
-      const detail = [max_us !== null && `max ${milliseconds(max_us)}`, lost > 0 && `${lost} lost`];
+      const unanswered = lost > 0 && median_us !== null && `${lost} with no reply`;
+      const detail = [max_us !== null && `max ${milliseconds(max_us)}`, unanswered];
       const target = href("latency", "", unique([from, to]).map((zone) => ["zone", zone]));
       const title = `Members of ${unique([from, to]).map(zoneLabel).join(" and ")}`;
       const content = [h("b", {}, value), " ", h("small", {}, joined(detail))];
@@ -145,7 +162,7 @@ function zoneLabel(zone) {
  * @param {Rtt} rtt
  * @param {Analysis} analysis
  */
-function memberMatrix({ members }, { times, isSlow }) {
+function memberMatrix({ members }, { times, isSlow, slowHosts, slowLinks }) {
   const shade = shading(times);
   const order = [...members.entries()].sort(([, a], [, b]) => {
     return compareNames(a.zone ?? "", b.zone ?? "") || compareNames(a.name, b.name);
@@ -153,13 +170,13 @@ function memberMatrix({ members }, { times, isSlow }) {
   /** @param {RttRow} from */
   const cells = (from) => {
     if (from.state !== "measured") {
-      const reason = `Not measured: it ${UNMEASURED.get(from.state) ?? `is ${from.state}`}`;
+      const reason = `Not measured: ${UNMEASURED.get(from.state) ?? from.state}`;
       return h("td", { colspan: members.length, class: "unmeasured" }, reason);
     }
     return order.map(([column, to]) => {
       const us = from.rtt_us[column] ?? null;
       if (from === to) return h("td", {}, "–");
-      if (us === null) return h("td", { class: "lost" }, "lost");
+      if (us === null) return h("td", { class: "lost" }, "no reply");
       const value = milliseconds(us);
       if (!isSlow({ from, to, us })) return h("td", { class: `shade-${shade(us)}` }, value);
       const word = h("span", { class: "visually-hidden" }, " slow");
@@ -176,6 +193,7 @@ function memberMatrix({ members }, { times, isSlow }) {
     "Between members",
     { aside: `${number(members.length)} members, in milliseconds` },
     matrix("Latency between members", members.length > 12 ? "small" : "medium", columns, rows),
-    note("Outlined: both ends measure over three times the usual time between their zones."),
+    slowHosts.length + slowLinks.length > 0 &&
+      note("An outlined time is slow: over three times what is usual between these zones."),
   );
 }

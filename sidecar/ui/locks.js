@@ -2,7 +2,7 @@
 
 /** @import { Resource } from "./resources.js" */
 /** @import { Route } from "./route.js" */
-/** @import { Lock } from "./types.js" */
+/** @import { Lock, Waiter } from "./types.js" */
 
 import { cluster } from "./cluster.js";
 import { matcher } from "./collections.js";
@@ -21,11 +21,16 @@ import {
   loaded,
   memberLink,
   nameLink,
+  note,
   pageHeading,
   quiet,
   text,
   time,
+  tokenCell,
 } from "./widgets.js";
+
+/** The most waiters that the agent lists. */
+const MAX_WAITERS = 64;
 
 /** @param {Route} route */
 export function locksView({ name, params }) {
@@ -46,7 +51,7 @@ export function locksView({ name, params }) {
       holder(lock),
       lock.since && age(lock.since),
       number(lock.waiting),
-      String(lock.token ?? ""),
+      tokenCell(lock.token),
       text(lock.value),
     ]);
     return [
@@ -91,9 +96,27 @@ function lockView(name) {
     ]);
     return [
       h("div", { class: "card" }, current),
+      lock.waiting > 0 && waiters(lock),
       card("Earlier holders", {}, pastHolders(lock.past ?? [], lock.since, lock.known_since)),
     ];
   });
   const back = h("a", { href: href("locks") }, "All locks");
   return [pageHeading(["Lock ", text(name)], back), content];
+}
+
+/**
+ * The queue of a lock. Older agents cannot list it, which leaves only the count.
+ * @param {Lock} lock
+ */
+function waiters({ name, waiting }) {
+  /** @type {Resource<{ waiters: Waiter[] }>} */
+  const { data, isStale } = resource(`locks/${encodeURIComponent(name)}/waiters`);
+  if (!data || isStale || data.waiters.length === 0) return null;
+  const queue = [...data.waiters.entries()];
+  const rows = table("Waiters", ["Position", "Member", "App"], queue, ([index, waiter]) => {
+    return [index, number(index + 1), memberLink(waiter.member), waiter.app && text(waiter.app)];
+  });
+  const rest = queue.length >= MAX_WAITERS ? waiting - queue.length : 0;
+  const more = rest > 0 && note(`The queue has ${number(rest)} more.`);
+  return card("Waiters", { aside: "In queue order" }, rows, more);
 }

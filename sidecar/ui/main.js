@@ -5,7 +5,7 @@
 /** @import { Status } from "./types.js" */
 
 import { announce } from "./announcer.js";
-import { cluster } from "./cluster.js";
+import { cluster, isExcluded } from "./cluster.js";
 import { stayConnected } from "./connection.js";
 import { resetLimits } from "./controls.js";
 import { h, render } from "./dom.js";
@@ -21,6 +21,7 @@ import { dropUnused, loadDue } from "./resources.js";
 import { currentRoute } from "./route.js";
 import { servicesView } from "./services.js";
 import { shardsView } from "./shards.js";
+import { markOverflow } from "./table.js";
 import { timelineView } from "./timeline.js";
 import { pageHeading } from "./widgets.js";
 
@@ -55,17 +56,18 @@ function draw() {
   }
 
   const { status, connection } = cluster;
-  const isStale = status !== null && connection !== "live";
+  const isStale = status !== null && (connection !== "live" || isExcluded());
   render(element("bar"), navigationBar(route.view));
   render(element("banner"), banner());
   render(main, h("div", { key: path, class: isStale ? "stack stale" : "stack" }, content(route)));
   render(element("footer"), footer());
   main.classList.toggle("unconfirmed", status?.quorum === "lost");
+  markOverflow();
   dropUnused();
   loadDue();
 
   const summary = status && health(status);
-  if (summary && !isStale) announce(element("announcer"), summary.title);
+  if (summary) announce(element("announcer"), summary.title);
   const warning = summary?.state !== "alive" && summary?.title;
   const parts = [warning, route.name || TABS.get(route.view), status?.cluster, "Muster"];
   const title = printable(parts.filter(Boolean).join(" · "));
@@ -82,6 +84,8 @@ element("skip").addEventListener("click", (event) => {
   main.focus();
 });
 addEventListener("hashchange", draw);
+addEventListener("resize", markOverflow);
+main.addEventListener("scroll", markOverflow, { capture: true, passive: true });
 document.addEventListener("visibilitychange", redraw);
 setInterval(loadDue, 100);
 onRedraw(draw);

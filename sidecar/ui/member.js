@@ -28,10 +28,17 @@ import {
   quiet,
   text,
   time,
+  tokenCell,
 } from "./widgets.js";
 
 /** How many shard groups are searched at first. Each takes one request. */
 const INITIAL_GROUPS = 12;
+
+const VERDICTS = new Map([
+  ["up", "admitted"],
+  ["dead", "declared dead"],
+  ["left", "it left"],
+]);
 
 /**
  * @param {Route} route
@@ -53,7 +60,7 @@ export function memberView({ name }, status) {
     pageHeading(
       [text(name), " ", badge(state)],
       [text(name), ` has been ${state} since `, time(since), `, ${age(since)} ago; `],
-      verdict ? `verdict ${verdict} in view ${view}.` : "no verdict on this instance yet.",
+      verdict ? `${VERDICTS.get(verdict) ?? verdict} in view ${view}.` : "not admitted yet.",
     ),
     identity(member, status),
     h(
@@ -91,12 +98,22 @@ function identity(member, status) {
   return h("div", { key: "identity", class: "card" }, content);
 }
 
+/**
+ * Suggests a command, if the member is there to run it.
+ * @param {Member} member
+ * @param {string} introduction
+ * @param {string} command
+ */
+function hint({ state }, introduction, command) {
+  return state === "alive" && [" ", introduction, code(command), "."];
+}
+
 /** @param {Member} member */
 function tags(member) {
   const all = Object.entries(member.tags);
   const content =
     all.length === 0
-      ? note("No tags. Set one with ", code("muster agent --tag KEY=VALUE"), ".")
+      ? note("No tags.", hint(member, "Set one with ", "muster agent --tag KEY=VALUE"))
       : table("Tags", ["Key", "Value"], all, ([key, value]) => [key, text(key), text(value)], 64);
   return card("Tags", {}, content);
 }
@@ -106,7 +123,7 @@ function apps(member) {
   const all = Object.entries(member.apps);
   const content =
     all.length === 0
-      ? note("No apps. Start one with ", code("muster attach --name web -- ./server"), ".")
+      ? note("No apps.", hint(member, "Start one with ", "muster attach --name web -- ./server"))
       : table("Apps", ["App", "Health", "Details"], all, ([name, app]) => [
           name,
           text(name),
@@ -128,7 +145,7 @@ function locks(name) {
       nameLink("locks", lock.name),
       lock.since && age(lock.since),
       String(lock.waiting),
-      String(lock.token),
+      tokenCell(lock.token),
     ]);
   });
   return card("Locks", {}, content);

@@ -22,7 +22,7 @@ const RECENT_INCIDENTS = 3;
  * @param {Status} status
  */
 export function overviewView(route, status) {
-  const recent = incidents().filter((incident) => incident.kind === "failures");
+  const recent = incidents().filter((incident) => incident.kind === "failures" && !incident.cause);
   const aside = h("a", { href: href("timeline") }, "Open the timeline");
   return [
     summary(status),
@@ -67,14 +67,17 @@ function summary(status) {
         tolerance === undefined ? "None" : `${plural(tolerance, more)} may fail`,
         !hasQuorum ? "There is no quorum" : toleranceNote(tolerance ?? 0, full),
       ),
-      figure("Quorum", `${quorumWord(status)}, ${plural(voters.length, "voter")}`, voters),
+      figure("Quorum", quorumText(status), voters),
     ),
   );
 }
 
 /** @param {Status} status */
-function quorumWord({ quorum }) {
-  return quorum.charAt(0).toUpperCase() + quorum.slice(1);
+function quorumText({ quorum, voters }) {
+  const alive = voters.filter((name) => cluster.members.get(name)?.state === "alive").length;
+  const share = alive < voters.length ? `${number(alive)} of ` : "";
+  const state = quorum.charAt(0).toUpperCase() + quorum.slice(1);
+  return `${state}, ${share}${plural(voters.length, "voter")}`;
 }
 
 /**
@@ -82,7 +85,7 @@ function quorumWord({ quorum }) {
  * @param {number} full
  */
 function toleranceNote(tolerance, full) {
-  if (tolerance < full) return `${number(full)} when all voters work`;
+  if (tolerance < full) return `Down from ${number(full)}, because not all voters are available`;
   return full === 0 ? "It takes 3 voters to survive a failure" : "without losing the quorum";
 }
 

@@ -17,7 +17,8 @@ const MAX_REQUESTS = 3;
 
 /**
  * @template T
- * @typedef {{ data?: T, error?: ApiError, loadedAt: number, isStale: boolean }} Resource
+ * @typedef {{ data?: T, error?: ApiError, loadedAt: number, isStale: boolean,
+ *   lacksCoordinator: boolean }} Resource
  */
 
 /**
@@ -57,8 +58,10 @@ export function resource(path, intervalMs = 2000) {
   poll.isUsed = true;
   polls.set(path, poll);
   const { data, error, loadedAt, expiresAt } = poll;
-  const isStale = data !== undefined && (error !== undefined || now() > expiresAt);
-  return { data: /** @type {T | undefined} */ (data), error, loadedAt, isStale };
+  const lacksCoordinator = /^(locks|shards)/.test(path) && cluster.status?.quorum !== "held";
+  const isOld = error !== undefined || lacksCoordinator || now() > expiresAt;
+  const isStale = data !== undefined && isOld;
+  return { data: /** @type {T | undefined} */ (data), error, loadedAt, isStale, lacksCoordinator };
 }
 
 /**

@@ -1,6 +1,6 @@
 // Gives each worker a stable letter and colour, and remembers the previous owner of each shard.
 
-/** @import { ShardTable } from "./types.js" */
+/** @import { Entry, ShardTable } from "./types.js" */
 
 import { now } from "./clock.js";
 import { eventLog } from "./event-log.js";
@@ -12,6 +12,7 @@ const COLOURS = 8;
 /**
  * @typedef {object} Owners
  * @property {Map<string, number>} slots The number behind each worker's letter and colour.
+ * @property {Map<string, string>} members The member of each worker.
  * @property {Map<number, string>} current
  * @property {Map<number, { worker: string, token: number | null }>} previous
  *   `token` belongs to the successor, so the entry is only valid for that token.
@@ -32,23 +33,27 @@ export function trackOwners({ name, workers, shards }) {
   /** @type {Owners} */
   const owners = groups.get(name) ?? {
     slots: new Map(),
+    members: new Map(),
     current: new Map(),
     previous: new Map(),
     seenAt: 0,
   };
   groups.set(name, owners);
-  const { slots, current, previous } = owners;
+  const { slots, members, current, previous } = owners;
   if (Date.now() - owners.seenAt > MAX_PAUSE_MS) {
-    for (const map of [slots, current, previous]) map.clear();
+    for (const map of [slots, members, current, previous]) map.clear();
   }
   owners.seenAt = Date.now();
   for (const worker of [...workers.map((each) => each.name), ...shards.map((s) => s.worker)]) {
     if (worker !== null && !slots.has(worker)) slots.set(worker, slots.size);
   }
+  for (const worker of workers) members.set(worker.name, worker.member);
   const releases = recentReleases(name);
   for (const { shard, worker, token } of shards) {
     if (worker === null || token === null) continue;
-    const before = releases.get(shard) ?? current.get(shard);
+    const release = releases.get(shard);
+    if (release?.worker) members.set(release.worker, release.name);
+    const before = release?.worker ?? current.get(shard);
     current.set(shard, worker);
     if (before === undefined || before === worker) continue;
     previous.set(shard, { worker: before, token });
@@ -58,17 +63,17 @@ export function trackOwners({ name, workers, shards }) {
 }
 
 /**
- * The last worker that gave up each shard. This covers moves while another view was open.
+ * The last release of each shard. This covers moves while another view was open.
  * @param {string} group
  */
 function recentReleases(group) {
   const start = now() - 2 * RECENT_MS;
   const recent = eventLog.entries.slice(eventLog.entries.findLastIndex(({ at }) => at < start) + 1);
-  /** @type {Map<number, string | undefined>} */
+  /** @type {Map<number, Entry>} */
   const releases = new Map();
   for (const entry of recent) {
     if (entry.type !== "shard-free" || entry.group !== group) continue;
-    for (const shard of entry.shards ?? []) releases.set(shard, entry.worker);
+    for (const shard of entry.shards ?? []) releases.set(shard, entry);
   }
   return releases;
 }
@@ -85,4 +90,14 @@ export function workerKey({ slots }, worker) {
     letter = String.fromCharCode(65 + (rest % 26)) + letter;
   }
   return { letter, colour: `owner-${slot % COLOURS}` };
+}
+
+/**
+ * A worker's name. A generated one means nothing to the reader, so its member comes first.
+ * @param {Owners} owners
+ * @param {string} worker
+ */
+export function workerLabel({ members }, worker) {
+  const member = members.get(worker);
+  return member && /^[0-9a-f]{12}$/.test(worker) ? `${member} (worker ${worker})` : worker;
 }

@@ -10,7 +10,7 @@ import { limited } from "./controls.js";
 import { h } from "./dom.js";
 import { printable } from "./format.js";
 import { href } from "./route.js";
-import { RECENT_MS, workerKey } from "./shard-owners.js";
+import { RECENT_MS, workerKey, workerLabel } from "./shard-owners.js";
 import { text } from "./widgets.js";
 
 /** Larger groups get small cells, which are not tab stops. */
@@ -58,7 +58,7 @@ function cell(group, shard, owners, isLarge, selected) {
   const from = movedFrom(shard, owners);
   const key = shard.worker === null ? null : workerKey(owners, shard.worker);
   const before = from === undefined ? null : workerKey(owners, from);
-  const origin = from === undefined ? "" : `, moved from ${printable(from)}`;
+  const origin = from === undefined ? "" : `, moved from ${printable(workerLabel(owners, from))}`;
   const label = `Shard ${shard.shard}: ${describeShard(shard)}${origin}`;
   const suffix = isLarge && shard.state === "moving" && "→";
   const link = h(
@@ -116,7 +116,8 @@ function legend(shards, owners) {
   });
   const origins = unique(shards.flatMap((shard) => movedFrom(shard, owners) ?? []));
   const keys = origins.slice(0, MAX_ORIGINS).map((worker) => {
-    return h("li", {}, workerBadge(owners, worker), h("span", {}, "from ", text(worker)));
+    const name = text(workerLabel(owners, worker));
+    return h("li", {}, workerBadge(owners, worker), h("span", {}, "from ", name));
   });
   return items.length > 0 && h("ul", { class: "legend", "aria-label": "Legend" }, list, keys);
 }

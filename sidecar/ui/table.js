@@ -16,6 +16,18 @@ export function scroller(label, content) {
   return h("div", props, content);
 }
 
+/** Marks the scrollers whose content does not fit, and those that have more to the right. */
+export function markOverflow() {
+  const measured = [...document.querySelectorAll(".scroller")].map((element) => {
+    const hidden = element.scrollWidth - element.clientWidth;
+    return { element, hidden, remaining: hidden - element.scrollLeft };
+  });
+  for (const { element, hidden, remaining } of measured) {
+    element.toggleAttribute("data-overflows", hidden > 1);
+    element.toggleAttribute("data-continues", remaining > 1);
+  }
+}
+
 /**
  * @template T
  * @param {string} label

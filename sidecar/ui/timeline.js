@@ -11,7 +11,7 @@ import { h } from "./dom.js";
 import { eventLog } from "./event-log.js";
 import { age, compareNames, dayAndTime, number } from "./format.js";
 import { incidentList } from "./incident-list.js";
-import { incidents } from "./incidents.js";
+import { incidents, isFailure } from "./incidents.js";
 import { lanes } from "./lanes.js";
 import { loadLockHistory } from "./lock-history.js";
 import { setParams } from "./route.js";
@@ -55,25 +55,37 @@ export function timelineView({ params }) {
   const selected = incidents().filter((incident) => {
     if (incident.first.at > to || endOf(incident) < from) return false;
     if (incident.kind === "gap") return true;
-    return (!kind || incident.kind === kind) && incident.entries.some(isSelected);
+    const isKind = kind === "failures" ? isFailure(incident) : !kind || incident.kind === kind;
+    return isKind && incident.entries.some(isSelected);
   });
   const included = new Set(selected);
   const lines = selected.filter(({ cause }) => !cause || !included.has(cause));
-  const { shown, more } = limited("incidents", lines, 6);
   return [
     pageHeading("Timeline", coverage()),
     filters(params, isFixed ? `${dayAndTime(from)} to ${dayAndTime(to)}` : ""),
     lines.length === 0
       ? emptyState("No events", "Nothing matches these filters in this time range.")
       : [
-          card("Incidents", { aside: number(lines.length) }, incidentList(shown), more),
+          listCard("Incidents", lines.filter(isFailure), 10),
           lanes(selected, isSelected, from, to),
+          listCard("Other events", lines.filter((line) => !isFailure(line)), 6),
         ],
     note(
       "The agent records moves of locks and shards only while a client, such as this page, ",
       "watches them. Earlier holders of the newest locks come from the coordinator.",
     ),
   ];
+}
+
+/**
+ * @param {string} title
+ * @param {Incident[]} lines
+ * @param {number} limit
+ */
+function listCard(title, lines, limit) {
+  const { shown, more } = limited(title, lines, limit);
+  const aside = number(lines.length);
+  return lines.length > 0 && card(title, { aside }, incidentList(shown), more);
 }
 
 /**

@@ -67,8 +67,9 @@
 /**
  * An event as the page stores it: with the member's name and zone instead of its whole record.
  * `earlierView` is the view of the verdict on a member that started before this agent.
+ * `tags` is a comparable form of the member's tags, in `member-*` events.
  * @typedef {EventDetails & Exit & { id: string, at: number, name: string, zone: string | null,
- *   earlierView?: number }} Entry
+ *   earlierView?: number, tags?: string }} Entry
  */
 
 /**
@@ -126,6 +127,7 @@
  */
 
 /**
+ * @typedef {{ member: string, app: string | null }} Waiter
  * @typedef {object} Lock
  * @property {string} name
  * @property {{ member: string, app: string | null } | null} holder

@@ -72,6 +72,16 @@ export function time(at, precision) {
 }
 
 /**
+ * A fencing token in a table. A narrow screen shows only its last digits.
+ * @param {number | null} token
+ */
+export function tokenCell(token) {
+  const digits = String(token ?? "");
+  const prefix = digits.length > 6 && h("span", {}, digits.slice(0, -6));
+  return h("span", { class: "token", title: digits }, prefix, digits.slice(-6));
+}
+
+/**
  * @param {Content} title
  * @param {...Content} summary
  */
@@ -131,11 +141,13 @@ export function emptyState(title, explanation, command) {
  * @param {Resource<T>} resource
  * @param {(data: T) => Content} draw
  */
-export function loaded({ data, error, isStale, loadedAt }, draw) {
-  const reason = error && text(error.message);
+export function loaded({ data, error, isStale, loadedAt, lacksCoordinator }, draw) {
+  const reason = lacksCoordinator
+    ? "Locks and shards need a coordinator, and there is none without a quorum."
+    : error && text(error.message);
   const isLive = cluster.connection === "live";
   if (data === undefined) {
-    if (error) return notice("warning", "Not available: ", reason);
+    if (reason) return notice("warning", "Not available. ", reason);
     return note(isLive ? "Loading…" : "Not available without a connection to the agent.");
   }
   return h(

@@ -50,6 +50,8 @@ browserTest("services, locks and shards show what the API returns", async (sessi
   await visit(page, "locks");
   const { token } = await first.get("/v1/locks/scheduler");
   await shows(page.getByRole("row"), new RegExp(`scheduler web-2 .* 1 ${token} web-2:9000`));
+  await visit(page, "locks/scheduler");
+  await shows(section(page, "Waiters"), /Position Member App 1 web-1/);
 
   await visit(page, "shards");
   const cells = page.getByRole("list", { name: "Shards of orders" }).getByRole("link");
@@ -72,6 +74,7 @@ browserTest("the latency between zones opens into members", async (session) => {
   const members = page.getByRole("table", { name: "Latency between members" });
   await shows(members.getByRole("rowheader"), /^db-1 a web-1 a db-2 b web-2 b$/);
   await shows(members, /db-1 a –( [\d.]+( slow)?){3}/);
+  await visit(page, "latency?zone=nowhere", /No member is in zone nowhere\./);
 });
 
 browserTest("latency is measured only while its view is open", async (session) => {
@@ -140,5 +143,6 @@ browserTest("every view fits a phone", async (session) => {
     await visit(page, route);
     await assertNoOverflow(page);
   }
+  await page.locator("[data-overflows] .matrix.medium").waitFor();
   await assertAccessible(page);
 });

@@ -22,6 +22,7 @@ browserTest("a page that opens after an incident shows its cause", async (sessio
 
   await visit(page, "services");
   await shows(section(page, "Service web"), /failing web-3 It reports a failure: disk is full/);
+  await shows(section(page, "Service web"), /1 ended/, /Recently ended .* web-2 App web \w/);
   await visit(page, "locks/scheduler");
   await shows(page.getByRole("main"), /Holder web-1 /i);
   await shows(section(page, "Earlier holders"), /web-2/);
@@ -37,7 +38,8 @@ browserTest("the timeline's filters and range are in the URL", async (session) =
   await page.getByLabel("Zone", { exact: true }).selectOption("c");
   assert.equal(new URL(page.url()).hash, "#/timeline?kind=members&zone=c");
   await page.reload();
-  await shows(incidents, /joined/, /^(?!.*verdict)/);
+  await shows(section(page, "Other events"), /joined/);
+  assert.equal(await incidents.count(), 0);
   assert.equal(await page.getByLabel("Zone", { exact: true }).inputValue(), "c");
 
   await visit(page, "timeline?kind=failures&q=web-2", /verdict after/);
@@ -72,6 +74,7 @@ browserTest("an open page shows the lock and the shards move", async (session) =
   await page.getByRole("link", { name: /owned by web-[13], moved from web-2/ }).first().waitFor();
   await assertAccessible(page);
   await visit(page, "timeline");
+  await shows(section(page, "Incidents"), /in zone b/, /^(?!.*(joined|started))/);
   const moves = [/lock scheduler moved from web-2 to web-1/, /of orders moved from web-2/];
   await shows(page.getByRole("main"), ...moves);
 });

@@ -25,6 +25,7 @@ async function assertLive(page) {
 async function assertDisconnected(page) {
   await shows(banner(page), /^Connection lost\. This is the last known state, from .*\d:\d\d/);
   await shows(heading(page), /^Cluster state unknown$/);
+  await shows(page.getByRole("status"), /^(?!.*healthy)/);
 }
 
 browserTest("a killed member shows within a second", async (session) => {
@@ -108,12 +109,46 @@ browserTest("the page says when the quorum is lost, and when it is back", async 
   await shows(banner(page), /^Quorum lost\./);
   await shows(section(page, "Cluster health"), /^Quorum lost/, /Coordinator None/i);
   await assertAccessible(page);
-  await visit(page, "locks", /Not available/);
+  await visit(page, "locks", /need a coordinator/);
+  await shows(page.getByRole("banner"), /No quorum/, /^(?!.*Live)/);
   await shows(banner(page), /^Quorum lost\./);
 
   for (const agent of others) await agent.start();
   await visit(page, "", /Cluster is healthy/);
   await assertLive(page);
+  await shows(section(page, "Recent incidents"), /quorum lost, as seen by n1, regained after/);
+});
+
+browserTest("a removed agent reports an unknown state until it is readmitted", async (session) => {
+  const cluster = await startCluster(session, 4);
+  const agent = cluster.agent("n4");
+  await agent.serve("web", 8080);
+  const page = await session.open(agent);
+  await assertLive(page);
+  // Readmission takes only 5 seconds, so the page records what it shows.
+  await page.evaluate(() => {
+    window.whileStale = [];
+    const record = () => {
+      if (document.querySelector("main > .stale")) window.whileStale.push(document.body.innerText);
+    };
+    new MutationObserver(record).observe(document, { subtree: true, attributes: true });
+  });
+  await cluster.first.request("DELETE", "/v1/members/n4?force=true");
+  await shows(section(page, "Recent incidents"), /n4 \(this agent\) was removed, back after/);
+  await assertLive(page);
+  const texts = await page.evaluate(() => window.whileStale);
+  const waiting = texts.filter((text) => text.includes("This agent is waiting for admission to"));
+  assert.ok(waiting.length > 0, `the page showed: ${texts}`);
+  for (const text of waiting) assert.match(text, /Not a member.*Cluster state unknown/s);
+
+  // Its tags did not change, and its app started only once.
+  for (const tab of [page, await session.open(cluster.first)]) {
+    await visit(tab, "timeline?q=n4", /history goes back to.* back after/);
+    await shows(section(tab, "Other events"), /^(?!.*tags changed)/, /app web started/);
+    assert.equal(await tab.getByText(/app web started/).count(), 1);
+  }
+  await agent.tag("build", "2");
+  await shows(section(page, "Other events"), /tags changed on n4/);
 });
 
 browserTest("the page follows a restarted agent, and marks the gap", async (session) => {
