@@ -174,7 +174,7 @@ fn every_operation_answers_as_described() {
             "/v1/members/n1/evidence",
             "/v1/ring",
             "/v1/ring?member=nobody",
-            "/v1/rtt",
+            "/v1/rtt?zone=empty",
             "/v1/rtt?member=nobody",
             "/v1/apps",
             "/v1/members?app=web",
