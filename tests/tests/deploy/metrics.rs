@@ -50,8 +50,7 @@ fn documented() -> Vec<String> {
 fn prometheus_scrapes_every_metric_of_the_page() {
     let agents = [Agent::start()];
     // The metrics of a shard group exist only while there is one.
-    let mut worker =
-        UnixStream::connect(agents[0].folder.path().join("s.sock")).expect("the agent listens");
+    let mut worker = UnixStream::connect(agents[0].socket()).expect("the agent listens");
     let join = b"POST /v1/shards/orders?count=1 HTTP/1.1\r\nHost: muster\r\n\r\n";
     worker.write_all(join).expect("the agent reads");
     let prometheus = Prometheus::start(&agents);
