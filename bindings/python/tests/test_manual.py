@@ -254,7 +254,7 @@ def test_shards(hosts: Tuple[Host, Host]) -> None:
     (sample,) = samples("shards", "python")
     there.python(sample).wait_for("working on")
     there.start(named.replace("./consume", consume)).wait_for("consuming")
-    assert "m1" in here.run(table) and "m2" in here.run(table)
+    assert "m1" in here.run(table) and "m3" in here.run(table)
     assert "m1" in here.run(explain)
     there.start(serve)
     eventually(lambda: "tenants" in here.run("muster shards"))

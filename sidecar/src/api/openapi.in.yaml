@@ -572,7 +572,7 @@ paths:
           lines:
             each: CallLine
             description: JSON lines. The response ends after the last outcome, no later than the deadline.
-      errors: [NoSuchTarget, EarlierRelease]
+      errors: [NoSuchMember, EarlierRelease]
 
   /v1/inbox/{topic}:
     path:
@@ -1175,7 +1175,9 @@ errors:
       Access to keys is limited to the agent's user, root, and its allow lists (`not-allowed`). It requires the UNIX
       socket (`read-only`), and cross-site requests are rejected (`cross-site`).
   404:
-    NoSuchMember: This agent knows no such member (`no-such-member`).
+    NoSuchMember: >-
+      This agent knows no such member (`no-such-member`). For a call, the lock may also be free (`lock-free`), or the
+      shard group unknown (`no-such-group`).
     NoSuchTag: This member has no such tag (`no-such-tag`).
     NoSuchRoute: The path does not exist (`no-such-route`).
     NoEvidence: >-
@@ -1188,9 +1190,6 @@ errors:
       The member never wrote this ledger, or it was deleted (`no-such-ledger`). Or there is no such member
       (`no-such-member`).
     LockFree: The lock is not held (`lock-free`).
-    NoSuchTarget: >-
-      This agent knows no such member (`no-such-member`), the lock is not held (`lock-free`), or there is no such shard
-      group (`no-such-group`).
     NoSuchGroup: The coordinator knows no such shard group (`no-such-group`).
     NoSuchWorker: >-
       No worker of this group has that session on this member: its request is closed, or it has not resumed yet

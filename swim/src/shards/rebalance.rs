@@ -1,4 +1,4 @@
-//! Applies the [planner](super::planner) to a group: who is eligible, and which shards move.
+//! Applies the [`planner`] to a group: who is eligible, and which shards move.
 
 use std::collections::BTreeMap;
 
