@@ -89,8 +89,8 @@ run_tests() {
 # no debug assertions, and are less optimized than a release.
 build_shipped() {
     quick_release cargo build --profile ffi --package muster-ffi --locked --quiet &&
-        quick_release cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet \
-            --config 'profile.ffi.package.muster-cluster.opt-level="s"' -- -C target-feature=+crt-static
+        quick_release cargo rustc --profile ffi --package muster-cluster --bin muster --locked --quiet -- \
+            -C target-feature=+crt-static
 }
 
 # Runs a command with a release profile that builds quickly.

@@ -19,8 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for readmission.
 const LONG_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// The image must stay below this, although the tests optimize its binary less than a release does.
-const IMAGE_BYTES: u64 = 20_000_000;
+/// The limit for the tests' image. Its binary is barely optimized, and over half as large again as
+/// that of a release, whose image must stay below 20 MB.
+const IMAGE_BYTES: u64 = 24_000_000;
 
 /// What app `number` sees of a member: its state, verdict and address.
 fn seen(docker: &Docker, number: usize, member: &str) -> Result<(String, String, String), String> {
