@@ -362,7 +362,10 @@ def test_the_connection_limit_is_reported(sidecar: Any) -> None:
             idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
         for ask in [client.members, lambda timeout: asyncio.run(members(sidecar, timeout))]:
             with pytest.raises(muster.Refused, match="connections"):
-                ask(timeout=3)
+                # A connection that was still closing, such as the fixture's, leaves a slot free.
+                for _ in range(8):
+                    ask(timeout=3)
+                    idle.enter_context(socket.socket(socket.AF_UNIX)).connect(sidecar.socket)
 
 
 async def members(sidecar: Any, timeout: float) -> Any:
