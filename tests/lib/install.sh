@@ -5,6 +5,7 @@ readonly NEXTEST_VERSION=0.9.148
 readonly DENY_VERSION=0.20.2
 readonly FUZZ_VERSION=0.13.2
 readonly DEB_VERSION=3.8.0
+readonly CONSUL_VERSION=1.7.3
 readonly TOOLS="${MUSTER_TOOLS:-${XDG_CACHE_HOME:-$HOME/.cache}/muster-tools}"
 readonly TARGET="${CARGO_TARGET_DIR:-target}"
 readonly CLUSTER_PACKAGES=(ip:iproute2 nft:nftables tcpdump:tcpdump curl:curl jq:jq)
@@ -73,6 +74,17 @@ need_python() {
     python3 -m venv --clear "$folder" &&
         "$folder/bin/pip" install --quiet --disable-pip-version-check "$@" &&
         echo "$*" >"$folder/installed"
+}
+
+# `need_conda PROGRAM VERSION`: installs the package of that name into $TOOLS, and prints the directory of the program.
+need_conda() {
+    local folder="$TOOLS/conda-$1-$2"
+    if [ ! -x "$folder/bin/$1" ]; then
+        command -v micromamba >/dev/null || die "micromamba is needed to install $1"
+        echo "installing $1 $2 into $folder"
+        micromamba create --quiet --yes --prefix "$folder" --override-channels --channel conda-forge "$1=$2" || exit
+    fi >&2
+    echo "$folder/bin"
 }
 
 # Installs what the scripts in tests/ui need: Chromium, and the npm packages of the lock file. Those are kept in $TOOLS,

@@ -7,6 +7,8 @@
 use std::fmt::Write as _;
 use std::net::Ipv4Addr;
 use std::process::Command;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
 
 use tempfile::TempDir;
 
@@ -18,6 +20,9 @@ const FIRST_USER: usize = 20_000;
 
 /// Routing tables of members count up from here.
 const FIRST_TABLE: usize = 1_000;
+
+/// Numbers the namespaces, so that one process can have several.
+static CREATED: AtomicUsize = AtomicUsize::new(0);
 
 /// A namespace with only a loopback interface. Dropping it kills the processes in it.
 #[derive(Debug)]
@@ -36,7 +41,7 @@ impl Loopback {
             "network namespaces need root: run this as root"
         );
         cleanup::remove_orphans();
-        let namespace = cleanup::owned("loopback");
+        let namespace = cleanup::owned(&format!("loopback{}", CREATED.fetch_add(1, Relaxed)));
         let add = format!("netns add {namespace}\n");
         feed(Command::new("ip").args(["-batch", "-"]), &add);
         let network = Loopback { namespace };

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Stdio};
+use std::process::{Child, ChildStdout, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -13,9 +13,11 @@ use muster_tests::{Loopback, wait};
 use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 
-use crate::peer::{Kind, Peer};
+use crate::peer::{Kind, Peer, Program, socket};
+use crate::{events, stores};
 
-/// A reported event. It is timestamped when read, because some logs have only whole seconds.
+/// A reported event. A thread of this process waits for each member's output, and timestamps an
+/// event when it arrives. The programs' own timestamps differ in resolution.
 #[derive(Clone, Copy, Debug)]
 struct Observation {
     at: Instant,
@@ -27,8 +29,6 @@ struct Observation {
 struct Member {
     number: usize,
     process: Child,
-    /// The process that prints the member's events, if they do not come from its log.
-    listener: Option<Child>,
     observed: Arc<Mutex<Vec<Observation>>>,
 }
 
@@ -50,6 +50,8 @@ pub(crate) struct Cost {
 /// A cluster of one peer. Members are numbered from 1.
 pub(crate) struct Cluster {
     members: Vec<Member>,
+    /// The servers of etcd or ZooKeeper, whose clients are the members.
+    servers: Vec<Child>,
     pub(crate) network: Loopback,
     folder: TempDir,
     started: Instant,
@@ -58,53 +60,35 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts all members at once.
     pub(crate) fn start(peer: Peer, size: usize) -> Cluster {
-        let network = Loopback::new(size);
+        let servers = stores::servers(peer.program);
+        let network = Loopback::new(size + servers);
         let folder = network.folder();
+        let servers = stores::start(peer.program, &network, size, folder.path());
         let started = Instant::now();
         let members = (1..=size).map(|number| {
             let mut command = peer.command(&network, number, size, folder.path());
-            let mut listener = peer.listener(folder.path(), number);
-            // The log is not needed if there is a listener.
-            let log = listener
-                .as_ref()
-                .map_or_else(Stdio::piped, |_| Stdio::null());
-            let logs = command.stdin(Stdio::null()).stdout(log);
+            // Muster's events come from its socket, because its log does not have all of them.
+            let log = match peer.program == Program::Muster {
+                true => Stdio::null(),
+                false => Stdio::piped(),
+            };
             let problems = File::create(problems(folder.path(), number));
-            let mut process = logs
+            let mut process = command
+                .stdin(Stdio::null())
+                .stdout(log)
                 .stderr(problems.expect("the run's folder can be written"))
                 .spawn()
                 .expect("`ip` of iproute2 is installed");
-            let mut listener = listener.as_mut().map(|command| {
-                let piped = command.stdin(Stdio::null()).stdout(Stdio::piped());
-                let started = piped.stderr(Stdio::null()).spawn();
-                started.expect("the program that is compared is there")
-            });
-            let speaker = listener.as_mut().unwrap_or(&mut process);
-            let observed = Arc::new(Mutex::new(Vec::new()));
-            let (output, heard) = (speaker.stdout.take(), Arc::clone(&observed));
-            let output = BufReader::new(output.expect("standard output is a pipe"));
-            thread::spawn(move || {
-                // Accept invalid UTF-8, because closing the pipe would kill the member.
-                for line in output.split(b'\n').map_while(Result::ok) {
-                    let (at, line) = (Instant::now(), String::from_utf8_lossy(&line));
-                    let all = peer.read(&line).into_iter().map(|news| Observation {
-                        at,
-                        kind: news.kind,
-                        about: news.about,
-                        view: news.view,
-                    });
-                    lock(&heard).extend(all);
-                }
-            });
+            let observed = observe(peer, process.stdout.take(), socket(folder.path(), number));
             Member {
                 number,
                 process,
-                listener,
                 observed,
             }
         });
         Cluster {
             members: members.collect(),
+            servers,
             network,
             folder,
             started,
@@ -123,34 +107,27 @@ impl Cluster {
     /// timeout.
     pub(crate) fn until_all_report(&self, kind: Kind, timeout: Duration) -> f64 {
         let everybody: Vec<usize> = (1..=self.members.len()).collect();
-        self.until_last_report(self.started, kind, &everybody, timeout)
+        self.until_others_report(self.started, kind, &everybody, &[], timeout)
     }
 
     /// Seconds from `start` until all other members have reported `kind` for each of `about`.
+    /// Members that failed earlier are `excluded`.
     pub(crate) fn until_others_report(
         &self,
         start: Instant,
         kind: Kind,
         about: &[usize],
-        timeout: Duration,
-    ) -> f64 {
-        self.until_last_report(start, kind, about, timeout)
-    }
-
-    fn until_last_report(
-        &self,
-        start: Instant,
-        kind: Kind,
-        about: &[usize],
+        excluded: &[usize],
         timeout: Duration,
     ) -> f64 {
         let all = about.len() == self.members.len();
         let mut last = f64::INFINITY;
         let left = timeout.saturating_sub(start.elapsed());
-        let waited = wait::until(left, || {
+        // The result is infinite if this times out.
+        let _ = wait::until(left, || {
             let mut latest = start;
             for member in &self.members {
-                if !all && about.contains(&member.number) {
+                if (!all && about.contains(&member.number)) || excluded.contains(&member.number) {
                     continue;
                 }
                 let observed = lock(&member.observed);
@@ -169,9 +146,6 @@ impl Cluster {
             last = (latest - start).as_secs_f64();
             Ok(())
         });
-        if let Err(why) = waited {
-            eprintln!("  {why}, and perhaps others");
-        }
         last
     }
 
@@ -263,7 +237,8 @@ impl Cluster {
 
     fn processes(&mut self) -> impl Iterator<Item = &mut Child> {
         let members = self.members.iter_mut();
-        members.flat_map(|member| member.listener.iter_mut().chain([&mut member.process]))
+        let members = members.map(|member| &mut member.process);
+        members.chain(&mut self.servers)
     }
 
     pub(crate) fn counters(&self) -> Counters {
@@ -335,6 +310,36 @@ impl Drop for Cluster {
             let _ = process.wait();
         }
     }
+}
+
+/// Collects a member's events in a new thread: from its log if it is given, or else from `socket`.
+fn observe(peer: Peer, log: Option<ChildStdout>, socket: PathBuf) -> Arc<Mutex<Vec<Observation>>> {
+    let observed = Arc::new(Mutex::new(Vec::new()));
+    let shared = Arc::clone(&observed);
+    let record = move |at: Instant, line: &str| {
+        let events = peer.read(line).into_iter().map(|event| Observation {
+            at,
+            kind: event.kind,
+            about: event.about,
+            view: event.view,
+        });
+        lock(&shared).extend(events);
+    };
+    thread::spawn(move || match log {
+        Some(log) => {
+            // Accept invalid UTF-8, because closing the pipe would kill the member.
+            for line in BufReader::new(log).split(b'\n').map_while(Result::ok) {
+                record(Instant::now(), &String::from_utf8_lossy(&line));
+            }
+        }
+        None => {
+            // Start from the first event. Anything earlier arrives as a `reset`.
+            if let Err(error) = events::follow(&socket, "since=1.0", record) {
+                eprintln!("  {}: {error}", socket.display());
+            }
+        }
+    });
+    observed
 }
 
 /// Where a member's standard error goes.

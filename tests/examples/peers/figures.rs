@@ -17,6 +17,7 @@ pub(crate) enum Figure {
     Requests,
     KillHint,
     KillDead,
+    CutPackets,
     CutHint,
     CutDead,
     LossHint,
@@ -28,6 +29,10 @@ pub(crate) enum Figure {
     OutgoingWell,
     OutgoingSick,
     OutgoingLacking,
+    SaturatedDead,
+    SaturatedSuspect,
+    SaturatedCoordinator,
+    SaturatedLock,
 }
 
 /// Muster's target for one line.
@@ -63,6 +68,7 @@ impl Figure {
                 "`kill -9` of 3 (below 10 members: 1): the last survivor knows, hint (s)"
             }
             Figure::KillDead => "the same, verdict (s)",
+            Figure::CutPackets => "before 3 are cut off: packets/s per member",
             Figure::CutHint => "3 cut off (below 10: 1): the last survivor knows, hint (s)",
             Figure::CutDead => "the same, verdict (s)",
             Figure::LossHint => "25 % of UDP lost: false `unreachable`",
@@ -74,8 +80,12 @@ impl Figure {
             Figure::OutgoingWell => "10 % lose 80 % of outgoing: deaths of healthy by healthy",
             Figure::OutgoingSick => "the same: deaths of each sick one by each healthy one",
             Figure::OutgoingLacking => {
-                "the same: healthy members that lack a verdict, in its view, that another one told"
+                "the same: healthy members that lack a verdict, in its view, that another one reported"
             }
+            Figure::SaturatedDead => "all cores saturated: false deaths",
+            Figure::SaturatedSuspect => "the same: suspicions",
+            Figure::SaturatedCoordinator => "the same: changes of coordinator",
+            Figure::SaturatedLock => "the same: lost locks",
         }
     }
 
@@ -94,13 +104,18 @@ impl Figure {
             | Figure::StoppedDead
             | Figure::IncomingWell
             | Figure::OutgoingWell
-            | Figure::OutgoingLacking => Mark::Below(0.0, 0.0),
+            | Figure::OutgoingLacking
+            | Figure::SaturatedDead
+            | Figure::SaturatedLock => Mark::Below(0.0, 0.0),
             Figure::IncomingSick => Mark::Below(2.0, f64::INFINITY),
             Figure::OutgoingSick => Mark::Below(1.0, f64::INFINITY),
             Figure::Agreed
             | Figure::KillDead
             | Figure::CutDead
             | Figure::LossHint
+            | Figure::CutPackets
+            | Figure::SaturatedSuspect
+            | Figure::SaturatedCoordinator
             | Figure::StoppedHint => Mark::None,
         }
     }
@@ -168,20 +183,10 @@ impl Figures {
             .map(|(&(figure, size), values)| (figure, size, values))
     }
 
-    /// Whether all of this peer's clusters formed.
-    pub(crate) fn all_formed(&self, peer: Peer) -> bool {
-        let joined = self
-            .0
-            .iter()
-            .filter(|((figure, _), _)| *figure == Figure::Joining);
-        let mut values = joined.filter_map(|(_, values)| values.get(&peer));
-        values.all(|values| values.worst().is_finite())
-    }
-
     /// Muster's median divided by Serf's.
     pub(crate) fn ratio(values: &BTreeMap<Peer, Values>) -> Option<f64> {
-        let ours = values.get(&Peer::Muster)?.median();
-        let theirs = values.get(&Peer::Serf)?.median();
+        let ours = values.get(&Peer::MUSTER)?.median();
+        let theirs = values.get(&Peer::SERF)?.median();
         (theirs != 0.0 && theirs.is_finite() && ours.is_finite()).then_some(ours / theirs)
     }
 
@@ -191,10 +196,10 @@ impl Figures {
         size: usize,
         values: &BTreeMap<Peer, Values>,
     ) -> (String, Option<bool>) {
-        let ours = values.get(&Peer::Muster);
+        let ours = values.get(&Peer::MUSTER);
         let median = ours.map(Values::median);
         // There is no comparison if Serf timed out.
-        let serf = values.get(&Peer::Serf).map(Values::median);
+        let serf = values.get(&Peer::SERF).map(Values::median);
         let serf = serf.filter(|serf| serf.is_finite());
         let within_serf = |more: f64| Some(median? <= serf? + more);
         match figure.mark() {
@@ -230,19 +235,19 @@ mod tests {
     fn targets_are_absolute_or_relative_to_serf() {
         let mut figures = Figures::default();
         for value in [0.05, 0.3, 0.02] {
-            figures.add(Figure::KillHint, 10, Peer::Muster, value);
+            figures.add(Figure::KillHint, 10, Peer::MUSTER, value);
         }
-        figures.add(Figure::Packets, 10, Peer::Muster, 3.0);
-        figures.add(Figure::Packets, 10, Peer::Serf, 2.0);
-        figures.add(Figure::Packets, 60, Peer::Muster, 3.0);
-        figures.add(Figure::Packets, 60, Peer::Serf, 2.0);
+        figures.add(Figure::Packets, 10, Peer::MUSTER, 3.0);
+        figures.add(Figure::Packets, 10, Peer::SERF, 2.0);
+        figures.add(Figure::Packets, 60, Peer::MUSTER, 3.0);
+        figures.add(Figure::Packets, 60, Peer::SERF, 2.0);
         for size in [10, 60] {
-            figures.add(Figure::Bytes, size, Peer::Muster, 300.0);
-            figures.add(Figure::Bytes, size, Peer::Serf, 280.0);
+            figures.add(Figure::Bytes, size, Peer::MUSTER, 300.0);
+            figures.add(Figure::Bytes, size, Peer::SERF, 280.0);
         }
-        figures.add(Figure::Joining, 60, Peer::Muster, f64::INFINITY);
-        figures.add(Figure::Joining, 150, Peer::Muster, 2.0);
-        figures.add(Figure::Joining, 150, Peer::Serf, f64::INFINITY);
+        figures.add(Figure::Joining, 60, Peer::MUSTER, f64::INFINITY);
+        figures.add(Figure::Joining, 150, Peer::MUSTER, 2.0);
+        figures.add(Figure::Joining, 150, Peer::SERF, f64::INFINITY);
         let reported: Vec<_> = figures
             .lines()
             .map(|(figure, size, values)| (size, Figures::judged(figure, size, values).1))

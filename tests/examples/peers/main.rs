@@ -1,30 +1,38 @@
-//! Compares Muster with Serf, kinship and foca, using real processes with the same workload.
+//! Compares Muster with other programs, using real processes with the same workload.
 //! `tests/peers` installs the peers and runs it.
 
+mod batch;
 mod cluster;
+mod events;
 mod figures;
 mod peer;
 mod report;
 mod requests;
 mod rows;
+mod saturated;
+mod stores;
 
 use std::env;
 use std::fs;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::sync::{Mutex, PoisonError};
+use std::thread;
 use std::time::{Duration, Instant};
 
+use batch::Batch;
 use figures::Figures;
-use peer::Peer;
+use peer::{Peer, Program};
 use report::Heading;
-use rows::{Row, Spans};
+use rows::{Row, Run, Spans};
 
 /// Faults are measured only up to this size, or at the smallest size if all are larger.
 const FAULT_MEMBERS: usize = 60;
 
 const USAGE: &str = "usage: peers [--quick] [--members N,N] [--rows ROW,ROW] [--peers PEER,PEER] \
-                     [--repetitions N] [--seconds N] [--output FOLDER]";
+                     [--repetitions N] [--seconds N] [--settle SECONDS] [--parallel N] \
+                     [--format table|samples] [--output FOLDER]";
 
 struct Options {
     sizes: Vec<usize>,
@@ -32,6 +40,11 @@ struct Options {
     peers: Vec<Peer>,
     repetitions: usize,
     seconds: u64,
+    settle: Option<u64>,
+    /// How many clusters may run at the same time.
+    parallel: usize,
+    /// Print each measurement on its own line instead of the table.
+    samples: bool,
     quick: bool,
     output: Option<PathBuf>,
 }
@@ -68,11 +81,14 @@ fn parse(words: &[String]) -> Result<Options, String> {
         rows: if quick {
             vec![Row::Quiet]
         } else {
-            Row::ALL.to_vec()
+            Row::DEFAULT.to_vec()
         },
-        peers: Peer::ALL.to_vec(),
+        peers: Peer::DEFAULT.to_vec(),
         repetitions: if quick { 1 } else { 3 },
         seconds: if quick { 2 } else { 60 },
+        settle: None,
+        parallel: 1,
+        samples: false,
         quick,
         output: None,
     };
@@ -88,8 +104,8 @@ fn parse(words: &[String]) -> Result<Options, String> {
                 let sizes = value.split(',').map(|size| size.parse().ok());
                 let sizes: Option<Vec<usize>> = sizes.collect();
                 options.sizes = sizes.ok_or_else(wrong)?;
-                if !options.sizes.iter().all(|size| (5..=250).contains(size)) {
-                    return Err(format!("{}: clusters have 5 to 250 members", wrong()));
+                if !options.sizes.iter().all(|size| (5..=240).contains(size)) {
+                    return Err(format!("{}: clusters have 5 to 240 members", wrong()));
                 }
             }
             "--rows" => {
@@ -104,6 +120,12 @@ fn parse(words: &[String]) -> Result<Options, String> {
             }
             "--repetitions" => options.repetitions = number()?.max(1),
             "--seconds" => options.seconds = number()?.max(1) as u64,
+            "--settle" => options.settle = Some(number()?.max(1) as u64),
+            "--parallel" => options.parallel = number()?.max(1),
+            "--format" if value == "table" || value == "samples" => {
+                options.samples = value == "samples";
+            }
+            "--format" => return Err(format!("{}; choose from table, samples", wrong())),
             "--output" => options.output = Some(PathBuf::from(value)),
             _ => return Err(format!("unknown option '{word}'")),
         }
@@ -119,8 +141,10 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
         .map(|&peer| (peer, peer.version()))
         .collect();
     for (peer, version) in &peers {
-        if let Err(why) = version {
-            eprintln!("skipping {peer}: {why}");
+        match version {
+            Ok(version) if options.samples => println!("version\t{peer}\t{version}"),
+            Ok(_) => {}
+            Err(why) => eprintln!("skipping {peer}: {why}"),
         }
     }
     let able: Vec<Peer> = peers
@@ -129,9 +153,9 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
         .map(|(peer, _)| *peer)
         .collect();
     let spans = Spans {
-        settle: Duration::from_secs(options.seconds.min(15)),
+        settle: Duration::from_secs(options.settle.unwrap_or(options.seconds.min(15))),
         fault: Duration::from_secs(options.seconds),
-        requests: Duration::from_secs(if options.quick { 1 } else { 5 }),
+        requests: Duration::from_secs(if options.quick { 1 } else { 2 }),
     };
     let heading = Heading {
         command: command(words),
@@ -139,25 +163,50 @@ fn compare(options: &Options, words: &[String]) -> io::Result<bool> {
         seconds: options.seconds,
         peers: peers.clone(),
     };
-    let (mut figures, start, mut done) = (Figures::default(), Instant::now(), 0);
-    let steps = steps(options);
-    let all = steps.len() * able.len() * options.repetitions;
-    for round in 0..options.repetitions {
-        for &(row, size) in &steps {
-            for &peer in &able {
-                let (row_name, seconds) = (row.name(), start.elapsed().as_secs());
-                eprintln!("[{done}/{all}, {seconds} s] {row_name}: {peer}, {size} members");
-                row.run(peer, size, round, spans, &mut figures);
-                done += 1;
-                // Save after each step, in case the run is interrupted.
-                if let Some(folder) = &options.output {
-                    write(folder, &heading, &figures)?;
+    let (figures, start, mut formed) = (Mutex::default(), Instant::now(), true);
+    let figures = || figures.lock().unwrap_or_else(PoisonError::into_inner);
+    for (row, size) in steps(options) {
+        let rounds = 0..options.repetitions;
+        let runs = rounds.flat_map(|round| able.iter().map(move |&peer| Run { peer, size, round }));
+        let runs: Vec<Run> = runs.collect();
+        for runs in runs.chunks(if row.runs_alone() {
+            1
+        } else {
+            options.parallel
+        }) {
+            let names: Vec<_> = runs.iter().map(|run| run.peer.name()).collect();
+            let (seconds, names) = (start.elapsed().as_secs(), names.join(", "));
+            eprintln!("[{seconds} s] {}, {size} members: {names}", row.name());
+            let batch = Batch::new(runs.len());
+            let succeeds = |run: Run| {
+                let has_formed = row.run(run, spans, &batch, |figure, value| {
+                    if options.samples {
+                        println!("{figure:?}\t{}\t{size}\t{value:.4}", run.peer);
+                    }
+                    Figures::add(&mut figures(), figure, size, run.peer, value);
+                });
+                has_formed || run.peer.program != Program::Muster
+            };
+            thread::scope(|scope| {
+                let threads = runs.iter().map(|&run| scope.spawn(move || succeeds(run)));
+                for thread in threads.collect::<Vec<_>>() {
+                    formed &= thread.join().unwrap_or(false);
                 }
+            });
+            // Save after each batch, in case the run is interrupted.
+            if let Some(folder) = &options.output {
+                fs::create_dir_all(folder)?;
+                fs::write(
+                    folder.join("results.md"),
+                    report::table(&heading, &figures()),
+                )?;
             }
         }
     }
-    println!("{}", report::table(&heading, &figures));
-    Ok(figures.all_formed(Peer::Muster) || !able.contains(&Peer::Muster))
+    if !options.samples {
+        println!("{}", report::table(&heading, &figures()));
+    }
+    Ok(formed)
 }
 
 /// The command line, without the machine-specific `--output`.
@@ -181,17 +230,8 @@ fn steps(options: &Options) -> Vec<(Row, usize)> {
     let limit = smallest.max(FAULT_MEMBERS);
     let rows = options.rows.iter();
     let each = rows.flat_map(|&row| options.sizes.iter().map(move |&size| (row, size)));
-    each.filter(|(row, size)| *row == Row::Quiet || *size <= limit)
+    each.filter(|(row, size)| row.runs_alone() || *size <= limit)
         .collect()
-}
-
-fn write(folder: &PathBuf, heading: &Heading, figures: &Figures) -> io::Result<()> {
-    fs::create_dir_all(folder)?;
-    let chart = report::chart(figures).map_err(io::Error::other)?;
-    fs::write(folder.join("peers.svg"), chart)?;
-    let mut page = report::table(heading, figures);
-    page.push_str("\n![Medians of each line](peers.svg)\n");
-    fs::write(folder.join("results.md"), page)
 }
 
 /// The subcommand that runs inside the namespace: `ask-serf ADDRESS MILLISECONDS MEMBERS`.

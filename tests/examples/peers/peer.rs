@@ -2,22 +2,42 @@
 
 use std::env;
 use std::fmt;
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use muster_tests::{Loopback, muster_binary};
 use serde_json::Value;
 
-const KINSHIP_AGENT: &str = include_str!("kinship_agent.py");
+use crate::stores;
 
-/// A membership program.
+const KINSHIP_AGENT: &str = include_str!("kinship_agent.py");
+const STORE_CLIENT: &str = include_str!("store_client.py");
+
+/// The first members of a Consul cluster are its servers.
+const CONSUL_SERVERS: usize = 3;
+
+/// A fixed gossip key is safe, because the traffic stays in one network namespace.
+const CONSUL_KEY: &str = "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8=";
+
+/// A program that tracks membership.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Peer {
+pub(crate) enum Program {
     Muster,
     Serf,
+    Consul,
+    Etcd,
+    Zookeeper,
     Kinship,
     Foca,
+}
+
+/// A program with particular settings.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Peer {
+    pub(crate) program: Program,
+    name: &'static str,
+    /// The arguments that select the settings.
+    settings: &'static [&'static str],
 }
 
 /// An event that a member reports.
@@ -43,15 +63,42 @@ pub(crate) enum Kind {
 }
 
 impl Peer {
-    pub(crate) const ALL: [Peer; 4] = [Peer::Muster, Peer::Serf, Peer::Kinship, Peer::Foca];
+    pub(crate) const MUSTER: Peer = Peer::new(Program::Muster, "muster", &[]);
+    pub(crate) const SERF: Peer = Peer::new(Program::Serf, "serf", &[]);
+    pub(crate) const KINSHIP: Peer = Peer::new(Program::Kinship, "kinship", &[]);
+    pub(crate) const FOCA: Peer = Peer::new(Program::Foca, "foca", &[]);
+
+    /// The peers that run without `--peers`.
+    pub(crate) const DEFAULT: [Peer; 4] = [Peer::MUSTER, Peer::SERF, Peer::KINSHIP, Peer::FOCA];
+
+    pub(crate) const ALL: [Peer; 15] = [
+        Peer::MUSTER,
+        Peer::new(Program::Muster, "muster-fast", &["--preset", "fast"]),
+        Peer::new(Program::Muster, "muster-local", &["--preset", "local"]),
+        Peer::new(Program::Muster, "muster-wan", &["--preset", "wan"]),
+        Peer::new(Program::Muster, "muster-period-1s", &["--period", "1s"]),
+        Peer::new(Program::Muster, "muster-period-2s", &["--period", "2s"]),
+        Peer::new(Program::Muster, "muster-period-10s", &["--period", "10s"]),
+        Peer::SERF,
+        Peer::new(Program::Serf, "serf-local", &["-profile", "local"]),
+        Peer::new(Program::Serf, "serf-wan", &["-profile", "wan"]),
+        Peer::new(Program::Consul, "consul", &[]),
+        Peer::new(Program::Etcd, "etcd", &[]),
+        Peer::new(Program::Zookeeper, "zookeeper", &[]),
+        Peer::KINSHIP,
+        Peer::FOCA,
+    ];
+
+    const fn new(program: Program, name: &'static str, settings: &'static [&'static str]) -> Peer {
+        Peer {
+            program,
+            name,
+            settings,
+        }
+    }
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Peer::Muster => "muster",
-            Peer::Serf => "serf",
-            Peer::Kinship => "kinship",
-            Peer::Foca => "foca",
-        }
+        self.name
     }
 
     pub(crate) fn named(name: &str) -> Option<Peer> {
@@ -60,14 +107,24 @@ impl Peer {
 
     /// The program's version, or the reason why it cannot run.
     pub(crate) fn version(self) -> Result<String, String> {
-        let (program, arguments): (PathBuf, &[&str]) = match self {
-            Peer::Muster => (muster_binary(), &["--version"]),
-            Peer::Serf => ("serf".into(), &["version"]),
-            Peer::Kinship => (
+        let (program, arguments): (PathBuf, &[&str]) = match self.program {
+            Program::Muster => (muster_binary(), &["--version"]),
+            Program::Serf => ("serf".into(), &["version"]),
+            Program::Consul => ("consul".into(), &["version"]),
+            Program::Etcd => ("etcd".into(), &["--version"]),
+            Program::Zookeeper => (
+                "dpkg-query".into(),
+                &[
+                    "--show",
+                    "--showformat=${source:Upstream-Version}",
+                    "zookeeper",
+                ],
+            ),
+            Program::Kinship => (
                 variable("KINSHIP_PYTHON")?,
                 &["-c", "import kinship; print(kinship.__version__)"],
             ),
-            Peer::Foca => {
+            Program::Foca => {
                 let path = variable("FOCA_AGENT")?;
                 return match path.is_file() {
                     true => Ok("1.0, over UDP by an agent of the tests".to_owned()),
@@ -101,8 +158,8 @@ impl Peer {
         let name = format!("n{member}");
         let bind = format!("{}:7946", Loopback::address(member));
         let seed = format!("{}:7946", Loopback::address(1));
-        match self {
-            Peer::Muster => {
+        match self.program {
+            Program::Muster => {
                 command.arg(muster_binary()).arg("agent");
                 command.args(["--name", &name, "--bind", &bind, "--join", &seed]);
                 command.arg("--socket").arg(socket(folder, member));
@@ -115,52 +172,51 @@ impl Peer {
                 std::os::unix::fs::chown(&keys, owner, None).expect("root can change the owner");
                 command.arg("--key-file").arg(keys);
             }
-            Peer::Serf => {
+            Program::Serf => {
                 let rpc = format!("{}:7373", Loopback::address(member));
                 command.args(["serf", "agent", "-node", &name, "-bind", &bind]);
                 command.args(["-rpc-addr", &rpc]);
                 // The default retry interval of 30 s would dominate the startup time.
                 command.args(["-retry-join", &seed, "-retry-interval", "1s"]);
             }
-            Peer::Kinship => {
-                let script = folder.join("kinship_agent.py");
-                // Write it only once, or a starting member could read a partial file.
-                if member == 1 {
-                    fs::write(&script, KINSHIP_AGENT).expect("the run's folder can be written");
+            Program::Consul => {
+                let own = Loopback::address(member).to_string();
+                command.args(["consul", "agent", "-node", &name, "-bind", &own]);
+                command.args(["-client", &own, "-encrypt", CONSUL_KEY]);
+                command.args(["-retry-join", &Loopback::address(1).to_string()]);
+                command.args(["-retry-interval", "1s", "-disable-host-node-id"]);
+                command.args(["-hcl", "disable_update_check = true", "-data-dir"]);
+                command.arg(folder.join(format!("{name}.data")));
+                if member <= CONSUL_SERVERS {
+                    command.args(["-server", "-bootstrap-expect", &CONSUL_SERVERS.to_string()]);
                 }
-                command.arg(variable("KINSHIP_PYTHON").expect("checked before the run"));
-                command.arg(script).args([&name, &bind, &seed]);
             }
-            Peer::Foca => {
+            Program::Etcd | Program::Zookeeper => {
+                let server = Loopback::address(members + 1 + member % stores::SERVERS);
+                command.arg(variable("STORE_PYTHON").expect("tests/peers sets it"));
+                command.args(["-c", STORE_CLIENT, self.name, &name, &server.to_string()]);
+            }
+            Program::Kinship => {
+                command.arg(variable("KINSHIP_PYTHON").expect("checked before the run"));
+                command.args(["-c", KINSHIP_AGENT, &name, &bind, &seed]);
+            }
+            Program::Foca => {
                 command.arg(variable("FOCA_AGENT").expect("checked before the run"));
                 command.args([&name, &bind, &seed, &members.to_string()]);
             }
         }
+        command.args(self.settings);
         command
     }
 
-    /// A command that prints a member's events, if its log does not have all of them.
-    pub(crate) fn listener(self, folder: &Path, member: usize) -> Option<Command> {
-        match self {
-            Peer::Muster => {
-                let mut command = Command::new(muster_binary());
-                // Start from the first event. Anything earlier arrives as a `reset`.
-                command.args(["watch", "--wait", "--since", "1.0", "--output", "json"]);
-                command.arg("--socket").arg(socket(folder, member));
-                Some(command)
-            }
-            Peer::Serf | Peer::Kinship | Peer::Foca => None,
-        }
-    }
-
-    /// Parses a line from a member's log or listener.
+    /// Parses an event of Muster, or a line from the log of another program.
     pub(crate) fn read(self, line: &str) -> Vec<MemberEvent> {
-        let reported = match self {
-            Peer::Muster => return of_event(line).unwrap_or_default(),
-            Peer::Serf => line
+        let reported = match self.program {
+            Program::Muster => return of_event(line).unwrap_or_default(),
+            Program::Serf | Program::Consul => line
                 .split_once("serf: Event")
                 .and_then(|(_, event)| event.split_once(": ")),
-            Peer::Kinship | Peer::Foca => line
+            Program::Etcd | Program::Zookeeper | Program::Kinship | Program::Foca => line
                 .split_once(" member=")
                 .and_then(|(before, name)| Some((before.rsplit(' ').next()?, name))),
         };
@@ -183,7 +239,7 @@ impl Peer {
     }
 }
 
-/// A line of `muster watch --output json`.
+/// Parses an event of Muster.
 fn of_event(line: &str) -> Option<Vec<MemberEvent>> {
     let event: Value = serde_json::from_str(line).ok()?;
     let news = |member: &Value, kind: Kind| {
@@ -247,20 +303,20 @@ mod tests {
     fn lines_of_all_peers_are_understood() {
         let dead =
             r#"{"type":"member-dead","view":7,"member":{"name":"n3","state":"unreachable"}}"#;
-        assert_eq!(Peer::Muster.read(dead), of(3, Some(7), &[Kind::Dead]));
+        assert_eq!(Peer::MUSTER.read(dead), of(3, Some(7), &[Kind::Dead]));
         let reset = r#"{"type":"reset","view":2,"members":[
             {"name":"n1","state":"alive","verdict":"up"},{"name":"n2","state":"alive","verdict":null}]}"#;
         let known = of(1, Some(2), &[Kind::Known]).into_iter();
         let known = known.chain(of(2, Some(2), &[Kind::Known]));
         let known: Vec<MemberEvent> = known.chain(of(1, Some(2), &[Kind::Agreed])).collect();
-        assert_eq!(Peer::Muster.read(reset), known);
+        assert_eq!(Peer::MUSTER.read(reset), known);
         let gone = [Kind::Hint, Kind::Dead];
         let serf = "    2026/01/02 03:04:05 [INFO] serf: EventMemberFailed: n12 127.1.0.12";
-        assert_eq!(Peer::Serf.read(serf), of(12, None, &gone));
-        for peer in [Peer::Kinship, Peer::Foca] {
+        assert_eq!(Peer::SERF.read(serf), of(12, None, &gone));
+        for peer in [Peer::KINSHIP, Peer::FOCA] {
             assert_eq!(peer.read("member-down member=n4"), of(4, None, &gone));
         }
-        assert_eq!(Peer::Kinship.read("member-suspect member=n4"), []);
-        assert_eq!(Peer::Muster.read("TIME INFO listening addr=1"), []);
+        assert_eq!(Peer::KINSHIP.read("member-suspect member=n4"), []);
+        assert_eq!(Peer::MUSTER.read("TIME INFO listening addr=1"), []);
     }
 }

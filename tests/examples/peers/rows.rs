@@ -5,22 +5,37 @@ use std::time::{Duration, Instant};
 use muster_tests::{Cut, Loopback, wait};
 use rustix::process::Signal;
 
+use crate::batch::Batch;
 use crate::cluster::Cluster;
-use crate::figures::{Figure, Figures};
-use crate::peer::{Kind, Peer, socket};
-use crate::requests;
+use crate::figures::Figure;
+use crate::peer::{Kind, Peer, Program, socket};
+use crate::{requests, saturated};
 
 /// The timeout for joining and for detection. At 60 members, Serf relies on a full state sync once
 /// a minute to repair what its gossip missed.
 const TIMEOUT: Duration = Duration::from_secs(150);
+
+/// How long a cluster of a batch may delay the start of the next one.
+const START_TURN: Duration = Duration::from_secs(10);
+
+/// How long a failure may delay the one in the next cluster of a batch. Only programs that need
+/// longer than this to detect a failure overlap with others.
+const FAILURE_TURN: Duration = Duration::from_millis(1500);
+
+/// The pause between two failures in one cluster, in which gossip about the first ends.
+const RECOVERY: Duration = Duration::from_secs(3);
 
 /// A scenario, which runs on a fresh cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Row {
     /// Startup, an idle period, API requests, and then three members are killed.
     Quiet,
+    /// The same as `Quiet`, but no member is killed.
+    Idle,
     /// Three members are isolated, also from each other.
     Cut,
+    /// The same as `Cut`, and then three other members are killed.
+    CutKill,
     /// A quarter of all datagrams is lost.
     Loss,
     /// A tenth of the members are repeatedly paused.
@@ -29,6 +44,23 @@ pub(crate) enum Row {
     Incoming,
     /// A tenth of the members lose most outgoing packets.
     Outgoing,
+    /// All cores are saturated while a lock is held. Only for Muster.
+    Saturated,
+}
+
+/// One repetition of a scenario.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Run {
+    pub(crate) peer: Peer,
+    pub(crate) size: usize,
+    pub(crate) round: usize,
+}
+
+/// How members fail.
+#[derive(Clone, Copy, Debug)]
+enum Failure {
+    Kill,
+    Cut,
 }
 
 /// The durations of the phases.
@@ -43,7 +75,20 @@ pub(crate) struct Spans {
 }
 
 impl Row {
-    pub(crate) const ALL: [Row; 6] = [
+    pub(crate) const ALL: [Row; 9] = [
+        Row::Quiet,
+        Row::Idle,
+        Row::Cut,
+        Row::CutKill,
+        Row::Loss,
+        Row::Stopped,
+        Row::Incoming,
+        Row::Outgoing,
+        Row::Saturated,
+    ];
+
+    /// The rows that run without `--rows`.
+    pub(crate) const DEFAULT: [Row; 6] = [
         Row::Quiet,
         Row::Cut,
         Row::Loss,
@@ -55,7 +100,10 @@ impl Row {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Row::Quiet => "quiet",
+            Row::Idle => "idle",
             Row::Cut => "cut",
+            Row::CutKill => "cut-kill",
+            Row::Saturated => "saturated",
             Row::Loss => "loss",
             Row::Stopped => "stopped",
             Row::Incoming => "incoming",
@@ -67,62 +115,81 @@ impl Row {
         Row::ALL.into_iter().find(|row| row.name() == name)
     }
 
-    /// Runs the scenario once, and adds its measurements to `figures`.
+    /// Whether other clusters would distort the measurements.
+    pub(crate) fn runs_alone(self) -> bool {
+        matches!(self, Row::Quiet | Row::Idle | Row::Saturated)
+    }
+
+    /// Runs the scenario once, and passes its measurements to `note`. Returns whether the cluster
+    /// formed.
     pub(crate) fn run(
         self,
-        peer: Peer,
-        size: usize,
-        round: usize,
+        run: Run,
         spans: Spans,
-        figures: &mut Figures,
-    ) {
-        let mut cluster = Cluster::start(peer, size);
+        batch: &Batch,
+        mut note: impl FnMut(Figure, f64),
+    ) -> bool {
+        let started = batch.start(|| {
+            let cluster = Cluster::start(run.peer, run.size);
+            cluster.until_all_report(Kind::Agreed, START_TURN);
+            cluster
+        });
+        let Some(mut cluster) = started else {
+            batch.finish(|| ());
+            return false;
+        };
         let joined = cluster.until_all_report(Kind::Known, TIMEOUT);
         let agreed = cluster.until_all_report(Kind::Agreed, TIMEOUT);
-        let mut note = |figure, value| figures.add(figure, size, peer, value);
-        if !joined.is_finite() {
-            eprintln!("  the cluster did not form: skipping this row");
-            for member in cluster.ended().iter().take(3) {
-                eprintln!("  {member}");
-            }
-        }
-        if self == Row::Quiet {
+        if matches!(self, Row::Quiet | Row::Idle) {
             note(Figure::Joining, joined);
             note(Figure::Agreed, agreed);
         }
         if !joined.is_finite() {
-            return;
+            eprintln!("  {}: the cluster did not form", run.peer);
+            for member in cluster.ended().iter().take(3) {
+                eprintln!("  {member}");
+            }
+            batch.finish(|| ());
+            return false;
         }
-        pass(spans.settle);
+        let measured = batch.finish(|| self.measure(run, spans, &cluster, batch, note));
+        measured.is_some()
+    }
+
+    fn measure(
+        self,
+        Run { peer, size, round }: Run,
+        spans: Spans,
+        cluster: &Cluster,
+        batch: &Batch,
+        mut note: impl FnMut(Figure, f64),
+    ) {
+        // Gossip about the joins ends within the first half.
+        pass(spans.settle / 2);
+        let settled = cluster.counters();
+        pass(spans.settle / 2);
         let sick = victims(size, (size / 10).max(1), round);
         // Fail only one member of a small cluster, so that a majority of the voters survives.
-        let three = victims(size, if size < 10 { 1 } else { 3 }, round);
+        let three = |round| victims(size, if size < 10 { 1 } else { 3 }, round);
         match self {
+            Row::Idle => quiet(peer, size, spans, cluster, &mut note),
             Row::Quiet => {
-                quiet(peer, size, spans, &cluster, &mut note);
-                let start = Instant::now();
-                cluster.signal(&three, Signal::KILL);
-                detection(
-                    &cluster,
-                    start,
-                    &three,
-                    [Figure::KillHint, Figure::KillDead],
-                    note,
-                );
+                quiet(peer, size, spans, cluster, &mut note);
+                fail(cluster, batch, Failure::Kill, &three(round), &[], note);
             }
-            Row::Cut => {
-                let start = Instant::now();
-                let (incoming, outgoing) =
-                    (Cut::Incoming(three.clone()), Cut::Outgoing(three.clone()));
-                cluster.network.impose(&[incoming, outgoing]);
-                detection(
-                    &cluster,
-                    start,
-                    &three,
-                    [Figure::CutHint, Figure::CutDead],
-                    note,
-                );
+            Row::Cut | Row::CutKill => {
+                note(Figure::CutPackets, cluster.cost_since(&settled).packets);
+                let cut = three(round);
+                fail(cluster, batch, Failure::Cut, &cut, &[], &mut note);
+                if self == Row::CutKill {
+                    pass(RECOVERY);
+                    fail(cluster, batch, Failure::Kill, &three(round + 1), &cut, note);
+                }
             }
+            Row::Saturated if peer.program == Program::Muster => {
+                saturated::run(cluster, size, spans.fault, note);
+            }
+            Row::Saturated => eprintln!("  {peer}: this row is only for Muster"),
             Row::Loss => {
                 let start = Instant::now();
                 cluster.network.impose(&[Cut::UdpLoss(25)]);
@@ -153,7 +220,7 @@ impl Row {
                     cluster.network.impose(&[]);
                     pass(part);
                 }
-                let [well, ill] = deaths(&cluster, start, size, &sick);
+                let [well, ill] = deaths(cluster, start, size, &sick);
                 note(Figure::IncomingWell, well);
                 note(Figure::IncomingSick, ill);
             }
@@ -161,13 +228,13 @@ impl Row {
                 let start = Instant::now();
                 cluster.network.lose_outgoing(80, &sick);
                 pass(spans.fault);
-                let [well, ill] = deaths(&cluster, start, size, &sick);
+                let [well, ill] = deaths(cluster, start, size, &sick);
                 let lacking = cluster.lacking(start, &sick);
                 cluster.network.impose(&[]);
                 note(Figure::OutgoingWell, well);
                 note(Figure::OutgoingSick, ill);
                 // The others have no views.
-                if peer == Peer::Muster {
+                if peer.program == Program::Muster {
                     note(Figure::OutgoingLacking, lacking as f64);
                 }
             }
@@ -189,20 +256,27 @@ fn quiet(
     note(Figure::Bytes, cost.bytes);
     note(Figure::Cpu, cost.cpu_ms);
     let (resident, proportional) = cluster.memory();
-    // A kinship member's memory is mostly the Python interpreter's, so it is not comparable.
-    if peer != Peer::Kinship {
+    // The memory of a Python member is mostly the interpreter's, so it is not comparable.
+    if !matches!(
+        peer.program,
+        Program::Kinship | Program::Etcd | Program::Zookeeper
+    ) {
         note(Figure::Resident, resident);
         note(Figure::Proportional, proportional);
     }
-    let asked = match peer {
-        Peer::Muster => requests::of_muster(&socket(cluster.folder(), size), spans.requests, size),
-        Peer::Serf => Ok(requests::of_serf_at(
+    let asked = match peer.program {
+        Program::Muster => {
+            requests::of_muster(&socket(cluster.folder(), size), spans.requests, size)
+        }
+        Program::Serf => Ok(requests::of_serf_at(
             cluster.process_id(size),
             Loopback::address(size),
             spans.requests,
             size,
         )),
-        Peer::Kinship | Peer::Foca => return,
+        Program::Consul | Program::Etcd | Program::Zookeeper | Program::Kinship | Program::Foca => {
+            return;
+        }
     };
     match asked {
         Ok(rate) => note(Figure::Requests, rate),
@@ -210,18 +284,34 @@ fn quiet(
     }
 }
 
-fn detection(
+/// Fails the members `gone`, and measures the time until all others know, except those that failed
+/// `earlier`.
+fn fail(
     cluster: &Cluster,
-    start: Instant,
+    batch: &Batch,
+    failure: Failure,
     gone: &[usize],
-    figures: [Figure; 2],
+    earlier: &[usize],
     mut note: impl FnMut(Figure, f64),
 ) {
+    let turn = batch.turn();
+    let start = Instant::now();
+    let figures = match failure {
+        Failure::Kill => {
+            cluster.signal(gone, Signal::KILL);
+            [Figure::KillHint, Figure::KillDead]
+        }
+        Failure::Cut => {
+            let cuts = [Cut::Incoming(gone.to_vec()), Cut::Outgoing(gone.to_vec())];
+            cluster.network.impose(&cuts);
+            [Figure::CutHint, Figure::CutDead]
+        }
+    };
+    let until = |kind, timeout| cluster.until_others_report(start, kind, gone, earlier, timeout);
+    until(Kind::Dead, FAILURE_TURN);
+    drop(turn);
     for (figure, kind) in figures.into_iter().zip([Kind::Hint, Kind::Dead]) {
-        note(
-            figure,
-            cluster.until_others_report(start, kind, gone, TIMEOUT),
-        );
+        note(figure, until(kind, TIMEOUT));
     }
 }
 
